@@ -18,7 +18,7 @@ PARTS = (topics, messages, settings, groups, faults, workload, trace, balance, e
 
 def application(console: Console) -> Starlette:
     """The routes of the console, for the guard to stand before."""
-    pages = PageFiles({"": own_pages(), "trace/": resources.files("raftkafka.trace") / "viewer"})
+    pages = PageFiles({"": own_pages(), "film/": resources.files("raftkafka.trace") / "viewer"})
     return Starlette(
         routes=[
             Route("/api/session", answering(console.session)),

@@ -195,7 +195,7 @@ def _raft_message(message: raft.RaftMessage) -> Message:
             text += f", log ends at {message.end_offset} in epoch {message.last_epoch}"
         case raft.VoteResponse():
             name, is_answer = "PreVote" if message.pre_vote else "Vote", True
-            text += ", granted" if message.granted else ", refused"
+            text += ", granted" if message.granted else ", rejected"
         case raft.AppendRequest():
             name, idle = "Append", not message.entries
             text += f", {_range(message.base_offset, len(message.entries))}, hw {message.high_watermark}"
@@ -203,7 +203,9 @@ def _raft_message(message: raft.RaftMessage) -> Message:
             name, is_answer, idle = "Append", True, message.accepted
             diverging = f", diverges from epoch {message.diverging_epoch} at {message.diverging_end_offset}"
             text += (
-                f", has all below {message.end_offset}" if message.accepted else f", refused, log ends at {message.end_offset}{diverging}"
+                f", accepted, log ends at {message.end_offset}"
+                if message.accepted
+                else f", rejected, log ends at {message.end_offset}{diverging}"
             )
         case raft.SnapshotRequest() | raft.ObserveRequest():
             name = name.removesuffix("Request")
@@ -224,7 +226,7 @@ def _control_message(message: Any, topic_name: TopicName) -> Message:
     is_answer, idle = name.endswith("Reply"), False
     match message:
         case Hello():
-            text = f"I am n{message.node_id}"
+            text = f"from n{message.node_id}"
             idle = True
         case control.BrokerHeartbeat():
             text = f"broker epoch {message.broker_epoch}, metadata applied to {message.applied_offset}"
@@ -243,7 +245,7 @@ def _control_message(message: Any, topic_name: TopicName) -> Message:
         case control.AlterPartitionReply():
             text = "; ".join(_decision_text(each, topic_name) for each in message.partitions)
         case control.AllocateProducerIdsReply():
-            text = f"from {message.first_producer_id}, {message.count} of them"
+            text = f"from {message.first_producer_id}, count {message.count}"
         case Forward():
             text = f"{APIS[message.api_key].name} of {message.client_id}"
         case _:
@@ -387,5 +389,5 @@ def _error_name(code: int) -> str:
 
 def _range(base_offset: int, count: int) -> str:
     if not count:
-        return f"nothing new at {base_offset}"
+        return f"no entries, offset {base_offset}"
     return f"entry {base_offset}" if count == 1 else f"entries {base_offset}..{base_offset + count - 1}"

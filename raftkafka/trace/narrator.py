@@ -112,10 +112,10 @@ def _change_texts(change: ReplicaChange, *, verbose: bool) -> Iterator[tuple[Wha
     epoch = f"epoch {after.leader_epoch}"
     leads = after.leads and before.leads
     if after.high_watermark < before.high_watermark:
-        yield What.HIGH_WATERMARK, f"hw {before.high_watermark} → {after.high_watermark}: BACK, {epoch}"
+        yield What.HIGH_WATERMARK, f"hw {before.high_watermark} → {after.high_watermark}: DECREASED, {epoch}"
     elif after.high_watermark > before.high_watermark and (leads or verbose):
         yield What.HIGH_WATERMARK, f"hw {before.high_watermark} → {after.high_watermark}, log ends at {after.log_end_offset}, {epoch}"
     if after.log_end_offset < before.log_end_offset:
-        yield What.LOG, f"log cut {before.log_end_offset} → {after.log_end_offset}, {epoch}"
+        yield What.LOG, f"log truncated from {before.log_end_offset} → {after.log_end_offset}, {epoch}"
     elif verbose and after.log_end_offset > before.log_end_offset:
         yield What.LOG, f"log ends at {before.log_end_offset} → {after.log_end_offset}, {epoch}"

@@ -6,7 +6,7 @@ from typing import Any
 
 from raftkafka.trace.moment import SHORTEST_US, decisive_moment
 
-TEXTS = ["fault", "leader", "VIOLATION", "begins: kill n1", "LEADS in epoch 1 from offset 5", "found", "log", "log cut 9 → 5"]
+TEXTS = ["fault", "leader", "VIOLATION", "begins: kill n1", "LEADS in epoch 1 from offset 5", "found", "log", "log truncated from 9 → 5"]
 
 
 def film(*events: tuple[int, int, int], faults: tuple[int, ...] = (), states: Any = ()) -> dict[str, Any]:

@@ -15,56 +15,56 @@ const TELLING = ["leader", "isr", "log", "election", "machine", "fault"];
  * stands for the same on both sides, `{where}` for a log, and `{}` for anything. `gone n1`: whatever took that node away; `fault`: what was
  * done to the machine; `healed`: the end of that. */
 const CAUSES = `
-hears nothing of its leader n{x} in epoch {} < gone n{x}
-its leader n{x} of epoch {} is gone < gone n{x}
-asks whether it would be elected, in epoch {} < me hears nothing of its leader {}
-asks whether it would be elected, in epoch {} < me its leader {} is gone
-asks whether it would be elected, in epoch {} < me resigns in epoch {}
-asks whether it would be elected, in epoch {} < me starts with epoch {}
+times out waiting for leader n{x} in epoch {} < gone n{x}
+detects that leader n{x} of epoch {} is down < gone n{x}
+starts a pre-vote in epoch {} < me times out waiting for leader {}
+starts a pre-vote in epoch {} < me detects that leader {} is down
+starts a pre-vote in epoch {} < me resigns in epoch {}
+starts a pre-vote in epoch {} < me starts with epoch {}
 starts with epoch {}, {} < me starts
-would vote for n{x} in epoch {} < n{x} asks whether it would be elected, in epoch {}
-asks for votes to lead epoch {} < me asks whether it would be elected, in epoch {}
-asks for votes to lead epoch {} < me is told by {} to lead after epoch {}
-epoch {} → {e}: node {x} asks for votes < n{x} asks for votes to lead epoch {e}
+grants a pre-vote to n{x} in epoch {} < n{x} starts a pre-vote in epoch {}
+starts an election in epoch {} < me starts a pre-vote in epoch {}
+starts an election in epoch {} < me receives TimeoutNow from {} in epoch {}
+epoch {} → {e}: node {x} asks for votes < n{x} starts an election in epoch {e}
 epoch {} → {e}: node {x} has a higher epoch < n{x} {} epoch {e}{}
-votes for n{x} in epoch {e} < n{x} asks for votes to lead epoch {e}
-refuses n{x} its vote in epoch {e}: {} < n{x} asks for votes to lead epoch {e}
+votes for n{x} in epoch {e} < n{x} starts an election in epoch {e}
+rejects the vote request of n{x} in epoch {e}: {} < n{x} starts an election in epoch {e}
 LEADS the quorum in epoch {e} from offset {} < * votes for {me} in epoch {e}
 follows n{x} in epoch {e} < n{x} LEADS the quorum in epoch {e} {}
 follows n{x} in epoch {e} < healed
-is told by n{x} to lead after epoch {e} < n{x} hands epoch {e} over to {me}
+receives TimeoutNow from n{x} in epoch {e} < n{x} transfers the leadership of epoch {e} to {me}
 resigns in epoch {}: a majority is not responding < * begins: {}
-resigns in epoch {}: node {x} asks for votes < n{x} asks for votes to lead epoch {}
+resigns in epoch {}: node {x} asks for votes < n{x} starts an election in epoch {}
 resigns in epoch {}: another node is the leader of a higher epoch < * LEADS the quorum in epoch {}
-is not elected in epoch {}: {} < me asks {} epoch {}
-steps back for n{x} in epoch {} < n{x} asks {} epoch {}
-cuts its log from {} < me follows n{} in epoch {}
-n{x} answers with another directory {} < n{x} has an empty disk
-n{x} answers with another directory {} < n{x} starts
-knows the voters {} < me n{} answers with another directory {}
-knows the voters {} < * asks for a vote: {}
-knows the voters {} < me starts with epoch {}
+is not elected in epoch {}: {} < me starts a{} in epoch {}
+withdraws in favour of n{x} in epoch {} < n{x} starts a{} in epoch {}
+truncates its log from {} < me follows n{} in epoch {}
+n{x} has a different directory id {} < n{x} has an empty disk
+n{x} has a different directory id {} < n{x} starts
+voter set is now {} < me n{} has a different directory id {}
+voter set is now {} < * asks for a vote: {}
+voter set is now {} < me starts with epoch {}
 asks for a vote: {} < me starts
 is the active controller in epoch {e}, {} < me LEADS the quorum in epoch {e} {}
-is the active controller no more, {} < me resigns in epoch {}
+is no longer the active controller, {} < me resigns in epoch {}
 controller bootstraps the cluster < me is the active controller in epoch {}
 controller registers n{x}, {} < n{x} starts
 is registered with broker epoch {} < * controller registers {me}, {}
 controller unfences n{x} < n{x} is registered with broker epoch {}
 is unfenced, {} < * controller unfences {me}
-controller FENCES n{x}: it shut down < n{x} is told to stop
+controller FENCES n{x}: it shut down < n{x} receives SIGTERM
 controller FENCES n{x}: {} < gone n{x}
 is FENCED, {} < * controller FENCES {me}: {}
-begins its shutdown, {} < me is told to stop
-controller lets n{x} shut down < n{x} begins its shutdown, {}
+begins a controlled shutdown, {} < me receives SIGTERM
+controller allows n{x} to shut down < n{x} begins a controlled shutdown, {}
 controller elects n{x} < me controller FENCES {}
-controller elects n{x} < me controller lets {} shut down
+controller elects n{x} < me controller allows {} to shut down
 controller elects n{x} < me controller unfences {}
 controller moves leadership {} < me controller FENCES {}
-controller moves leadership {} < me controller lets {} shut down
+controller moves leadership {} < me controller allows {} to shut down
 controller moves leadership {} → n{x}, epoch {}: {} is the preferred leader and is in sync < * controller expands isr {}
 has no leader < * controller FENCES {}
-has no leader < * controller lets {} shut down
+has no leader < * controller allows {} to shut down
 LEADS in epoch {e} from offset {} < * controller elects {me}
 LEADS in epoch {e} from offset {} < * controller moves leadership {} → {me}, epoch {e}: {}
 LEADS in epoch 0 from offset {} < * controller creates {}
@@ -75,22 +75,22 @@ follows n{x} in epoch {e}, log ends at {} < healed
 follows n{x} in epoch 0, log ends at {} < * controller creates {}
 controller shrinks isr {a} → {b}, elr {} < * proposes isr {a} → {b}, epoch {}
 controller shrinks isr {} < me controller FENCES {}
-controller shrinks isr {} < me controller lets {} shut down
+controller shrinks isr {} < me controller allows {} to shut down
 controller expands isr {a} → {b}, elr {} < * proposes isr {a} → {b}, epoch {}
 isr is now {b} < * controller {} isr {} → {b}, elr {}
-is refused isr {b}: {} < me proposes isr {} → {b}, epoch {}
-log cut {} < me follows n{} in epoch {}, log ends at {}
-log cut {} < me starts
+isr change to {b} is rejected: {} < me proposes isr {} → {b}, epoch {}
+log truncated from {} < me follows n{} in epoch {}, log ends at {}
+log truncated from {} < me starts
 log truncated: {} < me follows n{} in epoch {}, log ends at {}
 is killed < fault
 loses power < fault
 is paused < fault
-goes on < healed
+resumes < healed
 has an empty disk < fault
-is told to stop < fault
+receives SIGTERM < fault
 process ends: {} < fault
-connection {} is reset after the cut < * ends: {}
-stopped cleanly < me is told to stop
+connection {} is reset after the network partition < * ends: {}
+stopped cleanly < me receives SIGTERM
 starts < healed
 starts < me stopped cleanly
 send {where} {} ok < * hw {}
@@ -219,7 +219,7 @@ function changedMember(event) {
 
 /** Why somebody hears nothing of a node: what happened to its machine, or between the two. */
 function tookAway(who, event) {
-  const machine = last(event, (other) => other.what === "machine" && other.who === who && !/^(starts|goes on|connection)/.test(other.text), MEMORY_US);
+  const machine = last(event, (other) => other.what === "machine" && other.who === who && !/^(starts|resumes|connection)/.test(other.text), MEMORY_US);
   const fault = film.faults.findLast?.(([from, to, machines]) => from <= event.at && to > event.at - MEMORY_US && (machines.includes(who) || machines.includes(event.who)));
   const begun = fault && model.events.find((other) => other.what === "fault" && other.at === fault[0]);
   if (machine && (!begun || machine.at >= begun.at)) return [{ event: machine }];

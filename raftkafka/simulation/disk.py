@@ -1,7 +1,7 @@
 """An in-memory file system that loses data which was not fsynced when the power fails.
 
 The power failure model (`crash`) follows what POSIX allows and real file systems do:
-- A file keeps the contents that it had at the last `Persist` that named it. Of the bytes appended since then, a prefix of random length
+- A file keeps the contents that it had at the last `Persist` that named it. For bytes appended since then, a prefix of random length
   survives (a torn write), possibly none. This is independent of renames: as on XFS, a file that was renamed over another one without an
   fsync may be empty. The end of the prefix sometimes reads as zeros, like a block that was allocated but never written. A truncation below
   the durable size may or may not have reached the disk.

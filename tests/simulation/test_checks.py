@@ -28,12 +28,12 @@ def test_whole_batches_in_their_producers_order_are_good(values: list[int]) -> N
 @pytest.mark.parametrize(
     ("values", "complaint"),
     [
-        ([0], "ends within a batch"),
+        ([0], "ends in the middle of a batch"),
         ([0, 2, 1], "where 1 of a batch should follow"),
         ([1, 2], "without the records before it"),
-        ([3, 4, 5, 0, 1], "0 at offset 3 is behind 5"),
-        ([77], "which nobody sent"),
-        ([6], "which nobody sent there"),
+        ([3, 4, 5, 0, 1], "0 at offset 3 follows 5"),
+        ([77], "which no producer sent"),
+        ([6], "which no producer sent to this partition"),
     ],
 )
 def test_damage_is_named(values: list[int], complaint: str) -> None:

@@ -499,24 +499,24 @@ def test_every_invariant_says_what_it_prevents_and_where_it_comes_from() -> None
 
 
 def test_a_leader_with_another_batch_than_was_committed_is_found() -> None:
-    with pytest.raises(Violation, match="another batch at 5"):
+    with pytest.raises(Violation, match="batch at offset 5 differs"):
         replicas.leader_completeness(replica(), other_log)
 
 
 def test_a_consumer_that_is_given_what_is_not_committed_is_found() -> None:
-    with pytest.raises(Violation, match="given offset 10"):
+    with pytest.raises(Violation, match="received offset 10"):
         replicas.consistent_read(10, 77, NAME, partition())
 
 
 def test_a_high_watermark_beyond_a_member_of_the_isr_is_found() -> None:
     memory = partition()
     memory.views[N3] = replica(N3, log_end_offset=5, high_watermark=5)
-    with pytest.raises(Violation, match="ISR member n3 has only 5"):
+    with pytest.raises(Violation, match="ISR member n3 ends at 5"):
         replicas.high_watermark_needs_the_isr(replica(high_watermark=5), replica(), memory)
 
 
 def test_a_batch_that_does_not_fit_its_checksum_is_found() -> None:
-    with pytest.raises(Violation, match="does not fit its checksum"):
+    with pytest.raises(Violation, match="invalid checksum"):
         replicas.sound_log(replica(), [batch(0)], None, batch(0))
 
 
@@ -555,7 +555,7 @@ def test_an_unclean_leader_that_has_another_batch_than_was_committed_takes_that_
 
 
 def test_balance_that_moves_for_ever_is_found() -> None:
-    with pytest.raises(Violation, match="balance made 10 moves"):
+    with pytest.raises(Violation, match="balancing made 10 moves"):
         balance.balance_converges(10, 9, 500, 500)
 
 
@@ -569,12 +569,12 @@ def test_state_of_a_group_that_the_log_does_not_give_is_found() -> None:
     live, replayed = GroupState(), GroupState()
     record = group_record("g", members(3))
     live.replay(LogRecord(0, record.key, record.value))
-    with pytest.raises(Violation, match="another state of group g"):
+    with pytest.raises(Violation, match="state of group g differs"):
         groups.group_state_matches_log(0, 1, live, replayed)
 
 
 def test_the_epoch_of_another_leader_must_be_higher() -> None:
-    with pytest.raises(Violation, match="partition epoch went back"):
+    with pytest.raises(Violation, match="partition epoch decreased"):
         metadata.partition_epochs_monotonic(NAME, registration(partition_epoch=3), attrs.evolve(registration(), partition_epoch=2))
 
 

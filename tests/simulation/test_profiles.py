@@ -33,7 +33,7 @@ def test_what_groups_commit_survives_the_loss_of_one_disk_wherever_there_are_suc
     ("text", "complaint"),
     [
         ("node_cont = 5", "there is no setting 'node_cont'; did you mean 'node_count'?"),
-        ("node_count = '5'", "node_count is '5', which is no int"),
+        ("node_count = '5'", "node_count is '5', but must be of type int"),
         ("[faults]\nkinds = ['kil']", "there is no fault 'kil'; did you mean 'kill'?"),
         ("[faults]\nkind = 5", "there is no setting 'faults.kind'"),
         ("[choices]\n'workload.partition' = [1]", "there is no setting 'partition'; did you mean 'partitions'?"),

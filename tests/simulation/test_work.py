@@ -88,7 +88,7 @@ def test_a_step_that_does_more_than_its_budget_is_a_fault() -> None:
     assert process is not None
     assert isinstance(process.node, BrokerNode)
     process.node.components.slices.spent_us += 50_000
-    with pytest.raises(Violation, match="one step did 50000 µs of work"):
+    with pytest.raises(Violation, match="one step did 50000 µs of cooperative work"):
         run.world.run_for(1_000)
 
 

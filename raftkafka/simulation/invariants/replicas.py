@@ -131,7 +131,7 @@ def high_watermark_needs_the_isr(before: ReplicaView, view: ReplicaView, memory:
             and other.log_end_offset < view.high_watermark
             and other.leader_epoch == view.leader_epoch
         ):
-            text = f"{view.name}: the high watermark is {view.high_watermark}, but the log of ISR member n{member} ends at {other.log_end_offset}"
+            text = f"{view.name}: the high watermark is {view.high_watermark}, but ISR member n{member} ends at {other.log_end_offset}"
             return Breach(text, str(other), str(view))
     return None
 

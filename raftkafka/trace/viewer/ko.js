@@ -427,7 +427,7 @@ const KOREAN = {
     "the leader does not wait for {missing}, which may be elected": "리더가 선출될 수 있는 {missing} 복제본을 기다리지 않습니다",
     "the maximal ISR differs from the ISR with no change pending": "진행 중인 변경이 없는데 최대 ISR이 ISR과 다릅니다",
     "the high watermark moved with an ISR of {size}, below the minimum of {min}": "ISR이 최소 {min}보다 작은 {size}인데 하이 워터마크가 움직임",
-    "the high watermark is {end}, but the log of ISR member n{who} ends at {has}": "하이 워터마크는 {end}이지만 ISR 멤버 n{who}의 로그는 {has}에서 끝납니다",
+    "the high watermark is {end}, but ISR member n{who} ends at {has}": "하이 워터마크는 {end}이지만 ISR 멤버 n{who}의 로그는 {has}에서 끝납니다",
     "two logs have different batches at offset {offset} of epoch {epoch}": "두 로그가 에포크 {epoch}의 오프셋 {offset}에 서로 다른 배치를 가지고 있음",
     "two logs are the same at offset {offset} of epoch {epoch}, and differ before it": "두 로그가 에포크 {epoch}의 오프셋 {offset}에서는 같은데 그 앞이 다름",
     "a replica has an uncommitted batch at offset {offset}, below its high watermark": "복제본의 하이 워터마크 아래인 오프셋 {offset}에 커밋되지 않은 배치가 있습니다",

@@ -187,11 +187,11 @@ def _reject_unstable(
     by_name = {topic.name: topic for topic in response.topics}
     for partition in missing if fetches_all else ():
         topic_id = topics.id_of(partition.topic) or NO_TOPIC_ID
-        refused = no_offset(partition.partition, ErrorCode.UNSTABLE_OFFSET_COMMIT)
+        failed = no_offset(partition.partition, ErrorCode.UNSTABLE_OFFSET_COMMIT)
         if partition.topic not in by_name:
             by_name[partition.topic] = OffsetFetchResponseTopics(name=partition.topic, topic_id=topic_id)
             response.topics.append(by_name[partition.topic])
-        by_name[partition.topic].partitions.append(refused)
+        by_name[partition.topic].partitions.append(failed)
 
 
 def _fetch(table: GroupTable, request: OffsetFetchRequestGroup, api_version: int, topics: TopicResolver) -> OffsetFetchResponseGroup:

@@ -232,14 +232,14 @@ class GroupCoordinator:
         api: StateApi,
         group_id: str,
         state_requests: ShareStateRequests,
-        go_on: StateResultsCallback,
+        on_current_table: StateResultsCallback,
         reject: Callable[[ApiError], None],
     ) -> None:
         """See `group_table.SendGroupStateRequests`."""
 
         def on_results(answers: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
             try:
-                self._runtime.operate(self._partition_of(group_id), lambda shard: go_on(shard.table, answers, instant), instant)
+                self._runtime.operate(self._partition_of(group_id), lambda shard: on_current_table(shard.table, answers, instant), instant)
             except ApiError as error:
                 reject(error)
 
@@ -257,7 +257,7 @@ class GroupCoordinator:
     ) -> None:
         """Handles JoinGroup, versions 0 to 9."""
 
-        def answer(response: JoinGroupResponse) -> None:
+        def respond(response: JoinGroupResponse) -> None:
             response.protocol_name = response.protocol_name or (None if context.api_version >= 7 else "")
             done(response)
 
@@ -266,10 +266,13 @@ class GroupCoordinator:
             instant = Instant(now_ms, wall_ms)
             rejection = ErrorCode.INCONSISTENT_GROUP_PROTOCOL
             self._operate(
-                request.group_id, lambda table: joining.join(table, request, context, answer, instant), instant, share_group_error=rejection
+                request.group_id,
+                lambda table: joining.join(table, request, context, respond, instant),
+                instant,
+                share_group_error=rejection,
             )
         except ApiError as error:
-            answer(joining.join_error(request.member_id, client_error(error)))
+            respond(joining.join_error(request.member_id, client_error(error)))
 
     def sync_group(
         self, request: SyncGroupRequest, context: RequestContext, done: Callable[[SyncGroupResponse], None], now_ms: int, wall_ms: int
@@ -493,17 +496,17 @@ class GroupCoordinator:
             requested = request.groups
         else:
             requested = [OffsetFetchRequestGroup(group_id=request.group_id, topics=_as_newer_topics(request))]
-        answers: dict[int, OffsetFetchResponseGroup] = {}
+        results: dict[int, OffsetFetchResponseGroup] = {}
 
-        def answer(index: int, response: OffsetFetchResponseGroup) -> None:
-            answers[index] = response
-            if len(answers) == len(requested):
-                done(_fetch_response([answers[each] for each in range(len(requested))], version))
+        def respond(index: int, response: OffsetFetchResponseGroup) -> None:
+            results[index] = response
+            if len(results) == len(requested):
+                done(_fetch_response([results[each] for each in range(len(requested))], version))
 
         if not requested:
             done(OffsetFetchResponse())
         for index, group in enumerate(requested):
-            self._fetch_group(group, request.require_stable, version, partial(answer, index), instant)
+            self._fetch_group(group, request.require_stable, version, partial(respond, index), instant)
 
     def _fetch_group(
         self,
@@ -630,7 +633,7 @@ class GroupCoordinator:
 
         described: dict[int, DescribeShareGroupOffsetsResponseGroup] = {}
 
-        def answer(index: int, group: DescribeShareGroupOffsetsResponseGroup) -> None:
+        def respond(index: int, group: DescribeShareGroupOffsetsResponseGroup) -> None:
             described[index] = group
             if len(described) == len(request.groups):
                 done(DescribeShareGroupOffsetsResponse(groups=[described[each] for each in range(len(described))]))
@@ -640,12 +643,12 @@ class GroupCoordinator:
             done(DescribeShareGroupOffsetsResponse())
         for index, group in enumerate(request.groups):
             try:
-                offsets.describe(self.table(group.group_id), group, partial(answer, index))
+                offsets.describe(self.table(group.group_id), group, partial(respond, index))
             except ApiError as error:
                 failed = DescribeShareGroupOffsetsResponseGroup(
                     group_id=group.group_id, error_code=client_error(error), error_message=error.message or None
                 )
-                answer(index, failed)
+                respond(index, failed)
 
     def alter_share_group_offsets(
         self,
@@ -801,10 +804,10 @@ def _fetch_response(groups: list[OffsetFetchResponseGroup], version: int) -> Off
         response.error_code = group.error_code
         return response
     for topic in group.topics:
-        answer = OffsetFetchResponseTopic(name=topic.name)
-        response.topics.append(answer)
+        item = OffsetFetchResponseTopic(name=topic.name)
+        response.topics.append(item)
         for partition in topic.partitions:
-            answer.partitions.append(
+            item.partitions.append(
                 OffsetFetchResponsePartition(
                     partition_index=partition.partition_index,
                     committed_offset=partition.committed_offset,

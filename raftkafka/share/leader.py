@@ -116,7 +116,7 @@ class ShareLeader:
         """Drops the share-partitions of a partition that this broker no longer leads."""
         for partitions in list(self._groups.values()):
             if key in partitions:
-                self._lost(
+                self._give_up(
                     partitions[key],
                     ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "This broker no longer leads the partition. Refresh the metadata."),
                     instant,
@@ -431,7 +431,7 @@ class ShareLeader:
             if led.leader_epoch + 1 == epoch:
                 led.leader_epoch = epoch
             else:
-                self._lost(
+                self._give_up(
                     led,
                     ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The partition leader has changed in the meantime. Fetch again."),
                     instant,
@@ -446,7 +446,7 @@ class ShareLeader:
                 timers=self._timers,
                 settings=self._settings,
                 changed=self._changed,
-                lost=self._lost,
+                lost=self._give_up,
                 session_lost=self._session_lost,
                 disabled_rules=self._disabled_rules,
                 counts=self.counts,
@@ -465,7 +465,7 @@ class ShareLeader:
         """Marks the fetches that are parked on this share-partition for a retry."""
         self._ready.update(self._parked.of_partition(led.key))
 
-    def _lost(self, led: LedPartition, error: ApiError, instant: Instant) -> None:
+    def _give_up(self, led: LedPartition, error: ApiError, instant: Instant) -> None:
         """Drops a share-partition that this broker can no longer serve, and fails the fetches that are parked on it."""
         self._forget(led)
         led.close(error, instant)

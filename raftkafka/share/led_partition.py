@@ -84,7 +84,7 @@ class LedPartition:
         self._timers = timers
         self._settings = settings
         self._changed = changed
-        self._lost = lost
+        self._give_up = lost
         self._session_lost = session_lost
         self._unsafe_acknowledge_early = Rule.WRITE_ACKNOWLEDGEMENTS in disabled_rules
         self._unsafe_deliver_before_start_is_written = Rule.WRITE_SHARE_START in disabled_rules
@@ -120,7 +120,7 @@ class LedPartition:
             raise
         except Exception as error:
             rejection = self._failures.refusal(error, part="share-partition", partition=str(self.key))
-            self._lost(self, rejection, instant)
+            self._give_up(self, rejection, instant)
             raise rejection from error
 
     def _run_in_background(self, action: Callable[[Instant], None], instant: Instant) -> None:
@@ -181,7 +181,7 @@ class LedPartition:
         """Moves the start offset past the records that retention or DeleteRecords has removed from the log."""
         version = self.records.version
         with self.contained(instant):
-            self.records.log_begins_at(log_start_offset)
+            self.records.advance_log_start(log_start_offset)
             if self.records.version != version:
                 self.after_change(instant)
 
@@ -257,7 +257,7 @@ class LedPartition:
             self._failing_since_ms = instant.now_ms
         if self._pending_acknowledgements and instant.now_ms - self._failing_since_ms >= ACKNOWLEDGEMENT_TIMEOUT_MS:
             self._failing_since_ms = None
-            self.records.not_written(version, self.settings, instant.now_ms)
+            self.records.write_failed(version, self.settings, instant.now_ms)
             self._complete_acknowledgements(
                 version,
                 ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The acknowledgement could not be written to the share coordinator."),
@@ -283,13 +283,13 @@ class LedPartition:
     def _on_error(self, result: ShareStateResult, action: Callable[[Instant], None], instant: Instant) -> None:
         """Handles an error from the share coordinator: retries the action later, or gives up the share-partition."""
         if result.error_code in FENCED:
-            self._lost(
+            self._give_up(
                 self, ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The share coordinator has a newer leader epoch or state epoch."), instant
             )
         elif result.error_code in GONE:
-            self._lost(self, ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The share group has no state for this partition."), instant)
+            self._give_up(self, ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The share group has no state for this partition."), instant)
         elif result.error_code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
-            self._lost(self, ApiError(result.error_code, result.error_message or ""), instant)
+            self._give_up(self, ApiError(result.error_code, result.error_message or ""), instant)
         else:
             self._retry(action, instant)
 

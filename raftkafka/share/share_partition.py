@@ -268,7 +268,7 @@ class SharePartition:
                 self._runs.put(run.first_offset, run.end_offset, Delivery(value.next_state, value.delivery_count))
         self._move_start()
 
-    def not_written(self, version: int, settings: ShareSettings, now_ms: int) -> None:
+    def write_failed(self, version: int, settings: ShareSettings, now_ms: int) -> None:
         """Rolls back the acknowledgements up to this version after their write has failed.
 
         The outcome of that write is unknown, so the version increases and the state is written again.
@@ -309,7 +309,7 @@ class SharePartition:
 
     # --- the log and the durable state
 
-    def log_begins_at(self, offset: int) -> None:
+    def advance_log_start(self, offset: int) -> None:
         """Drops the records below the log start offset, including those that members hold."""
         self._log_start_offset = offset
         if offset > self._runs.start_offset:
@@ -350,10 +350,10 @@ class SharePartition:
 
 def isolated_batch_size(count: int, size: int, limit: int) -> int | None:
     """Returns how many of `size` records with this delivery count may be delivered together, or None if they need no isolation."""
-    doubtful = max(2, (limit + 1) // 2)
+    isolation_threshold = max(2, (limit + 1) // 2)
     if count >= limit - 1:
         return 1
-    return max(1, size >> (count - doubtful + 1)) if count >= doubtful else None
+    return max(1, size >> (count - isolation_threshold + 1)) if count >= isolation_threshold else None
 
 
 def _state_after_release(count: int, settings: ShareSettings) -> DeliveryState:

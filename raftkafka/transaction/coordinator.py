@@ -364,12 +364,12 @@ class TransactionCoordinator:
                 unsafe_accept_old_epoch=self._settings.unsafe_skips(Rule.REJECT_STALE_END_TXN),
             )
 
-        nobody = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
+        no_producer = Producer(NO_PRODUCER_ID, NO_PRODUCER_EPOCH)
         self._submit(
             transactional_id,
             decide,
             lambda decision: done(ErrorCode.NONE, decision.producer),
-            lambda code: done(code, nobody),
+            lambda code: done(code, no_producer),
             Instant(now_ms, wall_ms),
         )
 

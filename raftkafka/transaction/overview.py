@@ -25,7 +25,7 @@ def describe(
     is_ending = transaction.status.is_prepared and remaining is not None
     return described.TransactionState(
         transactional_id=transactional_id,
-        transaction_state=transaction.status.shown,
+        transaction_state=transaction.status.display_name,
         transaction_timeout_ms=transaction.timeout_ms,
         transaction_start_time_ms=transaction.start_ms,
         producer_id=transaction.producer_id,
@@ -63,7 +63,7 @@ class ListFilters:
     def has(self, transactional_id: str, transaction: Transaction) -> bool:
         """Returns whether a transaction passes all filters."""
         return (
-            (not self._names or transaction.status.shown in self._names)
+            (not self._names or transaction.status.display_name in self._names)
             and (not self._producer_ids or transaction.producer_id in self._producer_ids)
             and (self._started_before_ms is None or transaction.start_ms < self._started_before_ms)
             and (self._pattern is None or self._pattern.fullmatch(transactional_id) is not None)
@@ -75,5 +75,5 @@ def list_transactions(state: TransactionStates, wanted: ListFilters) -> Iterator
     for transactional_id, transaction in state.transactions.items():
         if wanted.has(transactional_id, transaction):
             yield TransactionState(
-                transactional_id=transactional_id, producer_id=transaction.producer_id, transaction_state=transaction.status.shown
+                transactional_id=transactional_id, producer_id=transaction.producer_id, transaction_state=transaction.status.display_name
             )

@@ -79,13 +79,13 @@ class TransactionStates:
 
     def committed(self, high_watermark: int) -> list[str]:
         """Marks all records below the high watermark as committed, and returns the ids whose last record has just become committed."""
-        settled: list[str] = []
+        newly_committed: list[str] = []
         while self._uncommitted and self._uncommitted[0][0] < high_watermark:
             offset, transactional_id = self._uncommitted.popleft()
             if self._last_offsets.get(transactional_id) == offset:
                 del self._last_offsets[transactional_id]
-                settled.append(transactional_id)
-        return settled
+                newly_committed.append(transactional_id)
+        return newly_committed
 
     def is_pending(self, transactional_id: str) -> bool:
         """Returns whether this id has an uncommitted record."""

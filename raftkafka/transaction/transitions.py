@@ -74,7 +74,7 @@ def decide_init(
     `expected` is the producer's current id and epoch, if the request contains them (KIP-360).
     """
     if current is None:
-        first = Transaction(producer_id=_given(new_producer_id), producer_epoch=0, timeout_ms=timeout_ms, update_ms=wall_ms)
+        first = Transaction(producer_id=_require_new_id(new_producer_id), producer_epoch=0, timeout_ms=timeout_ms, update_ms=wall_ms)
         return Decision(transaction=first, producer=first.producer)
     if expected is not None and not _is_known_producer(current, expected):
         raise _fenced(current, expected.epoch)
@@ -122,7 +122,7 @@ def _next_producer(current: Transaction, expected: Producer | None, last_epoch: 
         return current.producer, last_epoch
     last = NO_PRODUCER_EPOCH if expected is None else current.producer_epoch
     if current.producer_epoch >= LAST_CLIENT_EPOCH:
-        return Producer(_given(new_producer_id), 0), last
+        return Producer(_require_new_id(new_producer_id), 0), last
     return Producer(current.producer_id, current.producer_epoch + 1), last
 
 
@@ -173,7 +173,7 @@ def verify(current: Transaction | None, producer: Producer, partitions: Collecti
 
 
 def _validate_producer(current: Transaction | None, producer: Producer) -> Transaction:
-    transaction = _known(current, producer)
+    transaction = _require_producer_id(current, producer)
     if producer.epoch != transaction.producer_epoch:
         raise _fenced(transaction, producer.epoch)
     if transaction.status.is_prepared:
@@ -199,7 +199,7 @@ def decide_end(
         producer = _unsafe_with_current_epoch(current, producer)
     if client_version >= TRANSACTION_VERSION_2:
         return _end_with_own_epoch(current, producer, commits=commits, new_producer_id=new_producer_id, wall_ms=wall_ms)
-    transaction = _known(current, producer)
+    transaction = _require_producer_id(current, producer)
     if producer.epoch != transaction.producer_epoch:
         raise _fenced(transaction, producer.epoch)
     if transaction.status is TransactionStatus.ONGOING:
@@ -227,13 +227,13 @@ def _end_with_own_epoch(
         if current.status.commits != commits:
             raise _invalid_state(current, commits=commits)
         return Decision(producer=current.client_producer)
-    transaction = _known(current, producer)
+    transaction = _require_producer_id(current, producer)
     if producer.epoch != transaction.producer_epoch or transaction.status.is_prepared:
         raise _fenced(transaction, producer.epoch)
     is_ongoing = transaction.status is TransactionStatus.ONGOING
     if commits and not is_ongoing:
         raise _invalid_state(transaction, commits=commits)
-    next_id = _given(new_producer_id) if transaction.producer_epoch >= LAST_CLIENT_EPOCH else NO_PRODUCER_ID
+    next_id = _require_new_id(new_producer_id) if transaction.producer_epoch >= LAST_CLIENT_EPOCH else NO_PRODUCER_ID
     ended = attrs.evolve(
         _prepared(transaction, commits=commits, wall_ms=wall_ms, client_version=TRANSACTION_VERSION_2),
         producer_epoch=min(transaction.producer_epoch + 1, MARKER_EPOCH),
@@ -279,13 +279,13 @@ def completed(transaction: Transaction, *, wall_ms: int) -> Transaction:
 # --- Errors
 
 
-def _given(new_producer_id: int | None) -> int:
+def _require_new_id(new_producer_id: int | None) -> int:
     if new_producer_id is None:
         raise NeedsProducerId
     return new_producer_id
 
 
-def _known(current: Transaction | None, producer: Producer) -> Transaction:
+def _require_producer_id(current: Transaction | None, producer: Producer) -> Transaction:
     if current is None or current.producer_id != producer.producer_id:
         raise _unknown_mapping()
     return current
@@ -301,10 +301,10 @@ def _fenced(current: Transaction, epoch: int) -> ApiError:
 
 def _concurrent(current: Transaction) -> ApiError:
     return ApiError(
-        ErrorCode.CONCURRENT_TRANSACTIONS, f"The previous transaction is still in state {current.status.shown}. Retry the request."
+        ErrorCode.CONCURRENT_TRANSACTIONS, f"The previous transaction is still in state {current.status.display_name}. Retry the request."
     )
 
 
 def _invalid_state(current: Transaction, *, commits: bool) -> ApiError:
     wanted = "commit" if commits else "abort"
-    return ApiError(ErrorCode.INVALID_TXN_STATE, f"Cannot {wanted} a transaction in state {current.status.shown}.")
+    return ApiError(ErrorCode.INVALID_TXN_STATE, f"Cannot {wanted} a transaction in state {current.status.display_name}.")

@@ -41,7 +41,7 @@ class TransactionStatus(enum.IntEnum):
     COMPLETE_ABORT = 5
 
     @property
-    def shown(self) -> str:
+    def display_name(self) -> str:
         """The name that Kafka's tools and APIs use, such as `PrepareCommit`."""
         return self.name.title().replace("_", "")
 
@@ -56,7 +56,7 @@ class TransactionStatus(enum.IntEnum):
         return self in (TransactionStatus.PREPARE_COMMIT, TransactionStatus.COMPLETE_COMMIT)
 
 
-STATUS_BY_NAME: Mapping[str, TransactionStatus] = {status.shown: status for status in TransactionStatus}
+STATUS_BY_NAME: Mapping[str, TransactionStatus] = {status.display_name: status for status in TransactionStatus}
 
 
 class Producer(NamedTuple):

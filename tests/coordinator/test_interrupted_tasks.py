@@ -298,7 +298,7 @@ def statuses(world: TransactionWorld) -> list[str]:
     world.write_markers()
     shard = world.coordinator.active_shard(0, 1)
     assert shard is not None
-    return [transaction.status.shown for transaction in shard.state.transactions.values()]
+    return [transaction.status.display_name for transaction in shard.state.transactions.values()]
 
 
 def load_transactions() -> Scenario:

@@ -137,7 +137,7 @@ def test_failed_write_restores_the_lock_or_releases_the_record(now_ms: int, agai
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 1))
     acknowledge(partition, "a", 0, 1, ACCEPT, writes=False)
-    partition.not_written(partition.version, SETTINGS, now_ms)
+    partition.write_failed(partition.version, SETTINGS, now_ms)
     assert take(partition, "b", LogBatch(0, 1), now_ms=now_ms) == again
     if not again:
         acknowledge(partition, "a", 0, 1, ACCEPT, now_ms=now_ms)
@@ -196,7 +196,7 @@ def test_new_leader_resumes_from_the_durable_state() -> None:
 def test_records_below_the_log_start_offset_are_dropped() -> None:
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 10))
-    partition.log_begins_at(6)
+    partition.advance_log_start(6)
     assert partition.start_offset == 6
     acknowledge(partition, "a", 0, 4, RELEASE)
     assert partition.next_offset(SETTINGS) == 10
@@ -209,7 +209,7 @@ def test_records_below_the_log_start_offset_are_dropped() -> None:
 def test_a_deleted_batch_does_not_fail_the_other_acknowledgements_of_the_request() -> None:
     partition = SharePartition(0)
     take(partition, "a", LogBatch(0, 5), LogBatch(5, 10))
-    partition.log_begins_at(6)
+    partition.advance_log_start(6)
     acknowledgements = [Acknowledgement(0, 5, [ACCEPT]), Acknowledgement(5, 10, [RELEASE, ACCEPT, ACCEPT, RELEASE, RELEASE])]
     assert partition.acknowledge("a", acknowledgements, SETTINGS, 0) is not None
     assert partition.durable() == (8, [StateBatch(8, 10, AVAILABLE, 1)])
@@ -242,7 +242,7 @@ def test_random_walk(seed: int) -> None:
             fails = rng.random() < 0.1
             acknowledge(partition, name, offset, offset + 1, kind, now_ms=now_ms, writes=not fails)
             if fails:
-                partition.not_written(partition.version, SETTINGS, now_ms)
+                partition.write_failed(partition.version, SETTINGS, now_ms)
                 continue
             del holder[offset]
             accepted |= {offset} if kind is ACCEPT else set()

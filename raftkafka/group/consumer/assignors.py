@@ -64,13 +64,13 @@ def _uniform_homogeneous(members: Sequence[MemberSubscription], counts: Counts) 
         return {}
     topics = members[0].topics
     quota, extra = divmod(sum(counts[topic] for topic in topics), len(members))
-    had_by_all: set[PartitionKey] = set()
+    previously_assigned: set[PartitionKey] = set()
     for member in members:
-        had_by_all |= member.previous
+        previously_assigned |= member.previous
         yield _us(len(member.previous) // 10)
     free: list[PartitionKey] = []
     for some in _all_partitions(topics, counts):
-        free += [partition for partition in some if partition not in had_by_all]
+        free += [partition for partition in some if partition not in previously_assigned]
         yield _us(len(some))
     kept: dict[str, list[PartitionKey]] = {}
     room: dict[str, int] = {}
@@ -181,14 +181,14 @@ class _UniformHeterogeneous:
         heapq.heapify(most)
         moves = 0
         while most:
-            burden, first_burden, negative = most[0]
+            load, first_load, negative = most[0]
             if not owned.get(-negative):
                 heapq.heappop(most)  # this member has no more partitions of the topic
                 continue
             size, first_size, index = least[0]
-            if -burden - size <= 1:
+            if -load - size <= 1:
                 break
-            heapq.heapreplace(most, (burden + 1, first_burden, negative))
+            heapq.heapreplace(most, (load + 1, first_load, negative))
             heapq.heapreplace(least, (size + 1, first_size, index))
             self._give(owned[-negative].pop(), index)
             moves += 1

@@ -173,13 +173,13 @@ def _read_current_assignment(key: Any, value: Any) -> Change:
         epoch=value.member_epoch,
         previous_epoch=value.previous_member_epoch,
         state=state,
-        assigned=_held(value.assigned_partitions, value.member_epoch),
-        revoked=_held(value.partitions_pending_revocation, value.member_epoch),
+        assigned=_assignment_epochs(value.assigned_partitions, value.member_epoch),
+        revoked=_assignment_epochs(value.partitions_pending_revocation, value.member_epoch),
     )
     return CurrentAssignmentChange(key.member_id, current_assignment)
 
 
-def _held(topics: Iterable[Any], member_epoch: int) -> dict[PartitionKey, int]:
+def _assignment_epochs(topics: Iterable[Any], member_epoch: int) -> dict[PartitionKey, int]:
     """Returns the assignment epoch of each partition. Records from before KIP-1251 have none, so the member epoch is used instead."""
     held: dict[PartitionKey, int] = {}
     for topic in topics:

@@ -49,7 +49,7 @@ def join(
     """Handles JoinGroup. Raises `ApiError` to reject the request."""
     protocols = tuple((protocol.name, bytes(protocol.metadata)) for protocol in request.protocols)
     member_id = request.member_id or table.new_member_id(request.group_instance_id or context.client_id or "")
-    subscription = _accepted(table, group, member_id, request, protocols)
+    subscription = _validated_subscription(table, group, member_id, request, protocols)
     owned, newcomer = _owned(subscription, table.topics), pending_member_key(group.group_id, member_id)
     if not request.member_id and request.group_instance_id is None and context.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:
         if owned:  # some clients keep their partitions after they lose their member id
@@ -95,7 +95,7 @@ def join(
     start_sync_timer(table, table.consumers[group.group_id], member_id, instant)
 
 
-def _accepted(
+def _validated_subscription(
     table: GroupTable, group: ConsumerGroup, member_id: str, request: JoinGroupRequest, protocols: tuple[tuple[str, bytes], ...]
 ) -> ConsumerProtocolSubscription:
     """Returns the member's subscription. Raises INCONSISTENT_GROUP_PROTOCOL if the member is not compatible with the group."""

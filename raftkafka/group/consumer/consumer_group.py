@@ -27,7 +27,7 @@ from raftkafka.group.consumer.changes import Change, CurrentAssignmentChange, Re
 from raftkafka.group.consumer.values import CurrentAssignment, Member, ResolvedRegex
 from raftkafka.group.modern.changes import EpochChange, MemberChange, TargetChange, TargetEpochChange, put_or_remove
 from raftkafka.group.modern.draft import Draft
-from raftkafka.group.modern.pace import Pace
+from raftkafka.group.modern.pacing import Pacing
 from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, NO_PARTITIONS, Partitions
 
 NO_ASSIGNMENT = CurrentAssignment()
@@ -55,7 +55,7 @@ class ConsumerGroup:
     targets: dict[str, Partitions] = attrs.field(factory=dict)
     current_assignments: dict[str, CurrentAssignment] = attrs.field(factory=dict)
     regexes: dict[str, ResolvedRegex] = attrs.field(factory=dict)
-    pace: Pace = attrs.field(factory=Pace, eq=False, repr=False)
+    pacing: Pacing = attrs.field(factory=Pacing, eq=False, repr=False)
     _owners: dict[PartitionKey, str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
     _shares_owners: bool = attrs.field(default=False, init=False, eq=False, repr=False)
     """Whether a copy of the group may share `_owners`, which must then be copied before it is changed."""
@@ -74,7 +74,7 @@ class ConsumerGroup:
             targets=dict(self.targets),
             current_assignments=dict(self.current_assignments),
             regexes=dict(self.regexes),
-            pace=self.pace,
+            pacing=self.pacing,
         )
         copy._owners, copy._static_members, copy._topics = self.owners, self._static_members, self._topics
         copy._shares_owners = self._shares_owners = True
@@ -169,9 +169,9 @@ class ConsumerGroup:
 
     def subscribed_topics_of(self, member: Member) -> frozenset[str]:
         """Returns the topics that a member subscribes to, by name or through its regular expression if that has been resolved."""
-        return self._wanted(member.topics, member.regex)
+        return self._resolve_subscription(member.topics, member.regex)
 
-    def _wanted(self, topics: tuple[str, ...], regex: str) -> frozenset[str]:
+    def _resolve_subscription(self, topics: tuple[str, ...], regex: str) -> frozenset[str]:
         resolved = self.regexes.get(regex) if regex else None
         return frozenset(topics) if resolved is None else frozenset((*topics, *resolved.topics))
 
@@ -181,7 +181,7 @@ class ConsumerGroup:
         if self._topics is None:
             self._topics = Counter()
             for subscription, count in Counter((member.topics, member.regex) for member in self.members.values()).items():
-                self._topics.update(dict.fromkeys(self._wanted(*subscription), count))
+                self._topics.update(dict.fromkeys(self._resolve_subscription(*subscription), count))
         return self._topics
 
     def is_subscribed_to(self, topic: str) -> bool:

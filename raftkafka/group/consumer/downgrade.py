@@ -68,8 +68,8 @@ def is_large_downgrade(group: ConsumerGroup) -> bool:
 
 def start_downgrade_task(table: GroupTable, group: ConsumerGroup, reason: str) -> None:
     """Starts the background task that downgrades a large group, unless it is already running."""
-    if not group.pace.is_converting:
-        group.pace.is_converting = True
+    if not group.pacing.is_converting:
+        group.pacing.is_converting = True
         table.run_task(_downgrade_in_steps(table, group, reason))
 
 
@@ -86,7 +86,7 @@ def _downgrade_in_steps(table: GroupTable, group: ConsumerGroup, reason: str) ->
     except ApiError as error:
         table.report_write_failure(group.group_id, error)  # the next heartbeat starts the conversion again
     finally:
-        group.pace.is_converting = False
+        group.pacing.is_converting = False
 
 
 def convert_to_classic(

@@ -30,7 +30,7 @@ from raftkafka.group.consumer.upgrade import retire_classic_group
 from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, CurrentAssignment, Member
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.changes import MemberChange, TargetChange
-from raftkafka.group.modern.heartbeat import adopt_pace, write_draft
+from raftkafka.group.modern.heartbeat import adopt_pacing, write_draft
 from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, JOIN_EPOCH, Partitions
 from raftkafka.security.authorizer import Client
 
@@ -84,11 +84,11 @@ def update_member(
     resubscribes = before is None or (before.topics, before.regex) != (member.topics, member.regex)
     regex_changed = bool(member.regex) and resolve_regex(draft, member.regex, table.topics, client, instant)
     refresh_group_epoch(draft, table.topics, changed=resubscribes or regex_changed)
-    may_assign = member.classic is not None or group.pace.may_assign(settings, members=len(group.members), now_ms=instant.now_ms)
+    may_assign = member.classic is not None or group.pacing.may_assign(settings, members=len(group.members), now_ms=instant.now_ms)
     if group.epoch > group.target_epoch and may_assign:
         if not is_large(group, table.topics):
             assign(draft, settings, table.topics, instant)
-            group.pace.assigned_ms = instant.now_ms
+            group.pacing.assigned_ms = instant.now_ms
         elif group.target_epoch <= INITIAL_GROUP_EPOCH and not any(group.targets.values()):
             assign_nothing(draft, instant)
     current_assignment = group.current_assignment(member_id)
@@ -106,7 +106,7 @@ def update_member(
     after = reconcile(current_assignment, target_assignment)
     if (after is not current_assignment and after != current_assignment) or member_id not in group.current_assignments:
         draft.put(CurrentAssignmentChange(member_id, after))
-        group.pace.changed_ms = instant.now_ms
+        group.pacing.changed_ms = instant.now_ms
     return after
 
 
@@ -121,7 +121,7 @@ def write(table: GroupTable, draft: ConsumerDraft, member_id: str, committed: Co
     if draft.changes:
         retire_classic_group(table, group_id)
     group = table.consumers[group_id]
-    adopt_pace(table, group, draft)
+    adopt_pacing(table, group, draft)
     for other in gone:
         cancel_timers(table, group_id, other)
     start_session_timer(table, group, member_id, instant)
@@ -131,6 +131,6 @@ def write(table: GroupTable, draft: ConsumerDraft, member_id: str, committed: Co
         update_revocation_timer(table, group, member_id, instant)
     if is_assigned:
         report_assigned(table, group)
-    is_due = group.epoch > group.target_epoch and group.pace.may_assign(settings, members=len(group.members), now_ms=instant.now_ms)
+    is_due = group.epoch > group.target_epoch and group.pacing.may_assign(settings, members=len(group.members), now_ms=instant.now_ms)
     if is_due and is_large(group, table.topics):
         start_assignment_task(table, group)

@@ -62,7 +62,7 @@ def remove(table: GroupTable, group: ConsumerGroup, member_ids: Sequence[str], r
         if is_to_be_classic:
             start_downgrade_task(table, group, reason)
         table.observe("group-members-gone", group=group.group_id, members=", ".join(member_ids), epoch=draft.group.epoch, reason=reason)
-        group.pace.changed_ms = instant.now_ms
+        group.pacing.changed_ms = instant.now_ms
     for member_id in member_ids:
         cancel_timers(table, group.group_id, member_id)
 

@@ -21,7 +21,7 @@ from raftkafka.group.consumer.leaving import remove_expired_member
 from raftkafka.group.consumer.timer_keys import TimerKey, member_sync_key, rejoin_key, revocation_key
 from raftkafka.group.consumer.values import MemberState
 from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key
-from raftkafka.group.modern.pace import Pace
+from raftkafka.group.modern.pacing import Pacing
 
 
 def start_session_timer(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
@@ -78,5 +78,5 @@ def start_timers_after_load(table: GroupTable, group: ConsumerGroup) -> Work:
         update_revocation_timer(table, group, member_id, table.now())
 
     yield from for_each(sorted(group.members), watch, us_each=2 * US_PER_TIMER)
-    is_settled = group.state is ConsumerGroupState.STABLE
-    group.pace = Pace(changed_ms=None if is_settled else table.now().now_ms)
+    is_stable = group.state is ConsumerGroupState.STABLE
+    group.pacing = Pacing(changed_ms=None if is_stable else table.now().now_ms)

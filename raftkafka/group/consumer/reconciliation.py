@@ -52,7 +52,7 @@ def reconcile(current_assignment: CurrentAssignment, target_assignment: TargetAs
 
 
 def _move_toward_target(current_assignment: CurrentAssignment, target_assignment: TargetAssignment, epoch: int) -> CurrentAssignment:
-    target = _wanted(target_assignment.target, target_assignment.topics)
+    target = _of_subscribed_topics(target_assignment.target, target_assignment.topics)
     kept, revoked = _split(current_assignment.assigned, target)
     if _may_still_own(target_assignment, revoked):
         return _moved(current_assignment, epoch=epoch, state=MemberState.UNREVOKED_PARTITIONS, assigned=kept, revoked=revoked)
@@ -74,7 +74,9 @@ def _move_toward_target(current_assignment: CurrentAssignment, target_assignment
 
 def _revoke_unsubscribed(current_assignment: CurrentAssignment, target_assignment: TargetAssignment) -> CurrentAssignment:
     """Revokes the partitions of topics that the member has just unsubscribed from, without waiting for a new target assignment."""
-    kept, unwanted = _split(current_assignment.assigned, _wanted(current_assignment.assigned.keys(), target_assignment.topics))
+    kept, unwanted = _split(
+        current_assignment.assigned, _of_subscribed_topics(current_assignment.assigned.keys(), target_assignment.topics)
+    )
     if not unwanted:
         return current_assignment
     revoked = {**current_assignment.revoked, **unwanted}
@@ -83,7 +85,7 @@ def _revoke_unsubscribed(current_assignment: CurrentAssignment, target_assignmen
     return attrs.evolve(current_assignment, assigned=kept)
 
 
-def _wanted(partitions: Set[PartitionKey], topics: Set[TopicId | None]) -> Set[PartitionKey]:
+def _of_subscribed_topics(partitions: Set[PartitionKey], topics: Set[TopicId | None]) -> Set[PartitionKey]:
     """Returns the partitions that belong to these topics. The common case, in which all of them do, has a fast path."""
     if topics >= set(map(itemgetter(0), partitions)):
         return partitions

@@ -22,7 +22,7 @@ from raftkafka.group.consumer.values import ResolvedRegex
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.changes import EpochChange, TargetEpochChange
-from raftkafka.group.modern.pace import Resolution
+from raftkafka.group.modern.pacing import Resolution
 from raftkafka.group.modern.target import US_PER_TARGET, assign_in_background, assign_now, update_group_epoch
 from raftkafka.group.modern.values import Assigning
 from raftkafka.group.settings import ConsumerGroupSettings
@@ -39,7 +39,7 @@ def resolve_regex(draft: ConsumerDraft, regex: str, topics: TopicResolver, clien
     Only topics that the client may DESCRIBE match. Members with the same expression share the result, so they should have the same
     permissions.
     """
-    group, resolutions = draft.group, draft.group.pace.resolutions
+    group, resolutions = draft.group, draft.group.pacing.resolutions
     names, rules = topics.names(), None if client is None else client.authorizer.rules
     resolution = resolutions.get(regex)
     if resolution is None or resolution.names is not names or resolution.rules is not rules:
@@ -64,7 +64,7 @@ def _remove_unused_regexes(draft: ConsumerDraft) -> None:
     group = draft.group
     for regex in sorted(group.regexes.keys() - {member.regex for member in group.members.values()}):
         draft.put(RegexChange(regex, None))
-        group.pace.resolutions.pop(regex, None)
+        group.pacing.resolutions.pop(regex, None)
 
 
 def matching_topics(regex: str, names: Iterable[str]) -> tuple[str, ...]:

@@ -39,7 +39,7 @@ class Upgrade:
         self.is_running = False
         self.rejection: ApiError | None = None
         """The error that stopped the conversion, if any."""
-        self._machine = classic_group
+        self._classic_group = classic_group
         self._generation = classic_group.generation
         self._topics = topics
         self._names = topics.names()
@@ -48,11 +48,11 @@ class Upgrade:
 
     def is_current_for(self, classic_group: ClassicGroup) -> bool:
         """Returns whether this is the same group, still in the same generation, and no topic has been created or deleted."""
-        return classic_group is self._machine and self._generation == classic_group.generation and self._names is self._topics.names()
+        return classic_group is self._classic_group and self._generation == classic_group.generation and self._names is self._topics.names()
 
     def changed_members(self) -> list[str]:
         """Returns the members that are not converted yet, or that have rejoined, been reassigned or left since their conversion."""
-        members = self._machine.members
+        members = self._classic_group.members
         new = [member_id for member_id, member in members.items() if not self._is_known(member)]
         return new + [member_id for member_id in self._seen if member_id not in members]
 
@@ -64,7 +64,7 @@ class Upgrade:
         """Converts all members, and repeats this for members that change in the meantime."""
         self.is_running = True
         try:
-            while self.is_current_for(self._machine) and (changed := self.changed_members()):
+            while self.is_current_for(self._classic_group) and (changed := self.changed_members()):
                 yield from for_each(changed, self._convert_member, us_each=US_PER_MEMBER)
         except ApiError as error:
             self.rejection = error
@@ -73,7 +73,7 @@ class Upgrade:
 
     def _convert_member(self, member_id: str) -> None:
         """Converts one member in its current state. Raises `ApiError` if it cannot be a member of a consumer group."""
-        member = self._machine.members.get(member_id)
+        member = self._classic_group.members.get(member_id)
         if member is None:
             self._seen.pop(member_id, None)
             self._put(*removal_of_member(member_id))
@@ -81,7 +81,7 @@ class Upgrade:
         try:
             self._put(*self._changes(member))
         except DecodeError as error:
-            raise not_a_consumer_group(self._machine, f"the metadata of member {member_id} cannot be converted: {error}") from None
+            raise not_a_consumer_group(self._classic_group, f"the metadata of member {member_id} cannot be converted: {error}") from None
         self._seen[member_id] = member.protocols, member.assignment
 
     def _put(self, *changes: Change) -> None:
@@ -90,8 +90,8 @@ class Upgrade:
             self.records.add(encode(self.group.group_id, change))
 
     def _changes(self, member: ClassicMember) -> Iterable[Change]:
-        subscription = read_subscription(member.protocols[self._machine.protocol or next(iter(member.protocols))])
-        held = frozenset(_partitions_of(member, self._topics, self._machine.protocol))
+        subscription = read_subscription(member.protocols[self._classic_group.protocol or next(iter(member.protocols))])
+        held = frozenset(_partitions_of(member, self._topics, self._classic_group.protocol))
         described = Member(
             instance_id=member.group_instance_id,
             rack_id=subscription.rack_id,
@@ -111,7 +111,7 @@ class Upgrade:
     def remove_duplicate_owners(self) -> None:
         """Keeps each partition only with its first owner, because the leader of a classic group can assign it to several members."""
         taken: set[PartitionKey] = set()
-        for member_id in self._machine.members:
+        for member_id in self._classic_group.members:
             held = self.group.target(member_id)
             if not taken.isdisjoint(held):
                 self._put(*self._assignment_changes(member_id, held - taken))

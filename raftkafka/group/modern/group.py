@@ -7,7 +7,7 @@ from enum import Enum
 from typing import Any, Protocol, TypeVar
 
 from raftkafka.coordinator.records import CoordinatorRecord
-from raftkafka.group.modern.pace import Pace
+from raftkafka.group.modern.pacing import Pacing
 from raftkafka.group.modern.values import Partitions
 
 G = TypeVar("G", bound="ModernGroup")
@@ -24,7 +24,7 @@ class ModernGroup(Protocol):
     """The group epoch for which `targets` was computed."""
     targets: dict[str, Partitions]
     """The target assignment of each member."""
-    pace: Pace
+    pacing: Pacing
 
     @property
     def members(self) -> Mapping[str, object]: ...

@@ -13,7 +13,7 @@ from raftkafka.coordinator.timers import Instant
 from raftkafka.group.group_table import GroupTable, heartbeat_key
 from raftkafka.group.modern.draft import Draft
 from raftkafka.group.modern.group import G, ModernGroup
-from raftkafka.group.modern.pace import Intervals
+from raftkafka.group.modern.pacing import Intervals
 
 RETRY_MS = 1_000
 """The delay before the removal of an expired member is retried after a failed append."""
@@ -49,7 +49,7 @@ def require_member(group: ModernGroup, member_id: str) -> None:
 
 def next_interval_ms(table: GroupTable, group: ModernGroup, settings: Intervals, instant: Instant) -> int:
     """Reserves a slot for a member's next heartbeat, and returns the heartbeat interval for the response."""
-    wanted_ms = group.pace.heartbeat_interval_ms(settings, members=len(group.members), now_ms=instant.now_ms)
+    wanted_ms = group.pacing.heartbeat_interval_ms(settings, members=len(group.members), now_ms=instant.now_ms)
     return table.heartbeat_scheduler.take(instant.now_ms, soonest_ms=wanted_ms, latest_ms=settings.heartbeat_interval_ms)
 
 
@@ -61,10 +61,10 @@ def write_draft(table: GroupTable, draft: Draft[G, Any], committed: Committed, i
         table.after_commit(committed, instant)
 
 
-def adopt_pace(table: GroupTable, group: G, draft: Draft[G, Any]) -> None:
+def adopt_pacing(table: GroupTable, group: G, draft: Draft[G, Any]) -> None:
     """Copies the in-memory state of a written draft to the real group, which the draft's records may just have created."""
-    group.pace = draft.group.pace
-    group.pace.seen_topics = table.topics.version()
+    group.pacing = draft.group.pacing
+    group.pacing.seen_topics = table.topics.version()
 
 
 def expire_member(

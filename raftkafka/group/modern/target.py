@@ -30,7 +30,7 @@ def update_group_epoch(draft: Draft[G, Any], topics: TopicResolver, *, changed: 
     `prune` first removes the entries that such a change may have made obsolete.
     """
     group = draft.group
-    if not changed and group.pace.seen_topics is topics.version():
+    if not changed and group.pacing.seen_topics is topics.version():
         return
     prune()
     seen = metadata_hash(group.topics, topics)
@@ -63,15 +63,15 @@ def assign_in_background(
     can cause an unnecessary move but is safe, because a partition of a consumer group stays with its owner until it is revoked. After a
     failover, the new coordinator computes the targets again. `overhead_us` is added to the estimated time for comparing the targets.
     """
-    if not group.pace.is_assigning:
-        group.pace.is_assigning = True
+    if not group.pacing.is_assigning:
+        group.pacing.is_assigning = True
         table.run_task(_assign_in_steps(table, group, assignor, report, overhead_us))
 
 
 def _assign_in_steps(
     table: GroupTable, group: ModernGroup, assignor: Callable[[], Assigning], report: Callable[[], None], overhead_us: int
 ) -> Work:
-    epoch, pace = group.epoch, group.pace
+    epoch, pacing = group.epoch, group.pacing
     try:
         targets = yield from assignor()
         changes = (change for change in _changed(group, targets) if change.member_id in group.members)
@@ -83,12 +83,12 @@ def _assign_in_steps(
             ]
             table.append([group.record(change) for change in some], lambda error, _: None, table.now())
             yield US_PER_TARGET * len(some)
-        pace.assigned_ms = pace.changed_ms = table.now().now_ms
+        pacing.assigned_ms = pacing.changed_ms = table.now().now_ms
         report()
     except ApiError as error:
         table.report_write_failure(group.group_id, error)  # the next heartbeat starts the task again
     finally:
-        pace.is_assigning = False
+        pacing.is_assigning = False
 
 
 def _changed(group: ModernGroup, targets: Mapping[str, Partitions]) -> list[TargetChange]:

@@ -21,7 +21,7 @@ from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key
 from raftkafka.group.modern.changes import MemberChange, by_topic
 from raftkafka.group.modern.heartbeat import (
-    adopt_pace,
+    adopt_pacing,
     error_response,
     expire_member,
     next_interval_ms,
@@ -84,11 +84,11 @@ def heartbeat(
     if member != before:
         draft.put(MemberChange(member_id, member))
     refresh_group_epoch(draft, table.topics, changed=before is None or before.topics != member.topics)
-    pace, size = draft.group.pace, len(draft.group.members)
-    is_due = draft.group.epoch > draft.group.target_epoch and pace.may_assign(settings, members=size, now_ms=instant.now_ms)
+    pacing, size = draft.group.pacing, len(draft.group.members)
+    is_due = draft.group.epoch > draft.group.target_epoch and pacing.may_assign(settings, members=size, now_ms=instant.now_ms)
     if is_due and not is_large(draft.group):
         assign(draft, table.topics, instant)
-        pace.assigned_ms = pace.changed_ms = instant.now_ms
+        pacing.assigned_ms = pacing.changed_ms = instant.now_ms
     known = draft.group.current_assignment(member_id)
     target = draft.group.targets.get(member_id, frozenset())
     current_assignment = known
@@ -150,7 +150,7 @@ def _write(table: GroupTable, draft: ShareDraft, member_id: str, committed: Comm
     """Writes the draft and restarts the member's session timer. Raises `ApiError`, with no effect, if the append fails."""
     write_draft(table, draft, committed, instant)
     group = table.shares[draft.group.group_id]
-    adopt_pace(table, group, draft)
+    adopt_pacing(table, group, draft)
     start_session_timer(table, group.group_id, member_id, instant)
     initialize_missing(table, group, instant)
 
@@ -165,7 +165,7 @@ def remove(table: GroupTable, group: ShareGroup, member_id: str, reason: str, co
     refresh_group_epoch(draft, table.topics, changed=True)
     table.append(draft.records(), committed, instant)
     table.timers.cancel(heartbeat_key(group.group_id, member_id))
-    group.pace.changed_ms = instant.now_ms
+    group.pacing.changed_ms = instant.now_ms
     table.observe("group-members-gone", group=group.group_id, members=member_id, epoch=group.epoch, reason=reason)
 
 
@@ -189,4 +189,4 @@ def start_timers_after_load(table: GroupTable, group: ShareGroup) -> Work:
         start_session_timer(table, group.group_id, member_id, table.now())
 
     yield from for_each(sorted(group.members), watch, us_each=US_PER_TIMER)
-    group.pace.changed_ms = table.now().now_ms
+    group.pacing.changed_ms = table.now().now_ms

@@ -75,7 +75,7 @@ def initialize(
     epoch = draft.group.epoch
     state_requests = {key: ShareStateRequest(state_epoch=epoch, start_offset=start_offset) for key, start_offset in start_offsets.items()}
 
-    def noted(error: ApiError | None, _: Instant) -> None:
+    def on_intent_committed(error: ApiError | None, _: Instant) -> None:
         if error is not None:
             failed(error)
         else:
@@ -85,7 +85,7 @@ def initialize(
         _record_initialized(current, group_id, results, done, later)
 
     try:
-        table.append(draft.records(), noted, instant)
+        table.append(draft.records(), on_intent_committed, instant)
         table.shares[group_id].is_initializing = True
     except ApiError as error:
         failed(error)
@@ -110,14 +110,14 @@ def _record_initialized(table: GroupTable, group_id: str, results: Results, done
     )
     draft = ShareDraft(group)
     draft.put(StatesChange(states), EpochChange(group.epoch + 1, group.metadata_hash))
-    group.pace.changed_ms = instant.now_ms
+    group.pacing.changed_ms = instant.now_ms
     table.append(draft.records(), lambda error, _: done(error or rejection), instant)
 
 
 def _first_error(results: Results) -> ApiError | None:
     """Returns the first error in the responses, if any."""
-    refused = next((result for result in results.values() if result.error_code is not ErrorCode.NONE), None)
-    return None if refused is None else ApiError(refused.error_code, refused.error_message or "")
+    failed = next((result for result in results.values() if result.error_code is not ErrorCode.NONE), None)
+    return None if failed is None else ApiError(failed.error_code, failed.error_message or "")
 
 
 def delete(
@@ -139,7 +139,7 @@ def delete(
     def failed(error: ApiError) -> None:
         done(error, instant)
 
-    def noted(error: ApiError | None, _: Instant) -> None:
+    def on_intent_committed(error: ApiError | None, _: Instant) -> None:
         if error is not None:
             failed(error)
         else:
@@ -161,13 +161,13 @@ def delete(
     names = {topic_id: table.topics.name_of(topic_id) or "" for topic_id in topics}
     draft = ShareDraft(group)
     draft.put(StatesChange(rest(group.states, deleting={**group.states.deleting, **names})))
-    table.append(draft.records(), noted, instant)
+    table.append(draft.records(), on_intent_committed, instant)
 
 
 def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], None], instant: Instant) -> None:
     """Deletes an empty share group and the state of all its partitions."""
 
-    def told(error: ApiError | None, _: Instant) -> None:
+    def on_deleted(error: ApiError | None, _: Instant) -> None:
         done(ErrorCode.NONE if error is None else client_error(error))
 
     def states_deleted(error: ApiError | None, later: Instant) -> None:
@@ -175,14 +175,14 @@ def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], N
         if error is None and group is not None and group.members:
             error = ApiError(ErrorCode.NON_EMPTY_GROUP)
         if error is not None or group is None:
-            told(error, later)
+            on_deleted(error, later)
             return
         draft = ShareDraft(group)
         draft.put(*group.removal())
         try:
-            table.append(draft.records(), told, later)
+            table.append(draft.records(), on_deleted, later)
         except ApiError as refusal:
-            told(refusal, later)
+            on_deleted(refusal, later)
         else:
             table.observe("groups-deleted", groups=group_id)
 
@@ -193,7 +193,7 @@ def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], N
     try:
         delete(table, group, {*group.states.initializing, *group.states.initialized, *group.states.deleting}, states_deleted, instant)
     except ApiError as error:
-        told(error, instant)
+        on_deleted(error, instant)
 
 
 def _missing(group: ShareGroup, topics: TopicResolver) -> dict[TopicId, TopicStates]:

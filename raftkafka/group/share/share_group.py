@@ -17,7 +17,7 @@ import attrs
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.group.modern.changes import EpochChange, MemberChange, TargetChange, TargetEpochChange, put_or_remove
 from raftkafka.group.modern.draft import Draft
-from raftkafka.group.modern.pace import Pace
+from raftkafka.group.modern.pacing import Pacing
 from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, Partitions
 from raftkafka.group.share.changes import Change, ShareAssignmentChange, StatesChange, encode
 from raftkafka.group.share.values import Member, PartitionStates, ShareAssignment
@@ -32,7 +32,7 @@ class ShareGroupState(enum.Enum):
 
 @attrs.define
 class ShareGroup:
-    """The replicated state of a share group. Only `pace` and `is_initializing` are not replicated."""
+    """The replicated state of a share group. Only `pacing` and `is_initializing` are not replicated."""
 
     group_id: str
     epoch: int = INITIAL_GROUP_EPOCH
@@ -43,7 +43,7 @@ class ShareGroup:
     targets: dict[str, Partitions] = attrs.field(factory=dict)
     assignments: dict[str, ShareAssignment] = attrs.field(factory=dict)
     states: PartitionStates = attrs.field(factory=PartitionStates)
-    pace: Pace = attrs.field(factory=Pace, eq=False, repr=False)
+    pacing: Pacing = attrs.field(factory=Pacing, eq=False, repr=False)
     is_initializing: bool = attrs.field(default=False, eq=False, repr=False)
     """Whether an initialization request to the share coordinator is in flight."""
 

@@ -92,7 +92,7 @@ def known_to_its_coordinator(
         if not (is_decided and has_marker) and (epochs_later == 0 or (epochs_later == 1 and is_decided)):
             return None
     where, who = f"{place.topic}-{place.partition}", f"producer {header.producer_id}/{header.producer_epoch}"
-    known = "unknown producer" if transaction is None else f"{transaction.status.shown}, epoch {transaction.producer_epoch}"
+    known = "unknown producer" if transaction is None else f"{transaction.status.display_name}, epoch {transaction.producer_epoch}"
     return Breach(f"{where}: the batch at offset {header.base_offset} is in a transaction unknown to the coordinator", known, who)
 
 

@@ -39,7 +39,7 @@ class Resolution:
 
 
 @attrs.define
-class Pace:
+class Pacing:
     """The in-memory state that the coordinator keeps for a group in addition to its records."""
 
     changed_ms: int | None = None

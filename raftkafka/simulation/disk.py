@@ -292,7 +292,7 @@ class SimDisk:
             self._change(_Entry(parent, name, node, None))
 
     def space(self, path: str) -> tuple[int, int]:
-        """Returns (total bytes, usable bytes). A value of -1 means that there is no limit."""
+        """Returns (total bytes, usable bytes). A value of -1 means unknown, which it is unless a fault sets a limit."""
         self.raise_if_failed(path)
         return -1, -1 if self.capacity_bytes is None else self.capacity_bytes
 

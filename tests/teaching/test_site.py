@@ -75,7 +75,7 @@ def test_a_link_switches_a_rule_off_and_shows_the_violation_at_its_moment(site: 
     plan = ";".join(map(str, script.plan.faults))  # as somebody would type it
     with opened(f"{site}#seed={script.seed}&profile={script.profile}&break={example.rule.value}&set={settings}&plan={plan}") as page:
         expect(page.locator("#verdict")).to_have_text("broken", timeout=COMPUTES_MS)
-        expect(page.locator("#story")).to_contain_text("A batch of a producer that comes again is not appended again.")
+        expect(page.locator("#story")).to_contain_text("The leader uses sequence numbers to detect a retried batch")
         assert page.evaluate("film.moment.at > 0 && state.cursor === film.moment.at")
 
 

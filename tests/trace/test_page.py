@@ -36,7 +36,7 @@ def address(tmp_path_factory: pytest.TempPathFactory) -> str:
 def test_it_opens_on_the_decisive_moment_with_the_rule_beside_it(address: str) -> None:
     with opened(address) as page:
         expect(page.locator("#verdict")).to_have_text("broken")
-        expect(page.locator("#story")).to_contain_text("A batch of a producer that comes again is not appended again.")
+        expect(page.locator("#story")).to_contain_text("The leader uses sequence numbers to detect a retried batch")
         leads = page.evaluate("model.leaderAt('records-1', state.cursor).who")
         ends = page.evaluate("who => [-1, 0].map((us) => model.stateAt('records-1', who, state.cursor + us).end)", leads)
         (offset,) = re.findall(r"at offset (\d+)", read(Rule.CHECK_SEQUENCE).text)

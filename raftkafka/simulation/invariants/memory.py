@@ -55,7 +55,7 @@ Disk = tuple[NodeId, bytes]
 class RaftView(NamedTuple):
     """A snapshot of a Raft node.
 
-    The `stable_...` fields describe state that is known to be durable. On a leader, `matches` holds the match offsets of the other voters.
+    The `durable_...` fields describe state that is known to be on disk. On a leader, `matches` holds the match offsets of the other voters.
     `voters` is the node's current voter set, which was introduced by the entry at offset `last_change`.
     """
 

@@ -87,10 +87,10 @@ class SimCluster:
         """Acts like kafka-storage format: --initial-controllers for the initial nodes, --no-initial-controllers for all others."""
         founding = erasures == 0 and node_id in self._initial_nodes
         voters = {
-            NodeId(founder): Voter(
-                directory_id=self._directory_ids[founder], endpoints=((CONTROLLER_LISTENER, f"n{founder}", CONTROLLER_PORT),)
+            NodeId(voter_id): Voter(
+                directory_id=self._directory_ids[voter_id], endpoints=((CONTROLLER_LISTENER, f"n{voter_id}", CONTROLLER_PORT),)
             )
-            for founder in (self._initial_nodes if founding else ())
+            for voter_id in (self._initial_nodes if founding else ())
         }
         disk.make_dir(METADATA_DIR)
         disk.replace_file(f"{METADATA_DIR}/{INITIAL_VOTERS_FILE}", encode_initial_voters(voters))

@@ -27,7 +27,7 @@ class CpuTime:
     def __init__(self, *, heap: EventHeap, disk: SimDisk, slices: Slices | None) -> None:
         self._heap = heap
         self._disk = disk
-        self._slices = slices
+        self._scheduler = slices
         self._cooperative_us = 0
         self._moved_bytes = disk.moved_bytes
         self.longest_cooperative_us = 0
@@ -39,15 +39,15 @@ class CpuTime:
         """Returns how long the node stays busy with the work done since the last call, multiplied by `slowness`, or 0 if that is
         negligible.
         """
-        sliced_us = self._slices.spent_us if self._slices is not None else 0
+        cooperative_us = self._scheduler.spent_us if self._scheduler is not None else 0
         moved_bytes = self._disk.moved_bytes
-        if sliced_us == self._cooperative_us and moved_bytes == self._moved_bytes:
+        if cooperative_us == self._cooperative_us and moved_bytes == self._moved_bytes:
             return 0
-        if sliced_us != self._cooperative_us:
-            self.longest_cooperative_us = max(self.longest_cooperative_us, sliced_us - self._cooperative_us)
+        if cooperative_us != self._cooperative_us:
+            self.longest_cooperative_us = max(self.longest_cooperative_us, cooperative_us - self._cooperative_us)
         # A cooperative task's reported cost includes the bytes that it reads, and it often reads ahead for later steps.
-        cost_us = sliced_us - self._cooperative_us or (moved_bytes - self._moved_bytes) // BYTES_PER_US
-        self._cooperative_us, self._moved_bytes = sliced_us, moved_bytes
+        cost_us = cooperative_us - self._cooperative_us or (moved_bytes - self._moved_bytes) // BYTES_PER_US
+        self._cooperative_us, self._moved_bytes = cooperative_us, moved_bytes
         now_us = self._heap.now_us
         self._done_us = max(self._done_us, now_us) + cost_us * slowness
         busy_us = self._done_us - now_us

@@ -43,9 +43,9 @@ class RunRecorder:
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._reel = TraceBuffer(list(world.machines))
+        self._buffer = TraceBuffer(list(world.machines))
         self._states = ReplicaStates(world)
-        self._narrator = Narrator(world, self._reel.event)
+        self._narrator = Narrator(world, self._buffer.event)
         self._reader = MessageReader(self._states.topic_name)
         self._in_flight: dict[tuple[int, str], deque[tuple[bytes, list[list[int]]]]] = {}
 
@@ -53,7 +53,7 @@ class RunRecorder:
         if who in self._world.machines:
             for words, state in MACHINE_STATES.items():
                 if text.startswith(words):
-                    self._reel.machine(self._world.now_us, who, state)
+                    self._buffer.machine(self._world.now_us, who, state)
         self._narrator.line(who, text)
 
     def observed(self, who: str, what: Observed) -> None:
@@ -63,7 +63,7 @@ class RunRecorder:
         if data is None:
             return
         now_us = self._world.now_us
-        rows = [self._reel.message(now_us, source, target, message) for message in self._reader.read(connection, source, data)]
+        rows = [self._buffer.message(now_us, source, target, message) for message in self._reader.read(connection, source, data)]
         self._in_flight.setdefault((connection, source), deque()).append((data, rows))
 
     def arrived(self, connection: int, source: str, target: str, data: bytes) -> None:
@@ -72,21 +72,21 @@ class RunRecorder:
             sent, rows = under_way.popleft()
             if sent is data:
                 for row in rows:
-                    self._reel.arrived(row, self._world.now_us)
+                    self._buffer.arrived(row, self._world.now_us)
                 return
 
     def processed(self, who: str, node: NodePort) -> None:
         for change in self._states.changes(who, node):
-            self._reel.replica(self._world.now_us, change)
+            self._buffer.replica(self._world.now_us, change)
             self._narrator.changed(change)
 
     def more(self) -> dict[str, Any]:
         """Returns the data recorded since the previous call, for a page that displays a run in progress."""
-        return {**self._reel.more(), "end_us": self._world.now_us}
+        return {**self._buffer.more(), "end_us": self._world.now_us}
 
     def content(self, result: Result, broken_rules: Sequence[Rule] = ()) -> dict[str, Any]:
         """Returns the complete data for the viewer page."""
-        recorded = self._reel.content(end_us=self._world.now_us, faults=self.faults(result.plan, result.profile.drawn(result.seed)))
+        recorded = self._buffer.content(end_us=self._world.now_us, faults=self.faults(result.plan, result.profile.drawn(result.seed)))
         return {**recorded, **outcome_of(recorded, result, broken_rules)}
 
     def faults(self, plan: FaultPlan, profile: Profile) -> list[list[Any]]:

@@ -130,6 +130,6 @@ def quorum() -> RaftMemory:
     for node_id in (N1, N2, N3):
         memory.directories[node_id] = DIRECTORY
         memory.durable[node_id, DIRECTORY] = (2, 1)
-        memory.stable_votes[node_id, DIRECTORY] = (1, N1)
+        memory.durable_votes[node_id, DIRECTORY] = (1, N1)
         memory.views[node_id] = voter(node_id)
     return memory

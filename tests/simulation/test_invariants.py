@@ -319,11 +319,11 @@ CASES: dict[str, tuple[Call, Call]] = {
     ),
     "Q11": (
         lambda: raft.one_durable_vote(candidate, D2, quorum()),
-        lambda: raft.one_durable_vote(candidate, D2, with_(quorum(), stable_votes={D2: (0, None)})),
+        lambda: raft.one_durable_vote(candidate, D2, with_(quorum(), durable_votes={D2: (0, None)})),
     ),
     "Q11a": (
         lambda: raft.elected_by_durable_votes(voter(role=LEADER_ROLE), quorum()),
-        lambda: raft.elected_by_durable_votes(voter(role=LEADER_ROLE), with_(quorum(), stable_votes={D1: (1, N1)})),
+        lambda: raft.elected_by_durable_votes(voter(role=LEADER_ROLE), with_(quorum(), durable_votes={D1: (1, N1)})),
     ),
     "Q12": (
         lambda: raft.commit_own_epoch(voter(role=LEADER_ROLE, high_watermark=1), voter(role=LEADER_ROLE)),

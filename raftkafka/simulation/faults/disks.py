@@ -164,9 +164,9 @@ def flip_bit(world: World, fault: Fault) -> Undo:
     rng = random.Random(fault.amount)
     paths = [f"{LOG_DIR}/{name}" for name in machine.disk.list_dir(LOG_DIR) if name not in KEPT_BY_WIPE]
     logs = [f"{path}/{file}" for path in paths for file in machine.disk.list_dir(path) if file.endswith(LOG_SUFFIX)]
-    soft = [(path, start, end) for path in logs for start, end in [_scanned_range(machine.disk, path)] if start < end]
-    if soft:
-        path, start, end = rng.choice(soft)
+    candidates = [(path, start, end) for path in logs for start, end in [_scanned_range(machine.disk, path)] if start < end]
+    if candidates:
+        path, start, end = rng.choice(candidates)
         position = _detectable_position(machine.disk.read_file(path), rng.randrange(start, end))
         machine.disk.flip_bit(path, position, rng.randrange(8))
         world.trace.line(fault.node, f"a bit of {path} flips at {position}")

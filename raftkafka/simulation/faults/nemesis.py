@@ -73,7 +73,7 @@ class Nemesis:
     def __init__(self, world: World, plan: FaultPlan, *, on_change: Callable[[Fault, str], None] = lambda fault, phase: None) -> None:
         self.plan = plan
         self._world = world
-        self._told = on_change
+        self._on_change = on_change
         self._active: dict[int, tuple[Fault, Undo]] = {}
         self._scheduled: list[Event] = []
         for number, fault in enumerate(plan.faults):
@@ -91,7 +91,7 @@ class Nemesis:
 
     def _begin(self, number: int, fault: Fault) -> None:
         self._world.trace.line(fault.node, f"fault begins: {fault}")
-        self._told(fault, "begin")
+        self._on_change(fault, "begin")
         if any(not self._world.machines[name].in_service for name in fault.machines):
             self._world.trace.line(fault.node, f"skips {fault.kind.value}: the machine is out of service")
             self._active[number] = fault, lambda: None
@@ -103,5 +103,5 @@ class Nemesis:
         if standing is not None:
             fault, undo = standing
             self._world.trace.line(fault.node, f"fault ends: {fault}")
-            self._told(fault, "end")
+            self._on_change(fault, "end")
             undo()

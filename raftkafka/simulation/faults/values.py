@@ -265,8 +265,8 @@ class Fault:
             raise UnknownFault(f"{line.strip()!r}: {kind.value} needs a second machine")
         if traits.is_cluster_wide != (node == ALL):
             raise UnknownFault(f"{line.strip()!r}: the target of {kind.value} must be {ALL if traits.is_cluster_wide else 'one machine'}")
-        if traits.has_setting and (refusal := setting_error(setting)):
-            raise UnknownFault(f"{line.strip()!r}: {refusal}")
+        if traits.has_setting and (reason := setting_error(setting)):
+            raise UnknownFault(f"{line.strip()!r}: {reason}")
         return cls(at_ms=_parse_int(at), duration_ms=_parse_int(duration), kind=kind, node=node, peer=peer, amount=amount, setting=setting)
 
 

@@ -47,15 +47,15 @@ def live_leader_is_replaced(
 
 
 @invariant("B3", "move-cooldown")
-def move_cooldown(name: str, resting_ms: int, cooldown_ms: int) -> Breach | None:
+def move_cooldown(name: str, elapsed_ms: int, cooldown_ms: int) -> Breach | None:
     """A controller waits for leader.rebalance.load.cooldown.ms between two load-based leadership moves of the same partition.
 
     Hazard: leadership oscillates, and clients must rediscover the leader each time.
     Source: docs/operate/balancing.md.
     """
-    if resting_ms >= cooldown_ms:
+    if elapsed_ms >= cooldown_ms:
         return None
-    return Breach(f"{name} had two load-based moves within {resting_ms} ms", f"cooldown {cooldown_ms} ms", f"{resting_ms} ms")
+    return Breach(f"{name} had two load-based moves within {elapsed_ms} ms", f"cooldown {cooldown_ms} ms", f"{elapsed_ms} ms")
 
 
 @invariant("B4", "rounds-are-bounded")

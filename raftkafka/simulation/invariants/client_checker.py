@@ -55,9 +55,9 @@ class ClientChecker:
     def committed_read(self, slot: Slot, last_offset: int) -> None:
         """Checks the last offset that a `read_committed` consumer has received."""
         partition = self.partition(key_of(slot))
-        stable_end = self._producers.stable_end(partition.key) if partition is not None else None
-        if stable_end is not None:
-            transactions.held_at_open_transactions(key_of(slot), last_offset, stable_end)
+        last_stable_offset = self._producers.last_stable_offset(partition.key) if partition is not None else None
+        if last_stable_offset is not None:
+            transactions.held_at_open_transactions(key_of(slot), last_offset, last_stable_offset)
 
     def commits_known(self) -> int:
         """Returns the number of offset commits so far. A request sent now must not return an offset that these have overwritten."""

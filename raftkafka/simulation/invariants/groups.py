@@ -157,9 +157,9 @@ def group_state_matches_log(partition: int, node_id: int, live: GroupState, repl
         if live.groups.get(group_id) != replayed.groups.get(group_id) or (group_id in live.groups) != (group_id in replayed.groups):
             text = f"n{node_id}'s state of group {group_id} differs from __consumer_offsets-{partition}"
             return Breach(text, f"log: {replayed.groups.get(group_id)}"[:400], f"live: {live.groups.get(group_id)}"[:400])
-        mine, others = live.offsets(group_id), replayed.offsets(group_id)
-        if mine != others:
-            differing = [slot for slot in dict.fromkeys((*mine, *others)) if mine.get(slot) != others.get(slot)]
+        in_memory, others = live.offsets(group_id), replayed.offsets(group_id)
+        if in_memory != others:
+            differing = [slot for slot in dict.fromkeys((*in_memory, *others)) if in_memory.get(slot) != others.get(slot)]
             text = f"n{node_id}'s offset of group {group_id} for {differing[0]} differs from __consumer_offsets-{partition}"
-            return Breach(text, f"log: {others.get(differing[0])}", f"live: {mine.get(differing[0])}")
+            return Breach(text, f"log: {others.get(differing[0])}", f"live: {in_memory.get(differing[0])}")
     return None

@@ -91,9 +91,9 @@ class RaftView(NamedTuple):
     def __str__(self) -> str:
         vote = f", voted for {self.voted_for}" if self.voted_for is not None else ""
         log = f"log [{self.log_start_offset}, {self.log_end_offset}) to epoch {self.last_epoch}"
-        stable = f"durable to {self.durable_end_offset}, vote {self.durable_vote}"
+        durable = f"durable to {self.durable_end_offset}, vote {self.durable_vote}"
         role = type(self.role).__name__.lower()
-        return f"n{self.node_id} {role} in epoch {self.epoch}{vote}: {log}, committed {self.high_watermark}, {stable}"
+        return f"n{self.node_id} {role} in epoch {self.epoch}{vote}: {log}, committed {self.high_watermark}, {durable}"
 
 
 @attrs.define(eq=False)
@@ -228,7 +228,7 @@ class RaftMemory:
     """
     written_epochs: dict[Disk, dict[int, int]] = attrs.field(factory=dict)
     """The epoch of each entry that was last seen in each disk's log, whether durable or not."""
-    stable_votes: dict[Disk, tuple[int, NodeId | None]] = attrs.field(factory=dict)
+    durable_votes: dict[Disk, tuple[int, NodeId | None]] = attrs.field(factory=dict)
     transfers: dict[int, NodeId] = attrs.field(factory=dict)
     """The target of each leadership transfer, by the epoch of the leader that started it."""
 
@@ -245,7 +245,7 @@ class RaftMemory:
         node_id, directory = voter
         return node_id, self.directories.get(node_id, b"") if directory is None else directory
 
-    def stable_end(self, voter: Voter) -> int:
+    def durable_end(self, voter: Voter) -> int:
         """Returns the durable end offset of a voter's log."""
         return self.durable.get(self.disk_of(voter), (0, 0))[0]
 

@@ -72,11 +72,11 @@ class LogMirror:
         for segment in log.segments:
             data, position = self._disk.peek(segment.log_path), 0
             while position + HEADER_SIZE <= len(data):
-                batch, size_bytes, is_whole = _header(data, position)
+                batch, size_bytes, is_plausible = _header(data, position)
                 follows = not self.batches or (
                     batch.base_offset == self.batches[-1].next_offset or (not is_dense and batch.base_offset > self.batches[-1].next_offset)
                 )
-                if not (is_whole and follows and _has_valid_checksum(data, position, size_bytes, batch.crc)):
+                if not (is_plausible and follows and _has_valid_checksum(data, position, size_bytes, batch.crc)):
                     return
                 self.batches.append(batch)
                 self._bases.append(batch.base_offset)
@@ -127,10 +127,10 @@ class LogMirror:
     def _read(self, segment: LogSegment, data: bytearray) -> None:
         position, end = self._position, segment.size_bytes
         while position + HEADER_SIZE <= end:
-            batch, size_bytes, is_whole = _header(data, position)
-            if self.damaged is None and not (is_whole and _has_valid_checksum(data, position, size_bytes, batch.crc)):
+            batch, size_bytes, is_plausible = _header(data, position)
+            if self.damaged is None and not (is_plausible and _has_valid_checksum(data, position, size_bytes, batch.crc)):
                 self.damaged = batch
-            if not is_whole:
+            if not is_plausible:
                 break
             self.batches.append(batch)
             self._bases.append(batch.base_offset)

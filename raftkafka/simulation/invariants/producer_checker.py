@@ -38,7 +38,7 @@ class ProducerChecker:
         self._bumps_epoch_per_transaction = bumps_epoch_per_transaction
         self._logs: dict[PartitionKey, _Log] = {}
 
-    def stable_end(self, key: PartitionKey) -> int | None:
+    def last_stable_offset(self, key: PartitionKey) -> int | None:
         """Returns the last stable offset, or None if the log was not observed from offset 0."""
         log = self._logs.get(key)
         if log is None or log.start_offset > 0:

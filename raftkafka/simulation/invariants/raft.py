@@ -106,10 +106,10 @@ def majority_holds_committed(view: RaftView, memory: RaftMemory) -> Breach | Non
     Source: the Raft paper, 5.3; Kafka's RaftEventSimulationTest.
     """
     end_offset = len(memory.committed)
-    holding = [voter for voter in memory.voters if memory.stable_end(voter) >= end_offset]
+    holding = [voter for voter in memory.voters if memory.durable_end(voter) >= end_offset]
     if len(holding) >= memory.majority:
         return None
-    ends = ", ".join(f"n{voter[0]} to {memory.stable_end(voter)}" for voter in memory.voters)
+    ends = ", ".join(f"n{voter[0]} to {memory.durable_end(voter)}" for voter in memory.voters)
     text = f"the {end_offset} committed entries are durable on only {len(holding)} voters"
     return Breach(text, f"durable logs: {ends}", str(view))
 
@@ -189,12 +189,12 @@ def one_durable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> B
     if first != candidate.node_id:
         text = f"n{node_id} voted for n{first} and for n{candidate.node_id} in epoch {epoch}"
         return Breach(text, str(memory.views.get(node_id)), str(candidate))
-    stable_epoch, durable_vote = memory.stable_votes.get(disk, (0, None))
-    is_stable = stable_epoch > epoch or (stable_epoch == epoch and durable_vote == candidate.node_id)
-    if is_stable or (len(candidate.voters) == 1 and node_id == candidate.node_id):
+    durable_epoch, durable_vote = memory.durable_votes.get(disk, (0, None))
+    is_durable = durable_epoch > epoch or (durable_epoch == epoch and durable_vote == candidate.node_id)
+    if is_durable or (len(candidate.voters) == 1 and node_id == candidate.node_id):
         return None
     text = f"n{candidate.node_id} counted a vote from n{node_id} in epoch {epoch} that is not durable"
-    return Breach(text, f"n{node_id}: durable vote {(stable_epoch, durable_vote)}", str(candidate))
+    return Breach(text, f"n{node_id}: durable vote {(durable_epoch, durable_vote)}", str(candidate))
 
 
 @invariant("Q11a", "elected-by-stable-votes")
@@ -206,7 +206,7 @@ def elected_by_durable_votes(view: RaftView, memory: RaftMemory) -> Breach | Non
     """
     if len(view.voters) == 1:
         return None
-    votes_of = {voter[0]: memory.stable_votes.get(memory.disk_of(voter), (0, None)) for voter in view.voters}
+    votes_of = {voter[0]: memory.durable_votes.get(memory.disk_of(voter), (0, None)) for voter in view.voters}
     supporters = [node_id for node_id, vote in votes_of.items() if vote[0] > view.epoch or vote == (view.epoch, view.node_id)]
     if len(supporters) >= view.majority:
         return None
@@ -243,11 +243,11 @@ def vote_for_the_up_to_date(voter: RaftView, memory: RaftMemory) -> Breach | Non
     """
     if voter.voted_for is None or voter.voted_for == voter.node_id:
         return None
-    asked = memory.candidates.get((voter.epoch, voter.voted_for))
-    if asked is None or asked >= (voter.last_epoch, voter.log_end_offset):
+    candidate_log = memory.candidates.get((voter.epoch, voter.voted_for))
+    if candidate_log is None or candidate_log >= (voter.last_epoch, voter.log_end_offset):
         return None
     text = f"n{voter.node_id} voted for n{voter.voted_for}, whose log is less up to date than its own"
-    return Breach(text, f"n{voter.voted_for} requested votes with last epoch {asked[0]}, end offset {asked[1]}", str(voter))
+    return Breach(text, f"n{voter.voted_for} requested votes with last epoch {candidate_log[0]}, end offset {candidate_log[1]}", str(voter))
 
 
 @invariant("Q13a", "no-votes-while-a-leader-lives")
@@ -319,9 +319,9 @@ def match_offsets_are_durable(view: RaftView, memory: RaftMemory) -> Breach | No
         other = memory.views.get(node_id)
         if other is None or other.epoch > view.epoch:
             continue
-        stable = memory.stable_end((node_id, directory_of.get(node_id)))
-        if match_offset > stable:
-            text = f"n{view.node_id} counted {match_offset} entries on n{node_id}, but only {stable} are durable there"
+        durable = memory.durable_end((node_id, directory_of.get(node_id)))
+        if match_offset > durable:
+            text = f"n{view.node_id} counted {match_offset} entries on n{node_id}, but only {durable} are durable there"
             return Breach(text, str(other), str(view))
     return None
 

@@ -92,7 +92,7 @@ class RaftChecker:
         if before is None:
             self._check_restart(view, log)
         memory.views[node_id] = view
-        memory.stable_votes[view.disk] = view.durable_vote
+        memory.durable_votes[view.disk] = view.durable_vote
         self._note_durable(view, log)
         raft.election_safety(view, memory)
         self._check_log(view, log)
@@ -130,25 +130,25 @@ class RaftChecker:
         durable = memory.durable.get(view.disk)
         if durable is not None:
             raft.durable_log_survives(view, log, durable)
-        known = memory.stable_votes.get(view.disk)
+        known = memory.durable_votes.get(view.disk)
         if known is not None:
             raft.epoch_monotonic(known, view)
 
     def _note_durable(self, view: RaftView, log: RaftLog) -> None:
         """Updates the durable end offset. An entry stays durable until it is truncated."""
         memory, disk = self._memory, view.disk
-        stable_end = view.durable_end_offset
+        synced_end = view.durable_end_offset
         end_offset, epoch = memory.durable.get(disk, (0, 0))
         epochs = memory.written_epochs.setdefault(disk, {})
-        if stable_end < log.start_offset:  # a snapshot has replaced a log that is still on disk
-            end_offset = _committed_end(epochs, memory.committed, max(stable_end, min(end_offset, log.start_offset)))
+        if synced_end < log.start_offset:  # a snapshot has replaced a log that is still on disk
+            end_offset = _committed_end(epochs, memory.committed, max(synced_end, min(end_offset, log.start_offset)))
             memory.durable[disk] = (end_offset, epochs.get(end_offset - 1, epoch))
             return
         still_there = end_offset <= log.end_offset and (end_offset <= log.start_offset or log.epoch_at(end_offset - 1) == epoch)
         kept = end_offset if still_there else _kept_end(epochs, log, min(end_offset, log.end_offset))
         epochs.update((offset, log.epoch_at(offset)) for offset in range(max(kept, log.start_offset) - 1, log.end_offset))
-        if not still_there or stable_end > end_offset:
-            end_offset = max(stable_end, kept)
+        if not still_there or synced_end > end_offset:
+            end_offset = max(synced_end, kept)
             memory.durable[disk] = (end_offset, log.epoch_at(end_offset - 1) if end_offset > log.start_offset else log.start_epoch)
             if not still_there:
                 raft.majority_holds_committed(view, memory)
@@ -157,8 +157,8 @@ class RaftChecker:
         """Checks the entries that have become durable since the last call."""
         end_offset = min(self._memory.durable.get(view.disk, (0, 0))[0], log.end_offset)
         checked_end, checked_epoch = self._checked
-        goes_on = log.start_offset < checked_end <= end_offset and log.epoch_at(checked_end - 1) == checked_epoch
-        start_offset = checked_end if goes_on else log.start_offset
+        is_unchanged = log.start_offset < checked_end <= end_offset and log.epoch_at(checked_end - 1) == checked_epoch
+        start_offset = checked_end if is_unchanged else log.start_offset
         if start_offset < end_offset:
             self._checked = (end_offset, log.epoch_at(end_offset - 1))
             entries = log.entries(start_offset, end_offset)

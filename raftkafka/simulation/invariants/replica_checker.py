@@ -148,7 +148,7 @@ class ReplicaChecker:
         memory = replica.memory
         before = memory.views.get(self._node_id)
         memory.views[self._node_id] = view
-        cut = before is None or view.log_end_offset < before.log_end_offset
+        truncated = before is None or view.log_end_offset < before.log_end_offset
         if self._compacts and partition.log.config.compact:
             memory.is_compacted = True
         ends = (view.log_start_offset, view.log_end_offset)
@@ -166,7 +166,7 @@ class ReplicaChecker:
         if moved:
             self._high_watermark_moved(before, view, memory)
         if view.leads:
-            self._leads(replica, view, log_or_commit_changed=cut or moved)
+            self._leads(replica, view, log_or_commit_changed=truncated or moved)
             mirror = memory.mirrors.get(self._node_id)
             if partition.topic == OFFSETS_TOPIC and mirror is not None:
                 self._group_checker.check(view, memory, mirror, self._coordinator)
@@ -174,9 +174,9 @@ class ReplicaChecker:
                 self._transaction_checker.check(view, memory, mirror, self._transactions)
             elif partition.topic == SHARE_STATE_TOPIC and mirror is not None:
                 self._share_checker.check(view, memory, mirror, self._share.coordinator)
-        if cut and self._is_registered:
+        if truncated and self._is_registered:
             replicas.leader_candidate_completeness(view, memory)
-        if cut and before is not None:
+        if truncated and before is not None:
             replicas.no_global_loss(view.name, memory)
         if self._process.incomplete_partitions:
             self._note_caught_up(view, memory)

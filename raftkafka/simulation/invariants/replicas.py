@@ -248,10 +248,10 @@ def latest_never_goes_back(name: str, leader_epoch: int, end_offset: int, return
     Hazard: a client receives end offset 100 and later 90, and misses the acknowledged records in between.
     Source: KIP-207.
     """
-    for epoch, told in returned_before.items():
-        if epoch <= leader_epoch and told > end_offset:
-            text = f"{name}: ListOffsets returned end offset {told} and later {end_offset}"
-            return Breach(text, f"epoch {epoch}: end {told}", f"epoch {leader_epoch}: end {end_offset}")
+    for epoch, returned in returned_before.items():
+        if epoch <= leader_epoch and returned > end_offset:
+            text = f"{name}: ListOffsets returned end offset {returned} and later {end_offset}"
+            return Breach(text, f"epoch {epoch}: end {returned}", f"epoch {leader_epoch}: end {end_offset}")
     return None
 
 

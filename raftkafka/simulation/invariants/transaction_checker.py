@@ -72,7 +72,7 @@ class TransactionChecker:
     def listen(self, meant: MeantTransactions) -> None:
         """Starts tracking the transactions that clients intend, and checking the responses that they receive."""
         self._meant = meant
-        meant.commit_answered, meant.position_told = self._commit_answered, self._position_told
+        meant.commit_answered, meant.position_told = self._check_commit_response, self._check_fetched_offset
 
     # --- the transaction log
 
@@ -190,12 +190,12 @@ class TransactionChecker:
 
     # --- responses to clients
 
-    def _commit_answered(self, meant: MeantTransaction) -> None:
+    def _check_commit_response(self, meant: MeantTransaction) -> None:
         self._catch_up()
         if not self._lost:
             transactions.acknowledged_commit_is_decided(meant)
 
-    def _position_told(self, slot: Slot, position: int, made_by: Sequence[MeantTransaction]) -> None:
+    def _check_fetched_offset(self, slot: Slot, position: int, made_by: Sequence[MeantTransaction]) -> None:
         self._catch_up()
         if not self._lost and position > 0:
             transactions.offsets_count_with_their_transaction(key_of(slot), position, made_by)

@@ -169,8 +169,8 @@ def transaction_state_matches_log(partition: int, node_id: int, live: Transactio
     Source: redpanda#6018 (a coordinator that forgets an open transaction).
     """
     for transactional_id in dict.fromkeys((*live.transactions, *replayed.transactions)):
-        mine, others = live.transactions.get(transactional_id), replayed.transactions.get(transactional_id)
-        if mine != others:
+        in_memory, others = live.transactions.get(transactional_id), replayed.transactions.get(transactional_id)
+        if in_memory != others:
             text = f"n{node_id}'s state of {transactional_id} differs from __transaction_state-{partition}"
-            return Breach(text, f"log: {others}", f"live: {mine}")
+            return Breach(text, f"log: {others}", f"live: {in_memory}")
     return None

@@ -634,14 +634,14 @@ class CoordinatorRuntime(Generic[S]):
         while self._deadlines and self._deadlines[0].done:
             self._deadlines.popleft()
 
-    def _complete(self, waiting: _Waiting, refusal: ApiError | None, instant: Instant) -> None:
+    def _complete(self, waiting: _Waiting, failure: ApiError | None, instant: Instant) -> None:
         """Runs a commit callback. If it raises, the shard is reloaded and the callback is called again with that error."""
         try:
-            waiting.complete(refusal, instant)
+            waiting.complete(failure, instant)
         except Exception as error:
-            refusal = self._reload_after_failure(waiting.handle, error, instant)
+            failure = self._reload_after_failure(waiting.handle, error, instant)
             try:
-                waiting.committed(refusal, instant)
+                waiting.committed(failure, instant)
             except Exception as another:
                 self._failures.refusal(another, part="coordinator", partition=waiting.handle.partition)
 

@@ -257,13 +257,13 @@ def _is_of_another_topic(committed: CommittedOffset, name: str, topics: TopicRes
 
 
 def _all_offsets(table: GroupTable, group_id: str, topics: TopicResolver, *, by_id: bool) -> list[OffsetFetchResponseTopics]:
-    answers: dict[str, OffsetFetchResponseTopics] = {}
+    results: dict[str, OffsetFetchResponseTopics] = {}
     for partition, committed in table.state.committed_offsets(group_id):
         topic_id = topics.id_of(partition.topic) or NO_TOPIC_ID
         if _is_of_another_topic(committed, partition.topic, topics) or (by_id and topic_id == NO_TOPIC_ID):
             continue
-        item = answers.get(partition.topic)
+        item = results.get(partition.topic)
         if item is None:
-            item = answers[partition.topic] = OffsetFetchResponseTopics(name=partition.topic, topic_id=topic_id)
+            item = results[partition.topic] = OffsetFetchResponseTopics(name=partition.topic, topic_id=topic_id)
         item.partitions.append(_offset(partition.partition, committed))
-    return list(answers.values())
+    return list(results.values())

@@ -237,9 +237,9 @@ class GroupCoordinator:
     ) -> None:
         """See `group_table.SendGroupStateRequests`."""
 
-        def on_results(answers: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
+        def on_results(results: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
             try:
-                self._runtime.operate(self._partition_of(group_id), lambda shard: on_current_table(shard.table, answers, instant), instant)
+                self._runtime.operate(self._partition_of(group_id), lambda shard: on_current_table(shard.table, results, instant), instant)
             except ApiError as error:
                 reject(error)
 

@@ -194,8 +194,8 @@ class ShareCoordinator:
         """Handles any of the five APIs, in several steps if the request is large. Share-partitions of other nodes get NOT_COORDINATOR."""
         results: dict[PartitionKey, ShareStateResult] = {}
 
-        def done(partition: PartitionKey, answer: ShareStateResult, later: Instant) -> None:
-            results[partition] = answer
+        def done(partition: PartitionKey, result: ShareStateResult, later: Instant) -> None:
+            results[partition] = result
             if len(results) == len(state_requests):
                 on_results(results, later)
 
@@ -224,13 +224,13 @@ class ShareCoordinator:
         if not count:
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 
-        def answer(result: ShareStateResult, later: Instant) -> None:
+        def on_result(result: ShareStateResult, later: Instant) -> None:
             if api is StateApi.WRITE:
                 self.write_times_ms[later.now_ms - instant.now_ms] += 1
             done(key.partition, result, later)
 
         self._runtime.operate(
-            partition_for(str(key), count), lambda shard: shard.handle_request(api, key, state_request, answer, instant), instant
+            partition_for(str(key), count), lambda shard: shard.handle_request(api, key, state_request, on_result, instant), instant
         )
 
 

@@ -6,6 +6,7 @@ state class and passes it to the functions here. Read these modules in order:
     values, group    the epochs, and the interface that both state classes implement
     changes, draft   the common records, and the changes that one request collects
     target           bumps the group epoch and writes the target assignment
-    heartbeat, pace  the common steps of a heartbeat, and its interval
+    heartbeat        the common steps of a heartbeat
+    pacing           decides the heartbeat interval, and how often the target is computed
     describing       the common part of the two describe APIs
 """

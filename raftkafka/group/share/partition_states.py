@@ -181,8 +181,8 @@ def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], N
         draft.put(*group.removal())
         try:
             table.append(draft.records(), on_deleted, later)
-        except ApiError as refusal:
-            on_deleted(refusal, later)
+        except ApiError as failure:
+            on_deleted(failure, later)
         else:
             table.observe("groups-deleted", groups=group_id)
 

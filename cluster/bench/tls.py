@@ -16,10 +16,13 @@ import attrs
 from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.systems import System
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
 
-_API_VERSIONS = encode_request(18, 3, 1, "bench", ApiVersionsRequest(client_software_name="bench", client_software_version="1"))
+_API_VERSIONS = encode_request(
+    ApiKey.API_VERSIONS, 3, 1, "bench", ApiVersionsRequest(client_software_name="bench", client_software_version="1")
+)
 
 
 def encrypted(make: Callable[..., System], directory: Path, node_count: int) -> System:

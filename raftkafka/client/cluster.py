@@ -30,6 +30,7 @@ from raftkafka.client.cluster_failures import Unreachable as Unreachable
 from raftkafka.client.cluster_failures import Unsupported as Unsupported
 from raftkafka.client.connection import AuthenticationFailed, BrokerConnection, RequestFailed, UnknownHost, api_of, connect
 from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseBroker
@@ -41,7 +42,6 @@ BACKOFF_S = 0.1
 UNKNOWN_TOPIC_GRACE_S = 2.0
 """How long the client retries an unknown topic before it reports it as missing. Brokers learn of a new topic at different times."""
 
-_METADATA_KEY = 3
 _BROKERS, _CONTROLLERS = 1, 2
 """The endpoint types of DescribeCluster."""
 
@@ -141,7 +141,7 @@ class ClusterClient:
 
     @property
     def _is_connected_to_broker(self) -> bool:
-        return _METADATA_KEY in self._versions
+        return ApiKey.METADATA in self._versions
 
     # --- requests
 

@@ -22,6 +22,7 @@ import trio
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
 from raftkafka.client.login import authenticate
 from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity, SecurityError
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.protocol.registry import APIS, FIRST_PRIVATE_KEY, Api
@@ -30,7 +31,6 @@ from raftkafka.security.exchange import LoginRefused
 MAX_RESPONSE_BYTES = 256 << 20
 DEFAULT_TIMEOUT_S = 10.0
 
-_API_VERSIONS_KEY = 18
 _API_BY_NAME = {api.name: api for api in APIS.values()}
 
 
@@ -97,7 +97,7 @@ class BrokerConnection:
 
     async def negotiate(self) -> None:
         """Requests the API versions that the broker supports."""
-        api = APIS[_API_VERSIONS_KEY]
+        api = APIS[ApiKey.API_VERSIONS]
         request = ApiVersionsRequest(client_software_name="raftkafka", client_software_version="0.1")
         for version in (api.max_version, 0):
             try:
@@ -224,7 +224,7 @@ def _decode(frame: bytes, api: Api, version: int, correlation_id: int, address: 
         response_id, offset = read_response_header(memoryview(frame), api.key, version)
         if response_id != correlation_id:
             raise PeerError(f"{address} responded with correlation id {response_id} instead of {correlation_id}")
-        if api.key == _API_VERSIONS_KEY and frame[offset : offset + 2] == ErrorCode.UNSUPPORTED_VERSION.to_bytes(2, "big"):
+        if api.key == ApiKey.API_VERSIONS and frame[offset : offset + 2] == ErrorCode.UNSUPPORTED_VERSION.to_bytes(2, "big"):
             version = 0
         response, _ = read_message(response_class, version, memoryview(frame), offset)
     except DecodeError as error:

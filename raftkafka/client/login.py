@@ -6,13 +6,13 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from raftkafka.base.errors import DecodeError, ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from raftkafka.protocol.registry import APIS
 from raftkafka.security.exchange import ClientExchange, LoginRefused
 
-_HANDSHAKE, _AUTHENTICATE = 17, 36
 _VERSION = 1
 """The version of SaslHandshake and SaslAuthenticate. Every broker that current Kafka clients can use supports it."""
 
@@ -32,14 +32,14 @@ async def authenticate(round_trip: RoundTrip, *, mechanism: str, exchange: Clien
         except DecodeError as error:
             raise LoginRefused(f"the SASL response cannot be decoded: {error}") from None
 
-    response = await exchanged(0, _HANDSHAKE, SaslHandshakeRequest(mechanism=mechanism))
+    response = await exchanged(0, ApiKey.SASL_HANDSHAKE, SaslHandshakeRequest(mechanism=mechanism))
     if response.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
         raise LoginRefused(f"{mechanism} is not enabled on the listener. Enabled mechanisms: {', '.join(response.mechanisms)}")
     if response.error_code:
         raise LoginRefused(f"{ErrorCode(response.error_code).name}: the listener does not use SASL")
     token, number = exchange.step(None), 1
     while token is not None:
-        response = await exchanged(number, _AUTHENTICATE, SaslAuthenticateRequest(auth_bytes=token))
+        response = await exchanged(number, ApiKey.SASL_AUTHENTICATE, SaslAuthenticateRequest(auth_bytes=token))
         if response.error_code:
             raise LoginRefused(response.error_message or ErrorCode(response.error_code).name)
         token, number = exchange.step(bytes(response.auth_bytes)), number + 1

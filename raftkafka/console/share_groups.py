@@ -5,16 +5,16 @@ from __future__ import annotations
 from typing import Any
 
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.tools.share_groups.describing import group_offsets
 from raftkafka.tools.share_groups.groups import described_group, share_groups
 
 PROTOCOL = "share"
-_DESCRIBE_SHARE_GROUP_OFFSETS = 90
 
 
 def serves_share_groups(cluster: ClusterClient) -> bool:
     """Whether the brokers know such groups at all."""
-    return cluster.supports(_DESCRIBE_SHARE_GROUP_OFFSETS)
+    return cluster.supports(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS)
 
 
 async def share_lags(cluster: ClusterClient) -> dict[str, Any]:

@@ -18,6 +18,7 @@ import attrs
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey, id_to_text
 from raftkafka.coordinator.timers import Instant
+from raftkafka.protocol.api_keys import ApiKey
 
 SHARE_STATE_TOPIC = "__share_group_state"
 
@@ -61,14 +62,14 @@ class StateBatch(NamedTuple):
 class StateApi(enum.IntEnum):
     """The APIs of the share coordinator. The values are Kafka's API keys."""
 
-    INITIALIZE = 83
+    INITIALIZE = ApiKey.INITIALIZE_SHARE_GROUP_STATE
     """Creates the state with this state epoch and start offset, replacing any older state."""
-    READ = 84
+    READ = ApiKey.READ_SHARE_GROUP_STATE
     """Returns the full state to a partition leader, and fences leaders with older epochs."""
-    WRITE = 85
+    WRITE = ApiKey.WRITE_SHARE_GROUP_STATE
     """Updates the start offset and the state of some records after it."""
-    DELETE = 86
-    SUMMARIZE = 87
+    DELETE = ApiKey.DELETE_SHARE_GROUP_STATE
+    SUMMARIZE = ApiKey.READ_SHARE_GROUP_STATE_SUMMARY
     """Returns the start offset, and the number of records after it whose delivery is complete."""
 
 

@@ -16,6 +16,7 @@ import attrs
 
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import ZERO_ID
+from raftkafka.protocol.api_keys import FETCH_KEY
 from raftkafka.protocol.framing import finish_frame, start_request
 from raftkafka.protocol.hot_path import (
     ONE_ELEMENT,
@@ -33,7 +34,6 @@ from raftkafka.protocol.hot_path import (
 )
 from raftkafka.protocol.primitives import write_unsigned_varint
 
-FETCH_KEY = 1
 FIRST_FLEXIBLE_VERSION = 12
 FIRST_TOPIC_ID_VERSION = 13
 UNKNOWN_HIGH_WATERMARK = 2**63 - 1

@@ -15,7 +15,8 @@ import attrs
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import DecodeError
-from raftkafka.protocol.fetch_request_codec import FETCH_KEY, FIRST_FLEXIBLE_VERSION, FIRST_TOPIC_ID_VERSION
+from raftkafka.protocol.api_keys import FETCH_KEY
+from raftkafka.protocol.fetch_request_codec import FIRST_FLEXIBLE_VERSION, FIRST_TOPIC_ID_VERSION
 from raftkafka.protocol.framing import start_response
 from raftkafka.protocol.hot_path import (
     ONE_ELEMENT,

@@ -20,6 +20,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import DecodeError
+from raftkafka.protocol.api_keys import API_VERSIONS_KEY
 from raftkafka.protocol.compiler import message_codec
 from raftkafka.protocol.primitives import read_unsigned_varint, string_codec
 from raftkafka.protocol.registry import APIS
@@ -27,7 +28,6 @@ from raftkafka.protocol.schema import LAST_POSSIBLE_VERSION
 
 M = TypeVar("M")
 
-API_VERSIONS_KEY = 18
 
 _HEADER_START = struct.Struct(">hhi")
 _CLIENT_ID_START = _HEADER_START.size

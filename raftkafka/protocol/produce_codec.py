@@ -16,6 +16,7 @@ from collections.abc import Sequence
 import attrs
 
 from raftkafka.base.errors import DecodeError
+from raftkafka.protocol.api_keys import PRODUCE_KEY
 from raftkafka.protocol.framing import finish_frame, start_response
 from raftkafka.protocol.hot_path import NodeEndpoint as NodeEndpoint
 from raftkafka.protocol.hot_path import (
@@ -32,7 +33,6 @@ from raftkafka.protocol.hot_path import (
     write_topic,
 )
 
-PRODUCE_KEY = 0
 FIRST_FLEXIBLE_VERSION = 9
 FIRST_TOPIC_ID_VERSION = 13
 

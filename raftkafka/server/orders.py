@@ -28,13 +28,13 @@ from raftkafka.broker.handlers import handler
 from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID, SASL_KEYS
 from raftkafka.broker.node_port import NodePort
+from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
 from raftkafka.protocol.registry import APIS
 
 if TYPE_CHECKING:  # loaded when there is something to refuse
     from raftkafka.protocol.messages import fetch, produce
 
-PRODUCE_KEY, FETCH_KEY = 0, 1
 LOST = "the answer is lost on purpose"
 
 

@@ -7,12 +7,13 @@ restart. A change of `acks` starts new producers, while the old ones finish thei
 from __future__ import annotations
 
 from raftkafka.metadata.config_defs import TOPIC_DEFS
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
     ReassignableTopic,
 )
-from raftkafka.simulation.client import ALTER_PARTITION_REASSIGNMENTS_KEY, RequestLost
+from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.cluster_queries import newest_image, partitions_of
 from raftkafka.simulation.events import US_PER_MS
@@ -61,7 +62,7 @@ class Reconfiguration:
                 timeout_ms=TIMEOUT_MS, topics=[ReassignableTopic(name=name, partitions=partitions) for name, partitions in topics.items()]
             )
             try:
-                response = await client.call_any_broker(ALTER_PARTITION_REASSIGNMENTS_KEY, request)
+                response = await client.call_any_broker(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)
             except RequestLost:
                 await client.retry_pause()
                 continue

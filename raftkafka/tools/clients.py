@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, ShareConsumer
 
 from raftkafka.client.bootstrap import parse_bootstrap
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.java_errors import PACKAGE, default_message, exception_name
 from raftkafka.tools.java_settings import check_producer, check_values, may_be_idempotent
@@ -40,7 +41,6 @@ QUEUED_RECORDS = 1_000_000
 
 API_CHECK_TIMEOUT_MS = 5_000
 
-_CONSUMER_GROUP_HEARTBEAT_KEY = 68
 _LEGAL_TOPIC = re.compile(r"[a-zA-Z0-9._-]{1,249}")
 _SILENT = logging.Logger("librdkafka", logging.CRITICAL + 1)
 _NETWORK_CLIENT = "org.apache.kafka.clients.NetworkClient"
@@ -124,7 +124,7 @@ def startup_error(settings: Mapping[str, str], topic: str | None = None) -> str 
     """
     if topic is not None and (not _LEGAL_TOPIC.fullmatch(topic) or topic in (".", "..")):
         return f"{PACKAGE}InvalidTopicException: Invalid topics: [{topic}]"
-    if settings.get("group.protocol", "classic").lower() == "consumer" and not _supports(settings, _CONSUMER_GROUP_HEARTBEAT_KEY):
+    if settings.get("group.protocol", "classic").lower() == "consumer" and not _supports(settings, ApiKey.CONSUMER_GROUP_HEARTBEAT):
         return _NO_CONSUMER_PROTOCOL
     return None
 

@@ -15,6 +15,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.errors import ToolError, UsageError
@@ -25,7 +26,6 @@ from raftkafka.tools.topic_filter import INTERNAL_TOPICS, TopicFilter
 
 UNKNOWN_OFFSET = -1
 REQUEST_TIMEOUT_MS = 30_000
-_LIST_OFFSETS_KEY = 2
 _SPECIAL_TIMES = {
     "latest": -1,
     "earliest": -2,
@@ -98,7 +98,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 async def _print_offsets(cluster: ClusterClient, options: Options, wanted: PartitionFilter, timestamp: int) -> None:
-    high = cluster.versions().get(_LIST_OFFSETS_KEY, (0, 0))[1]
+    high = cluster.versions().get(ApiKey.LIST_OFFSETS, (0, 0))[1]
     if high < _NEEDED_VERSIONS.get(timestamp, 0):
         raise ToolError(f"The broker does not support ListOffsets with the special timestamp {timestamp}.")
     metadata = await cluster.metadata()

@@ -14,6 +14,7 @@ import attrs
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import ZERO_ID, TopicPartition, id_to_text
 from raftkafka.client.cluster import ClusterClient, Unsupported
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult
 from raftkafka.protocol.messages.describe_topic_partitions import DescribeTopicPartitionsRequest, TopicRequest
 from raftkafka.protocol.messages.list_partition_reassignments import (
@@ -27,7 +28,6 @@ from raftkafka.tools.options import Options
 from raftkafka.tools.topic_filter import INTERNAL_TOPICS, TopicFilter
 
 DEFAULT_PARTITION_LIMIT = 2000
-_DESCRIBE_TOPIC_PARTITIONS_KEY = 75
 _TOPIC_RESOURCE = 2
 _DEFAULT_CONFIG = 5
 _REPORTS = ("under-replicated-partitions", "under-min-isr-partitions", "at-min-isr-partitions", "unavailable-partitions")
@@ -108,7 +108,7 @@ async def descriptions_of(
     """Returns the descriptions of the topics in the given order. Raises `JavaError` if a topic no longer exists."""
     if not topics:
         return []
-    if not cluster.supports(_DESCRIBE_TOPIC_PARTITIONS_KEY):
+    if not cluster.supports(ApiKey.DESCRIBE_TOPIC_PARTITIONS):
         return await _descriptions_from_metadata(cluster, topics)
     live = {broker.node_id for broker in await cluster.brokers()}
     found: dict[str, tuple[bytes, list[PartitionDescription]]] = {}

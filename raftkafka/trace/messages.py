@@ -19,6 +19,7 @@ import attrs
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
 from raftkafka.broker.quorum.control_frames import Forward, ForwardReply, Hello, RaftFrame, decode_control
 from raftkafka.metadata import control_messages as control
+from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY, ApiKey
 from raftkafka.protocol.fetch_codec import FetchRequestData, FetchResponseData, decode_fetch_request, decode_fetch_response
 from raftkafka.protocol.framing import frames_of, read_message, read_request_body, read_request_header, read_response_header
 from raftkafka.protocol.messages.produce import ProduceRequest, ProduceResponse
@@ -26,9 +27,15 @@ from raftkafka.protocol.registry import APIS
 from raftkafka.raft import messages as raft
 from raftkafka.storage.record_batch import batches
 
-PRODUCE_KEY, FETCH_KEY = 0, 1
-GROUP_KEYS = (8, 9, 10, 11, 12, 13, 14)
-HEARTBEAT_KEY = 12
+GROUP_KEYS = (
+    ApiKey.OFFSET_COMMIT,
+    ApiKey.OFFSET_FETCH,
+    ApiKey.FIND_COORDINATOR,
+    ApiKey.JOIN_GROUP,
+    ApiKey.HEARTBEAT,
+    ApiKey.LEAVE_GROUP,
+    ApiKey.SYNC_GROUP,
+)
 NOT_A_REPLICA = -1
 
 
@@ -150,7 +157,7 @@ class MessageReader:
             kind = _kind_of(key)
         connection.asked[header.correlation_id] = (key, version, kind)
         text = _request_text(key, body, self._topic_name)
-        idle = key == HEARTBEAT_KEY or (key == FETCH_KEY and not body.partitions)
+        idle = key == ApiKey.HEARTBEAT or (key == FETCH_KEY and not body.partitions)
         return Message(kind=kind, name=APIS[key].name, is_answer=False, text=text, idle=idle)
 
     def _answer(self, connection: _Connection, frame: memoryview) -> Message:
@@ -164,7 +171,7 @@ class MessageReader:
             )
         response_class: type[Any] = APIS[key].response
         body: Any = read_message(response_class, version, frame, position)[0]
-        idle = key == HEARTBEAT_KEY and body.error_code == ErrorCode.NONE
+        idle = key == ApiKey.HEARTBEAT and body.error_code == ErrorCode.NONE
         text = _produced_text(body, self._topic_name) if key == PRODUCE_KEY else _body_text(body, self._topic_name)
         return Message(kind=kind, name=APIS[key].name, is_answer=True, text=text, idle=idle)
 

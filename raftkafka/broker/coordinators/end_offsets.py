@@ -10,11 +10,10 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.broker.network.inter_broker_client import PeerRequests
 from raftkafka.metadata.image import MetadataImage
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic
 from raftkafka.replication.offset_queries import LATEST
 from raftkafka.replication.replica_manager import ReplicaManager
-
-LIST_OFFSETS_KEY = 2
 
 
 class EndOffsetServices(Protocol):
@@ -67,4 +66,4 @@ def fetch_end_offsets(
             requested = ListOffsetsPartition(partition_index=number, timestamp=LATEST)
             topics.setdefault(services.image.topics.by_id[topic_id].name, []).append(requested)
         request = ListOffsetsRequest(topics=[ListOffsetsTopic(name=name, partitions=partitions) for name, partitions in topics.items()])
-        peers.ask(leader, LIST_OFFSETS_KEY, request, on_response, deadline_ms=deadline_ms)
+        peers.ask(leader, ApiKey.LIST_OFFSETS, request, on_response, deadline_ms=deadline_ms)

@@ -29,6 +29,7 @@ from raftkafka.base.slices import Work
 from raftkafka.broker.components import Components
 from raftkafka.broker.coordinators.marker_writes import write_markers
 from raftkafka.coordinator.timers import Instant
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.find_transaction_owners import FindTransactionOwnersRequest, FindTransactionOwnersResponse
 from raftkafka.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
@@ -40,7 +41,6 @@ from raftkafka.replication.leader import Leader
 from raftkafka.replication.partition import Partition
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
-FIND_OWNERS_KEY = 10_003
 LONGEST_INTERVAL_MS = 60_000
 TIMEOUT_MS = 10_000
 """Longer than a coordinator waits for a commit: a request that times out closes the link, which also carries markers."""
@@ -156,7 +156,7 @@ class HangingTransactions:
         if node_id == self._components.services.node_id:
             self._components.transactions.find_owners(request, done, instant)
         else:
-            self._components.peers.ask(node_id, FIND_OWNERS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._components.peers.ask(node_id, ApiKey.FIND_TRANSACTION_OWNERS, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     def _on_response(self, check: _Check, node_id: NodeId, response: FindTransactionOwnersResponse | None, instant: Instant) -> None:
         check.outstanding -= 1

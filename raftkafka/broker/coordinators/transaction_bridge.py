@@ -21,6 +21,7 @@ from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.timers import Instant
 from raftkafka.coordinator.verification import ResultsCallback, VerificationRequest
 from raftkafka.metadata.image import MetadataDelta
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse,
@@ -32,7 +33,6 @@ from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 from raftkafka.transaction.markers import MarkerBatch
 from raftkafka.transaction.values import TRANSACTION_VERSION_2, Producer
 
-ADD_PARTITIONS_KEY, WRITE_MARKERS_KEY = 24, 27
 TIMEOUT_MS = 5_000
 """The timeout of a request to another broker. A crashed broker is detected much sooner."""
 
@@ -88,7 +88,7 @@ class TransactionFlow:
 
             self._local.append(lambda now: write_markers(self._components.services, request, written, instant=now))
         else:
-            self._components.peers.ask(batch.node_id, WRITE_MARKERS_KEY, request, answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._components.peers.ask(batch.node_id, ApiKey.WRITE_TXN_MARKERS, request, answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     # Verification requests
 
@@ -112,7 +112,7 @@ class TransactionFlow:
             def done(response: AddPartitionsToTxnResponse | None) -> None:
                 answered(_codes(question, response), self._instant)
 
-            self._components.peers.ask(leader, ADD_PARTITIONS_KEY, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._components.peers.ask(leader, ApiKey.ADD_PARTITIONS_TO_TXN, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     def _ask_here(self, question: VerificationRequest, answered: ResultsCallback, instant: Instant) -> None:
         """Passes a request to the transaction coordinator on this node."""

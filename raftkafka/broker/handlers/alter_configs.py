@@ -13,6 +13,7 @@ from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
 from raftkafka.controller.config_control import ConfigChange, Operation
 from raftkafka.metadata.configs import ResourceType
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_configs import (
     AlterConfigsRequest,
     AlterConfigsResource,
@@ -20,7 +21,7 @@ from raftkafka.protocol.messages.alter_configs import (
     AlterConfigsResponse,
 )
 
-API_KEY = 33
+API_KEY = ApiKey.ALTER_CONFIGS
 
 
 def handle(services: Services, request: AlterConfigsRequest, context: RequestContext, respond: Respond) -> None:

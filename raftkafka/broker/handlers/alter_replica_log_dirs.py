@@ -14,6 +14,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirPartitionResult,
     AlterReplicaLogDirsRequest,
@@ -21,7 +22,7 @@ from raftkafka.protocol.messages.alter_replica_log_dirs import (
     AlterReplicaLogDirTopicResult,
 )
 
-API_KEY = 34
+API_KEY = ApiKey.ALTER_REPLICA_LOG_DIRS
 
 
 def handle(services: Services, request: AlterReplicaLogDirsRequest, context: RequestContext, respond: Respond) -> None:

@@ -7,6 +7,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     AlterUserScramCredentialsResponse,
@@ -14,7 +15,7 @@ from raftkafka.protocol.messages.alter_user_scram_credentials import (
     changes_of,
 )
 
-API_KEY = 51
+API_KEY = ApiKey.ALTER_USER_SCRAM_CREDENTIALS
 
 
 def handle(services: Services, request: AlterUserScramCredentialsRequest, context: RequestContext, respond: Respond) -> None:

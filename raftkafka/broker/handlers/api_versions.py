@@ -19,6 +19,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.feature_control import SUPPORTED_FEATURES
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.api_versions import (
     ApiVersion,
     ApiVersionsRequest,
@@ -28,7 +29,7 @@ from raftkafka.protocol.messages.api_versions import (
 )
 from raftkafka.protocol.registry import APIS
 
-API_KEY = 18
+API_KEY = ApiKey.API_VERSIONS
 PRODUCE_ADVERTISED_MIN_VERSION = 0
 
 _LIBRDKAFKA = re.compile(r"confluent-kafka|.*rdkafka")
@@ -64,7 +65,7 @@ def describe(services: Services, version: int) -> ApiVersionsResponse:
     keys = []
     for key in sorted(SUPPORTED_APIS):
         api = APIS[key]
-        minimum = PRODUCE_ADVERTISED_MIN_VERSION if key == 0 else api.min_version
+        minimum = PRODUCE_ADVERTISED_MIN_VERSION if key == ApiKey.PRODUCE else api.min_version
         keys.append(ApiVersion(api_key=key, min_version=minimum, max_version=api.max_version))
     response = ApiVersionsResponse(api_keys=keys)
     if version >= 3:

@@ -7,9 +7,10 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.acl_control import check_filter, matching_acls
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_acls import AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse
 
-API_KEY = 29
+API_KEY = ApiKey.DESCRIBE_ACLS
 
 
 def handle(services: Services, request: DescribeAclsRequest, context: RequestContext, respond: Respond) -> None:

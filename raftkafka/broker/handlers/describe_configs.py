@@ -27,6 +27,7 @@ from raftkafka.metadata.config_layers import (
     describe_topic,
 )
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_configs import (
     DescribeConfigsRequest,
     DescribeConfigsResource,
@@ -36,7 +37,7 @@ from raftkafka.protocol.messages.describe_configs import (
     DescribeConfigsSynonym,
 )
 
-API_KEY = 32
+API_KEY = ApiKey.DESCRIBE_CONFIGS
 
 
 def handle(services: Services, request: DescribeConfigsRequest, context: RequestContext, respond: Respond) -> None:

@@ -9,9 +9,10 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_failures import DescribeFailuresRequest, DescribeFailuresResponse, FailurePlace
 
-API_KEY = 10_002
+API_KEY = ApiKey.DESCRIBE_FAILURES
 
 
 def handle(services: Services, request: DescribeFailuresRequest, context: RequestContext, respond: Respond) -> None:

@@ -8,6 +8,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.controller.topic_control import validate_topic_name
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_producers import (
     DescribeProducersRequest,
     DescribeProducersResponse,
@@ -16,7 +17,7 @@ from raftkafka.protocol.messages.describe_producers import (
     TopicResponse,
 )
 
-API_KEY = 61
+API_KEY = ApiKey.DESCRIBE_PRODUCERS
 
 
 def handle(services: Services, request: DescribeProducersRequest, context: RequestContext, respond: Respond) -> None:

@@ -8,6 +8,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_user_scram_credentials import (
     CredentialInfo,
     DescribeUserScramCredentialsRequest,
@@ -15,7 +16,7 @@ from raftkafka.protocol.messages.describe_user_scram_credentials import (
     DescribeUserScramCredentialsResult,
 )
 
-API_KEY = 50
+API_KEY = ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS
 
 
 def handle(services: Services, request: DescribeUserScramCredentialsRequest, context: RequestContext, respond: Respond) -> None:

@@ -23,11 +23,12 @@ from raftkafka.broker.requests.leader_hints import node_endpoints
 from raftkafka.broker.requests.legacy_errors import hide_storage_errors
 from raftkafka.broker.services import Services
 from raftkafka.metadata.client_quotas import CONSUMER_BYTE_RATE
+from raftkafka.protocol.api_keys import FETCH_KEY
 from raftkafka.protocol.fetch_codec import decode_fetch_request, encode_fetch_response
 from raftkafka.protocol.hot_path import NodeEndpoint
 from raftkafka.replication.values import FetchReply
 
-API_KEY = 1
+API_KEY = FETCH_KEY
 MAX_FETCH_BYTES = 1 << 20
 """The size limit of a consumer's request, about 30,000 partitions. Followers are exempt, because they may list every
 partition of a broker.

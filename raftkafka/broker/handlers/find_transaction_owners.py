@@ -11,9 +11,10 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.coordinator.timers import Instant
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.find_transaction_owners import FindTransactionOwnersRequest, FindTransactionOwnersResponse
 
-API_KEY = 10_003
+API_KEY = ApiKey.FIND_TRANSACTION_OWNERS
 
 
 def handle(services: Services, request: FindTransactionOwnersRequest, context: RequestContext, respond: Respond) -> None:

@@ -17,6 +17,7 @@ from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
 from raftkafka.controller.config_control import ConfigChange
 from raftkafka.metadata.configs import ResourceType
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     AlterConfigsResourceResponse,
@@ -24,7 +25,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 
-API_KEY = 44
+API_KEY = ApiKey.INCREMENTAL_ALTER_CONFIGS
 
 
 def handle(services: Services, request: IncrementalAlterConfigsRequest, context: RequestContext, respond: Respond) -> None:

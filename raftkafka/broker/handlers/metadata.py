@@ -29,6 +29,7 @@ from raftkafka.broker.requests.requested_topics import FIRST_VERSION_WITH_TOPIC_
 from raftkafka.broker.services import Services
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.metadata import (
     MetadataRequest,
     MetadataRequestTopic,
@@ -38,7 +39,7 @@ from raftkafka.protocol.messages.metadata import (
     MetadataResponseTopic,
 )
 
-API_KEY = 3
+API_KEY = ApiKey.METADATA
 
 
 def handle(services: Services, request: MetadataRequest, context: RequestContext, respond: Respond) -> None:

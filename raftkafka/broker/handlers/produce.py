@@ -30,6 +30,7 @@ from raftkafka.broker.requests.legacy_errors import hide_storage_errors
 from raftkafka.broker.services import Services
 from raftkafka.metadata.client_quotas import PRODUCER_BYTE_RATE
 from raftkafka.metadata.topics import TopicsImage
+from raftkafka.protocol.api_keys import PRODUCE_KEY
 from raftkafka.protocol.hot_path import NodeEndpoint
 from raftkafka.protocol.produce_codec import (
     ProducePartition,
@@ -42,7 +43,7 @@ from raftkafka.replication.values import ProduceEntry, ProducerTransaction
 from raftkafka.storage.compression import Compression
 from raftkafka.storage.record_batch import COMPRESSION_MASK, CRC_START, HEADER_SIZE, TRANSACTIONAL_FLAG
 
-API_KEY = 0
+API_KEY = PRODUCE_KEY
 ALLOWED_ACKS = (-1, 0, 1)
 ZSTD_VERSION = 7
 """The first version that allows zstd (KIP-110)."""

@@ -9,9 +9,10 @@ from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 
-API_KEY = 14
+API_KEY = ApiKey.SYNC_GROUP
 
 
 def handle(services: Services, request: SyncGroupRequest, context: RequestContext, respond: Respond) -> None:

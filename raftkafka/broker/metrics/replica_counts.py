@@ -20,11 +20,11 @@ import attrs
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.metadata.image import MetadataDelta, MetadataImage
+from raftkafka.protocol.api_keys import PRODUCE_KEY
 from raftkafka.replication.partition import Partition
 from raftkafka.replication.replica_manager import ReplicaManager
 from raftkafka.replication.traffic import CountedTraffic
 
-PRODUCE_KEY = 0
 EXPECTED_ERRORS = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.KAFKA_STORAGE_ERROR})
 EXPECTED_PRODUCE_ERRORS = EXPECTED_ERRORS | {ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE, ErrorCode.CORRUPT_MESSAGE}
 EXPECTED_FETCH_ERRORS = EXPECTED_ERRORS | {

@@ -12,9 +12,9 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.request_counts import FOLLOWERS_FETCH, Counted
 from raftkafka.broker.metrics.text import Chunks, Sample, counter, gauge, gauges, histogram
+from raftkafka.protocol.api_keys import FETCH_KEY
 from raftkafka.protocol.registry import APIS
 
-FETCH_KEY = 1
 PREFIX = "network_requestmetrics"
 
 Values = dict[int, Counter[int]]

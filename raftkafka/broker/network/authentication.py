@@ -25,6 +25,7 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
 from raftkafka.broker.network.authentication_state import MIN_REAUTH_MS, Login
 from raftkafka.broker.network.connection import Connection, ResponseSlot
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateResponse
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeResponse
@@ -34,10 +35,9 @@ from raftkafka.security.oauth import TokenKeys
 from raftkafka.security.sasl import CredentialOf, SaslSettings
 from raftkafka.security.scram_decoys import Decoys
 
-HANDSHAKE, API_VERSIONS, AUTHENTICATE = 17, 18, 36
 MAX_DEFERRAL_MS = 30_000
 DEFERRAL_POLL_MS = 50
-_RAW = RequestHeader(AUTHENTICATE, -1, 0, None)
+_RAW = RequestHeader(ApiKey.SASL_AUTHENTICATE, -1, 0, None)
 """The placeholder header of a raw token. After SaslHandshake version 0, tokens and their responses have no header."""
 
 
@@ -112,7 +112,11 @@ class Logins:
         key = int.from_bytes(frame[:2], "big")
         if len(frame) > self.max_bytes:
             raise PeerError(f"{len(frame)} bytes before authentication; sasl.server.max.receive.size allows {self.max_bytes}")
-        allowed = (HANDSHAKE, AUTHENTICATE) if login.of_nodes or login.exchange is not None else (HANDSHAKE, AUTHENTICATE, API_VERSIONS)
+        allowed = (
+            (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
+            if login.of_nodes or login.exchange is not None
+            else (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE, ApiKey.API_VERSIONS)
+        )
         if key not in allowed:
             raise PeerError(f"the client sent API {key} before authenticating; set security.protocol=SASL_PLAINTEXT or SASL_SSL")
 
@@ -128,17 +132,17 @@ class Logins:
         if login.principal:
             if login.of_nodes:
                 return False
-            if key not in (HANDSHAKE, AUTHENTICATE):
+            if key not in (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE):
                 if now_ms >= login.ends_ms:
                     raise PeerError("the client's SASL session has expired without re-authentication")
                 return False
-        elif key == API_VERSIONS:
+        elif key == ApiKey.API_VERSIONS:
             return False
         header, offset = read_request_header(frame)
         if not APIS[key].supports(header.api_version):
             raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not supported")
         request = read_request_body(header, frame, offset)
-        if key == HANDSHAKE:
+        if key == ApiKey.SASL_HANDSHAKE:
             self._handshake(connection, login, header, request.mechanism, now_ms)
         elif login.exchange is None:
             rejected = SaslAuthenticateResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, error_message="send SaslHandshake first")

@@ -15,6 +15,7 @@ from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.inter_broker_client import CLIENT_PREFIX as PEER_CLIENT_PREFIX
 from raftkafka.broker.quorum.control_frames import Hello, decode_control
+from raftkafka.protocol.api_keys import FETCH_KEY, ApiKey
 from raftkafka.protocol.fetch_codec import decode_fetch_request
 from raftkafka.protocol.framing import read_request_header
 from raftkafka.protocol.registry import APIS
@@ -22,9 +23,8 @@ from raftkafka.security.authorizer import Authorizer, may_act_for_cluster
 
 NODE_CLIENT_ID = "raftkafka-node"
 """The client id of a node's SASL requests."""
-SASL_KEYS = (17, 36)
+SASL_KEYS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 """SaslHandshake and SaslAuthenticate."""
-_FETCH_KEY = 1
 
 
 class NotAPeer(enum.Enum):
@@ -63,6 +63,6 @@ def _id_in_request(frame: memoryview) -> NodeId:
     header, offset = read_request_header(frame)
     if header.client_id is not None and header.client_id.startswith(PEER_CLIENT_PREFIX):
         return NodeId(int(header.client_id.removeprefix(PEER_CLIENT_PREFIX).partition("/")[0]))
-    if header.api_key == _FETCH_KEY and APIS[_FETCH_KEY].supports(header.api_version):
+    if header.api_key == FETCH_KEY and APIS[FETCH_KEY].supports(header.api_version):
         return NodeId(decode_fetch_request(frame, offset, header.api_version).replica_id)
     return NO_NODE

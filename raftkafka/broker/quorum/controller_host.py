@@ -43,7 +43,6 @@ from raftkafka.security.authorizer import Authorizer, Client
 Reply = Callable[[ControlReply], None]
 
 METADATA_TOPIC = "__cluster_metadata"
-DESCRIBE_QUORUM_KEY = 55
 
 
 class ControllerHost:

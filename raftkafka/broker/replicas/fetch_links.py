@@ -12,10 +12,10 @@ from collections.abc import Callable
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
 from raftkafka.broker.effects import CloseLink, LinkId, NodeEffect, OpenLink, SendOnLink
+from raftkafka.protocol.api_keys import FETCH_KEY
 from raftkafka.protocol.fetch_codec import FetchRequestData, FetchResponseData, decode_fetch_response, encode_fetch_request
 from raftkafka.protocol.framing import read_response_header
 
-FETCH_KEY = 1
 FETCH_VERSION = 18
 LINK_PREFIX = "fetch/"
 

@@ -17,11 +17,11 @@ from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.controller.topic_control import validate_topic_name
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
-CREATE_TOPICS_KEY = 19
 CREATE_TOPICS_VERSION = 7
 TIMEOUT_MS = 15_000
 
@@ -57,7 +57,7 @@ def create_topics(services: TopicCreationServices, names: Sequence[str], done: C
     """
     request = CreateTopicsRequest(topics=[_creatable(services, name) for name in names], timeout_ms=TIMEOUT_MS)
     forward = Forward(
-        api_key=CREATE_TOPICS_KEY,
+        api_key=ApiKey.CREATE_TOPICS,
         api_version=CREATE_TOPICS_VERSION,
         client_id=f"broker-{services.node_id}",
         client_host="",

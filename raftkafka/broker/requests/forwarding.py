@@ -11,9 +11,12 @@ from raftkafka.broker.quorum.control_frames import ControlReply, Forward, Forwar
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
 from raftkafka.metadata.client_quotas import CONTROLLER_MUTATION_RATE
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import read_message, write_message
 
-NOT_REPEATABLE = frozenset({19, 20, 37, 80, 81})
+NOT_REPEATABLE = frozenset(
+    {ApiKey.CREATE_TOPICS, ApiKey.DELETE_TOPICS, ApiKey.CREATE_PARTITIONS, ApiKey.ADD_RAFT_VOTER, ApiKey.REMOVE_RAFT_VOTER}
+)
 """The APIs that must not be retried, because a retry would fail if the first attempt had succeeded."""
 
 

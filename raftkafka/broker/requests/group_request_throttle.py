@@ -14,8 +14,18 @@ from collections.abc import Callable
 
 from raftkafka.base.slices import ALONE, Slices, Work
 from raftkafka.broker.network.connection import Connection
+from raftkafka.protocol.api_keys import ApiKey
 
-MEMBERS_KEYS = frozenset({11, 12, 13, 14, 68, 76})
+MEMBERS_KEYS = frozenset(
+    {
+        ApiKey.JOIN_GROUP,
+        ApiKey.HEARTBEAT,
+        ApiKey.LEAVE_GROUP,
+        ApiKey.SYNC_GROUP,
+        ApiKey.CONSUMER_GROUP_HEARTBEAT,
+        ApiKey.SHARE_GROUP_HEARTBEAT,
+    }
+)
 """The APIs that are throttled."""
 MAX_BURST, BURST_WINDOW_MS = 10, 100
 """At most `MAX_BURST` requests start immediately in each `BURST_WINDOW_MS`, which is far longer than they take. The rest run when
@@ -26,15 +36,21 @@ US_PER_REQUEST = 600
 
 _SHARE_STATES = ("share.state_records", "share.coordinator", "broker.coordinators.share_state_messages")
 LAZY_MODULES = {
-    68: (
+    ApiKey.CONSUMER_GROUP_HEARTBEAT: (
         "group.modern.changes",
         "group.consumer.values",
         "group.consumer.changes",
         "group.consumer.consumer_group",
         "group.consumer.heartbeat",
     ),
-    76: ("group.modern.changes", "group.share.changes", "group.share.share_group", "group.share.heartbeat", *_SHARE_STATES),
-    78: ("share.share_partition", "share.fetches", "share.leader", *_SHARE_STATES),
+    ApiKey.SHARE_GROUP_HEARTBEAT: (
+        "group.modern.changes",
+        "group.share.changes",
+        "group.share.share_group",
+        "group.share.heartbeat",
+        *_SHARE_STATES,
+    ),
+    ApiKey.SHARE_FETCH: ("share.share_partition", "share.fetches", "share.leader", *_SHARE_STATES),
 }
 """The modules that serve ConsumerGroupHeartbeat, ShareGroupHeartbeat and ShareFetch. In this order, each import takes a few
 milliseconds.

@@ -18,7 +18,6 @@ from raftkafka.base.errors import ApiError, DecodeError, PeerError
 from raftkafka.base.slices import Slices
 from raftkafka.broker.authorization.api_table import authorize_and_handle
 from raftkafka.broker.handlers import CUSTOM_APIS, SUPPORTED_APIS, handler
-from raftkafka.broker.handlers.api_versions import API_KEY as API_VERSIONS_KEY
 from raftkafka.broker.handlers.api_versions import unsupported_version
 from raftkafka.broker.handlers.fetch import handle_frame as handle_fetch
 from raftkafka.broker.handlers.produce import handle_frame as handle_produce
@@ -30,12 +29,11 @@ from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.group_request_throttle import GroupRequestThrottle
 from raftkafka.broker.requests.ordering import RequestOrder, must_wait
 from raftkafka.broker.services import Services
+from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY, ApiKey
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
 from raftkafka.protocol.registry import APIS
 from raftkafka.security.authorizer import may_act_for_cluster
 
-PRODUCE_KEY = 0
-FETCH_KEY = 1
 SUPPORTED_VERSIONS = frozenset(
     (key, version) for key in (*SUPPORTED_APIS, *CUSTOM_APIS) for version in range(APIS[key].min_version, APIS[key].max_version + 1)
 )
@@ -44,8 +42,18 @@ MAX_REQUEST_BYTES = 1 << 20
 """Of a question. 50,000 partitions fit into it, and take most of a second."""
 MAX_CHANGE_BYTES = 8 << 20
 """Of what the active controller decides: plans and settings for all topics of a cluster."""
-CHANGE_KEYS = frozenset({19, 20, 33, 37, 43, 44, 45})
-OPAQUE_KEYS = frozenset({11, 14})
+CHANGE_KEYS = frozenset(
+    {
+        ApiKey.CREATE_TOPICS,
+        ApiKey.DELETE_TOPICS,
+        ApiKey.ALTER_CONFIGS,
+        ApiKey.CREATE_PARTITIONS,
+        ApiKey.ELECT_LEADERS,
+        ApiKey.INCREMENTAL_ALTER_CONFIGS,
+        ApiKey.ALTER_PARTITION_REASSIGNMENTS,
+    }
+)
+OPAQUE_KEYS = frozenset({ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP})
 """JoinGroup, SyncGroup: few fields, and bytes that are only passed on. `socket.request.max.bytes` holds for them, and for Produce."""
 
 Touch = Callable[[Connection], None]
@@ -175,9 +183,9 @@ class Router:
         key = header.api_key
         if key not in SUPPORTED_APIS and key not in CUSTOM_APIS:
             raise DecodeError(f"API key {key} is not supported")
-        if key != API_VERSIONS_KEY:
+        if key != ApiKey.API_VERSIONS:
             raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not supported")
-        slot = connection.reserve(api_key=API_VERSIONS_KEY, now_ms=now_ms, changes=False)
+        slot = connection.reserve(api_key=ApiKey.API_VERSIONS, now_ms=now_ms, changes=False)
         in_version_zero = RequestHeader(header.api_key, 0, header.correlation_id, header.client_id)
         slot.complete([encode_response(in_version_zero, unsupported_version())])
         self._touch(connection)

@@ -14,6 +14,7 @@ import attrs
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
@@ -25,17 +26,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
 )
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from raftkafka.simulation.client import (
-    CREATE_PARTITIONS_KEY,
-    CREATE_TOPICS_KEY,
-    DELETE_GROUPS_KEY,
-    DELETE_TOPICS_KEY,
-    DESCRIBE_CONFIGS_KEY,
-    INCREMENTAL_ALTER_CONFIGS_KEY,
-    METADATA_KEY,
-    RequestLost,
-    SimClient,
-)
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.recording import Recording, error_name
 
 TOPIC_RESOURCE, SET = 2, 0
@@ -118,7 +109,7 @@ class Admin:
         await self._change(
             "create-topic",
             value,
-            CREATE_TOPICS_KEY,
+            ApiKey.CREATE_TOPICS,
             request,
             lambda response: response.topics[0].error_code,
             lambda state: created if state == NO_TOPIC else None,
@@ -129,7 +120,7 @@ class Admin:
         await self._change(
             "delete-topic",
             {"topic": topic},
-            DELETE_TOPICS_KEY,
+            ApiKey.DELETE_TOPICS,
             request,
             lambda response: response.responses[0].error_code,
             lambda state: NO_TOPIC if state != NO_TOPIC else None,
@@ -141,7 +132,7 @@ class Admin:
         await self._change(
             "create-partitions",
             {"topic": topic, "partitions": count},
-            CREATE_PARTITIONS_KEY,
+            ApiKey.CREATE_PARTITIONS,
             request,
             lambda response: response.results[0].error_code,
             lambda state: attrs.evolve(state, partitions=count) if 0 < state.partitions < count else None,
@@ -156,7 +147,7 @@ class Admin:
         await self._change(
             "alter-config",
             {"topic": topic, CONFIG_KEY: retention_ms},
-            INCREMENTAL_ALTER_CONFIGS_KEY,
+            ApiKey.INCREMENTAL_ALTER_CONFIGS,
             request,
             lambda response: response.responses[0].error_code,
             lambda state: attrs.evolve(state, retention_ms=retention_ms) if state != NO_TOPIC else None,
@@ -168,7 +159,7 @@ class Admin:
         await self._ask(
             "describe-config",
             {"topic": topic},
-            DESCRIBE_CONFIGS_KEY,
+            ApiKey.DESCRIBE_CONFIGS,
             DescribeConfigsRequest(resources=[resource]),
             lambda response: response.results[0].error_code,
         )
@@ -179,7 +170,7 @@ class Admin:
         await self._ask(
             "delete-group",
             {"group": group},
-            DELETE_GROUPS_KEY,
+            ApiKey.DELETE_GROUPS,
             DeleteGroupsRequest(groups_names=[group]),
             lambda response: response.results[0].error_code,
         )
@@ -266,8 +257,8 @@ class Admin:
         resource = DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=topic, configuration_keys=[CONFIG_KEY])
         while True:
             try:
-                metadata = await self._client.call_any_broker(METADATA_KEY, request)
-                configs = await self._client.call_any_broker(DESCRIBE_CONFIGS_KEY, DescribeConfigsRequest(resources=[resource]))
+                metadata = await self._client.call_any_broker(ApiKey.METADATA, request)
+                configs = await self._client.call_any_broker(ApiKey.DESCRIBE_CONFIGS, DescribeConfigsRequest(resources=[resource]))
             except RequestLost:
                 await self._client.retry_pause()
                 continue

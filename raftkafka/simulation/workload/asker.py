@@ -12,8 +12,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raftkafka.base.errors import RETRIABLE, ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from raftkafka.simulation.client import LIST_OFFSETS_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot, key_of
@@ -87,9 +88,9 @@ class Asker:
         request = ListOffsetsRequest(
             replica_id=-1, isolation_level=self._client.rng.randrange(2), topics=[ListOffsetsTopic(name=topic, partitions=[what])]
         )
-        self._client.versions[LIST_OFFSETS_KEY] = version
+        self._client.versions[ApiKey.LIST_OFFSETS] = version
         try:
-            response: Any = await self._client.call(leader.address, LIST_OFFSETS_KEY, request)
+            response: Any = await self._client.call(leader.address, ApiKey.LIST_OFFSETS, request)
         except RequestLost:
             self._known.suspect(slot)
             return None

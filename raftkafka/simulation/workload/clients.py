@@ -10,6 +10,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.metadata.configs import ResourceType
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.create_topics import (
     CreatableReplicaAssignment,
     CreatableTopic,
@@ -21,15 +22,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
-from raftkafka.simulation.client import (
-    CREATE_TOPICS_KEY,
-    FETCH_KEY,
-    GUEST,
-    INCREMENTAL_ALTER_CONFIGS_KEY,
-    PRODUCE_KEY,
-    RequestLost,
-    SimClient,
-)
+from raftkafka.simulation.client import GUEST, RequestLost, SimClient
 from raftkafka.simulation.preload import ARCHIVE, UNUSED_TOPIC_ID, PreloadSettings
 from raftkafka.simulation.workload.admin import Admin
 from raftkafka.simulation.workload.asker import Asker
@@ -254,7 +247,7 @@ class Clients:
         )
         while True:
             try:
-                response = await client.call_any_broker(INCREMENTAL_ALTER_CONFIGS_KEY, request)
+                response = await client.call_any_broker(ApiKey.INCREMENTAL_ALTER_CONFIGS, request)
             except RequestLost:
                 await client.retry_pause()
                 continue
@@ -358,8 +351,8 @@ class Clients:
 
     def _client(self) -> SimClient:
         client = self._world.add_client()
-        client.versions[PRODUCE_KEY] = client.rng.choice(PRODUCE_VERSIONS)
-        client.versions[FETCH_KEY] = client.rng.choice(FETCH_VERSIONS)
+        client.versions[ApiKey.PRODUCE] = client.rng.choice(PRODUCE_VERSIONS)
+        client.versions[ApiKey.FETCH] = client.rng.choice(FETCH_VERSIONS)
         return client
 
     def _make_producer(self, number: int) -> Producer:
@@ -445,7 +438,7 @@ class Clients:
         )
         request = CreateTopicsRequest(topics=[topic], timeout_ms=CREATE_TIMEOUT_MS)
         try:
-            response = await client.call_any_broker(CREATE_TOPICS_KEY, request)
+            response = await client.call_any_broker(ApiKey.CREATE_TOPICS, request)
         except RequestLost:
             return False
         code = response.topics[0].error_code

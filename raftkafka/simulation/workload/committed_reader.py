@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
-from raftkafka.simulation.client import FETCH_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot
 from raftkafka.simulation.workload.recording import Recording
@@ -46,7 +47,7 @@ class CommittedReader:
             partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, isolation_level=READ_COMMITTED
         )
         try:
-            response = await self._client.call(leader.address, FETCH_KEY, request)
+            response = await self._client.call(leader.address, ApiKey.FETCH, request)
         except RequestLost:
             response = None
         if response is None or response.error_code or not response.partitions or response.partitions[0].error_code:

@@ -12,8 +12,9 @@ import uuid
 from collections.abc import Sequence
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
-from raftkafka.simulation.client import CONSUMER_GROUP_HEARTBEAT_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
 from raftkafka.simulation.workload.group_offsets import Membership
 from raftkafka.simulation.workload.group_reader import GroupReader
@@ -106,7 +107,7 @@ class ConsumerMember:
             topic_partitions=self._owned(),
         )
         try:
-            response = await self._coordinator.call(CONSUMER_GROUP_HEARTBEAT_KEY, request)
+            response = await self._coordinator.call(ApiKey.CONSUMER_GROUP_HEARTBEAT, request)
         except RequestLost:
             self._says_all = True
             return False
@@ -181,6 +182,6 @@ class ConsumerMember:
                 group_id=self._coordinator.group, member_id=member.member_id, member_epoch=LEAVE, instance_id=member.instance_id
             )
             with contextlib.suppress(RequestLost):
-                await self._coordinator.call(CONSUMER_GROUP_HEARTBEAT_KEY, request)
+                await self._coordinator.call(ApiKey.CONSUMER_GROUP_HEARTBEAT, request)
             self._recording.note(self._client.name, f"left the group as {member.member_id}")
         self._begin_anew()

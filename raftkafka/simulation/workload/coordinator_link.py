@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
-from raftkafka.simulation.client import FIND_COORDINATOR_KEY, Address, RequestLost, SimClient
+from raftkafka.simulation.client import Address, RequestLost, SimClient
 
 GROUP, TRANSACTION, SHARE = 0, 1, 2
 WRONG_COORDINATOR = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE})
@@ -46,7 +47,7 @@ class CoordinatorLink:
     async def _find(self) -> Address:
         try:
             response = await self._client.call_any_broker(
-                FIND_COORDINATOR_KEY, FindCoordinatorRequest(key_type=self._key_type, coordinator_keys=[self.group])
+                ApiKey.FIND_COORDINATOR, FindCoordinatorRequest(key_type=self._key_type, coordinator_keys=[self.group])
             )
         except RequestLost as lost:
             raise RequestLost(str(lost), sent=False) from None

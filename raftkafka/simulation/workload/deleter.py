@@ -11,9 +11,10 @@ from collections.abc import Sequence
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from raftkafka.simulation.client import DELETE_RECORDS_KEY, LIST_OFFSETS_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.fetcher import EARLIEST, LATEST
 from raftkafka.simulation.workload.known_cluster import KnownCluster, Leader, Slot, key_of
 from raftkafka.simulation.workload.recording import Recording, error_name
@@ -63,7 +64,7 @@ class Deleter:
         what = ListOffsetsPartition(partition_index=partition, current_leader_epoch=leader.epoch, timestamp=which)
         request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=topic, partitions=[what])])
         try:
-            response = await self._client.call(leader.address, LIST_OFFSETS_KEY, request)
+            response = await self._client.call(leader.address, ApiKey.LIST_OFFSETS, request)
         except RequestLost:
             self._known.suspect(slot)
             return None
@@ -82,7 +83,7 @@ class Deleter:
         error: str | None = None
         try:
             response = await self._client.call(
-                leader.address, DELETE_RECORDS_KEY, DeleteRecordsRequest(topics=[what], timeout_ms=TIMEOUT_MS)
+                leader.address, ApiKey.DELETE_RECORDS, DeleteRecordsRequest(topics=[what], timeout_ms=TIMEOUT_MS)
             )
         except RequestLost as lost:
             self._known.suspect(slot)

@@ -7,9 +7,10 @@ promised, and what the readers find, is the business of the other clients.
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
-from raftkafka.simulation.client import ALTER_REPLICA_LOG_DIRS_KEY, DESCRIBE_LOG_DIRS_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.recording import Recording
 
 EXPECTED_REFUSALS = frozenset({ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.REPLICA_NOT_AVAILABLE})
@@ -39,7 +40,7 @@ class DirectoryMover:
     async def _move_one(self) -> None:
         rng = self._client.rng
         address = rng.choice(self._client.bootstrap)
-        described: DescribeLogDirsResponse = await self._client.call(address, DESCRIBE_LOG_DIRS_KEY, DescribeLogDirsRequest(topics=None))
+        described: DescribeLogDirsResponse = await self._client.call(address, ApiKey.DESCRIBE_LOG_DIRS, DescribeLogDirsRequest(topics=None))
         working = [result.log_dir for result in described.results if result.error_code == ErrorCode.NONE]
         replicas = [
             (topic.name, partition.partition_index, result.log_dir)
@@ -53,7 +54,7 @@ class DirectoryMover:
         target = rng.choice([path for path in working if path != source] or working)
         topic = AlterReplicaLogDirTopic(name=name, partitions=[index])
         request = AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=target, topics=[topic])])
-        answered = await self._client.call(address, ALTER_REPLICA_LOG_DIRS_KEY, request)
+        answered = await self._client.call(address, ApiKey.ALTER_REPLICA_LOG_DIRS, request)
         code = ErrorCode(answered.results[0].partitions[0].error_code)
         self._recording.note(self._client.name, f"moves {name}-{index} on {address.host} from {source} to {target}: {code.name}")
         if code not in (ErrorCode.NONE, *EXPECTED_REFUSALS):

@@ -18,6 +18,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import RETRIABLE, ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData, FetchResponseData
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.protocol.messages.offset_for_leader_epoch import (
@@ -25,7 +26,7 @@ from raftkafka.protocol.messages.offset_for_leader_epoch import (
     OffsetForLeaderPartition,
     OffsetForLeaderTopic,
 )
-from raftkafka.simulation.client import FETCH_KEY, LIST_OFFSETS_KEY, OFFSET_FOR_LEADER_EPOCH_KEY, Address, RequestLost, SimClient
+from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.events import US_PER_MS, Promise
 from raftkafka.simulation.workload.batch import identity_of, values_in
 from raftkafka.simulation.workload.fetch_session import FetchSession
@@ -174,7 +175,7 @@ class Fetcher:
             )
         request = FetchRequestData(partitions=parts, max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES)
         self._session(leader.node_id).fill(request, parts)
-        promise = self._client.request(leader.address, FETCH_KEY, request)
+        promise = self._client.request(leader.address, ApiKey.FETCH, request)
         promise.then(lambda: self._fetched(leader, positions, promise))
 
     # Answers
@@ -214,7 +215,7 @@ class Fetcher:
 
     def _take(self, response: FetchResponseData, positions: list[Position]) -> None:
         endpoints = [(each.node_id, Address(each.host, each.port)) for each in response.node_endpoints]
-        by_id = self._client.versions[FETCH_KEY] >= FIRST_TOPIC_ID_VERSION
+        by_id = self._client.versions[ApiKey.FETCH] >= FIRST_TOPIC_ID_VERSION
         asked: dict[tuple[str | bytes | None, int], Position] = {}
         for position in positions:
             topic, partition = position.slot
@@ -283,7 +284,7 @@ class Fetcher:
         what = OffsetForLeaderPartition(partition=partition, current_leader_epoch=leader.epoch, leader_epoch=position.epoch)
         request = OffsetForLeaderEpochRequest(replica_id=-1, topics=[OffsetForLeaderTopic(topic=topic, partitions=[what])])
         position.busy = True
-        promise = self._client.request(leader.address, OFFSET_FOR_LEADER_EPOCH_KEY, request)
+        promise = self._client.request(leader.address, ApiKey.OFFSET_FOR_LEADER_EPOCH, request)
 
         def answered() -> None:
             outcome = self._outcome(position, promise)
@@ -304,7 +305,7 @@ class Fetcher:
         asks_for_end = position.offset == LATEST
         ends_known = self._recording.ends_known
         told_before = ends_known(position.slot) if asks_for_end and ends_known is not None else {}
-        promise = self._client.request(leader.address, LIST_OFFSETS_KEY, request)
+        promise = self._client.request(leader.address, ApiKey.LIST_OFFSETS, request)
 
         def answered() -> None:
             outcome = self._outcome(position, promise)

@@ -14,11 +14,12 @@ import contextlib
 from collections.abc import Mapping, Sequence
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.heartbeat import HeartbeatRequest
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse
 from raftkafka.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from raftkafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
-from raftkafka.simulation.client import HEARTBEAT_KEY, JOIN_GROUP_KEY, LEAVE_GROUP_KEY, SYNC_GROUP_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.assignor import (
     assign_cooperative,
     assign_range,
@@ -108,7 +109,7 @@ class GroupMember:
             protocols=[JoinGroupRequestProtocol(name=self._protocol, metadata=encode_subscription(self._topics, list(self.assigned)))],
         )
         try:
-            response = await self._coordinator.call(JOIN_GROUP_KEY, request, timeout_ms=REBALANCE_TIMEOUT_MS + 5_000)
+            response = await self._coordinator.call(ApiKey.JOIN_GROUP, request, timeout_ms=REBALANCE_TIMEOUT_MS + 5_000)
         except RequestLost:
             return None
         if response.error_code == ErrorCode.MEMBER_ID_REQUIRED:
@@ -132,7 +133,7 @@ class GroupMember:
             assignments=await self._assignments(joined) if joined.leader == member.member_id else [],
         )
         try:
-            response = await self._coordinator.call(SYNC_GROUP_KEY, request, timeout_ms=REBALANCE_TIMEOUT_MS + 5_000)
+            response = await self._coordinator.call(ApiKey.SYNC_GROUP, request, timeout_ms=REBALANCE_TIMEOUT_MS + 5_000)
         except RequestLost:
             return None
         if response.error_code != ErrorCode.NONE:
@@ -219,7 +220,7 @@ class GroupMember:
                 group_instance_id=member.instance_id,
             )
             try:
-                response = await self._coordinator.call(HEARTBEAT_KEY, request)
+                response = await self._coordinator.call(ApiKey.HEARTBEAT, request)
             except RequestLost:
                 await self._client.retry_pause()
                 continue
@@ -244,6 +245,6 @@ class GroupMember:
         if member.member_id and member.instance_id is None:
             identity = MemberIdentity(member_id=member.member_id)
             with contextlib.suppress(RequestLost):
-                await self._coordinator.call(LEAVE_GROUP_KEY, LeaveGroupRequest(group_id=self._coordinator.group, members=[identity]))
+                await self._coordinator.call(ApiKey.LEAVE_GROUP, LeaveGroupRequest(group_id=self._coordinator.group, members=[identity]))
             self._recording.note(self._client.name, f"left the group as {member.member_id}")
         member.forget()

@@ -8,13 +8,14 @@ import attrs
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.offset_commit import (
     OffsetCommitRequest,
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
-from raftkafka.simulation.client import OFFSET_COMMIT_KEY, OFFSET_FETCH_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
 from raftkafka.simulation.workload.known_cluster import Slot, key_of
 from raftkafka.simulation.workload.recording import Recording, error_name
@@ -66,7 +67,7 @@ class GroupOffsets:
         begins = self._recording.commit_begins
         accepted = begins(self._coordinator.group, member.member_id, offsets) if begins is not None else None
         try:
-            response = await self._coordinator.call(OFFSET_COMMIT_KEY, self._commit_request(offsets, member))
+            response = await self._coordinator.call(ApiKey.OFFSET_COMMIT, self._commit_request(offsets, member))
         except RequestLost as lost:
             outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no answer"
         else:
@@ -93,7 +94,7 @@ class GroupOffsets:
         found: dict[Slot, int] = {}
         error: str | None = None
         try:
-            response = await self._coordinator.call(OFFSET_FETCH_KEY, self._fetch_request(slots))
+            response = await self._coordinator.call(ApiKey.OFFSET_FETCH, self._fetch_request(slots))
         except RequestLost:
             error = "no answer"
         else:

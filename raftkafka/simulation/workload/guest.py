@@ -10,10 +10,11 @@ from collections.abc import Sequence
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.metadata.acls import WILDCARD, AclResource, Operation, Pattern, Permission
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData, FetchResponseData
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
-from raftkafka.simulation.client import CREATE_ACLS_KEY, DELETE_ACLS_KEY, FETCH_KEY, GUEST, RequestLost, SimClient
+from raftkafka.simulation.client import GUEST, RequestLost, SimClient
 from raftkafka.simulation.workload.known_cluster import KnownCluster, Leader, Slot, key_of
 from raftkafka.simulation.workload.recording import Recording, error_name
 
@@ -62,7 +63,7 @@ class Guest:
             partitions=wanted, max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, session_id=session_id, session_epoch=session_epoch
         )
         try:
-            response: FetchResponseData = await self._client.call(leader.address, FETCH_KEY, request)
+            response: FetchResponseData = await self._client.call(leader.address, ApiKey.FETCH, request)
         except RequestLost:
             self._known.suspect(slot)
             return None
@@ -79,7 +80,7 @@ class Guest:
             operation=Operation.READ,
             permission_type=Permission.ALLOW,
         )
-        return await self._ask(f"{GUEST} may read {topic}", CREATE_ACLS_KEY, CreateAclsRequest(creations=[rule]))
+        return await self._ask(f"{GUEST} may read {topic}", ApiKey.CREATE_ACLS, CreateAclsRequest(creations=[rule]))
 
     async def _forbid(self, topic: str) -> bool:
         wanted = DeleteAclsFilter(
@@ -90,7 +91,7 @@ class Guest:
             operation=Operation.ANY,
             permission_type=Permission.ANY,
         )
-        return await self._ask(f"{GUEST} may read {topic} no more", DELETE_ACLS_KEY, DeleteAclsRequest(filters=[wanted]))
+        return await self._ask(f"{GUEST} may read {topic} no more", ApiKey.DELETE_ACLS, DeleteAclsRequest(filters=[wanted]))
 
     async def _ask(self, text: str, api_key: int, request: object) -> bool:
         """Whether it has certainly happened."""
@@ -100,7 +101,7 @@ class Guest:
             if isinstance(request, CreateAclsRequest):
                 self._given_late.update(creation.resource_name for creation in request.creations)
             return False
-        results = response.results if api_key == CREATE_ACLS_KEY else response.filter_results
+        results = response.results if api_key == ApiKey.CREATE_ACLS else response.filter_results
         code = results[0].error_code
         self._recording.note(self._host.name, f"{text}: {error_name(code)}")
         return bool(code == ErrorCode.NONE)

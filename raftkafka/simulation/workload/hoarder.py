@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
-from raftkafka.simulation.client import FETCH_KEY, SimClient
+from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.workload.fetcher import MAX_BYTES, MAX_WAIT_MS
 from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot
 
@@ -26,7 +27,7 @@ class Hoarder:
         self._client = client
         self._slots = slots
         self._known = KnownCluster(client, dict.fromkeys(topic for topic, _ in slots))
-        client.versions[FETCH_KEY] = FETCH_VERSION
+        client.versions[ApiKey.FETCH] = FETCH_VERSION
 
     async def run(self) -> None:
         client, rng = self._client, self._client.rng
@@ -37,7 +38,7 @@ class Hoarder:
                 continue
             wanted = FetchPartition(slot[0], self._known.topic_id(slot[0]), slot[1], 0, MAX_BYTES)
             request = FetchRequestData(partitions=[wanted], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES)
-            answers = [client.request(leader.address, FETCH_KEY, request) for _ in range(rng.randint(1, MOST_AT_ONCE))]
+            answers = [client.request(leader.address, ApiKey.FETCH, request) for _ in range(rng.randint(1, MOST_AT_ONCE))]
             client.stop_reading()
             await client.heap.sleep(rng.randrange(LONGEST_SILENCE_MS))
             if rng.random() < 0.5:

@@ -13,8 +13,9 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import ZERO_ID
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse, MetadataResponseTopic
-from raftkafka.simulation.client import METADATA_KEY, Address, RequestLost, SimClient
+from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.events import Promise
 
 Slot = tuple[str, int]
@@ -116,7 +117,7 @@ class KnownCluster:
     async def _ask(self) -> None:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic) for topic in self.topics], allow_auto_topic_creation=False)
         try:
-            response: MetadataResponse = await self._client.call_any_broker(METADATA_KEY, request)
+            response: MetadataResponse = await self._client.call_any_broker(ApiKey.METADATA, request)
         except RequestLost:
             pass
         else:

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from raftkafka.base.errors import ErrorCode
 from raftkafka.metadata.client_quotas import CLIENT_ID, CONSUMER_BYTE_RATE, CONTROLLER_MUTATION_RATE, PRODUCER_BYTE_RATE, USER
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, EntityData, EntryData, OpData
 from raftkafka.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
 from raftkafka.protocol.messages.incremental_alter_configs import (
@@ -19,13 +20,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
-from raftkafka.simulation.client import (
-    ALTER_CLIENT_QUOTAS_KEY,
-    DESCRIBE_CLIENT_QUOTAS_KEY,
-    INCREMENTAL_ALTER_CONFIGS_KEY,
-    RequestLost,
-    SimClient,
-)
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.recording import Recording, error_name
 
 ENTITIES = (CLIENT_ID, USER)
@@ -83,7 +78,7 @@ class Limiter:
         resource = AlterConfigsResource(resource_type=ResourceType.BROKER, resource_name=CLUSTER_DEFAULT, configs=[config])
         try:
             response = await self._client.call_any_broker(
-                INCREMENTAL_ALTER_CONFIGS_KEY, IncrementalAlterConfigsRequest(resources=[resource])
+                ApiKey.INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsRequest(resources=[resource])
             )
         except RequestLost:
             return
@@ -99,7 +94,7 @@ class Limiter:
         while True:
             await self.lift()
             try:
-                response = await self._client.call_any_broker(DESCRIBE_CLIENT_QUOTAS_KEY, DescribeClientQuotasRequest())
+                response = await self._client.call_any_broker(ApiKey.DESCRIBE_CLIENT_QUOTAS, DescribeClientQuotasRequest())
             except RequestLost:
                 await self._client.retry_pause()
                 continue
@@ -115,7 +110,7 @@ class Limiter:
             by_entity.setdefault(entity, []).append(OpData(key=key, value=value or 0.0, remove=value is None))
         entries = [EntryData(entity=[EntityData(entity_type=entity, entity_name=None)], ops=ops) for entity, ops in by_entity.items()]
         try:
-            response = await self._client.call_any_broker(ALTER_CLIENT_QUOTAS_KEY, AlterClientQuotasRequest(entries=entries))
+            response = await self._client.call_any_broker(ApiKey.ALTER_CLIENT_QUOTAS, AlterClientQuotasRequest(entries=entries))
         except RequestLost:
             return False
         codes = [entry.error_code for entry in response.entries]

@@ -23,8 +23,9 @@ from collections.abc import Callable
 from typing import Any
 
 from raftkafka.base.errors import RETRIABLE, ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from raftkafka.simulation.client import PRODUCE_KEY, REQUEST_TIMEOUT_MS, RETRY_MS, Address, RequestLost, SimClient
+from raftkafka.simulation.client import REQUEST_TIMEOUT_MS, RETRY_MS, Address, RequestLost, SimClient
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS, Promise
 from raftkafka.simulation.workload.batch import Batch, BatchState, Delivery, build_payload, identity_of
@@ -196,7 +197,7 @@ class PartitionQueue:
         )
         request = ProduceRequest(acks=self._style.acks, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=[data])
         timeout_ms = LATE_READER_TIMEOUT_MS if self._style.like_librdkafka else REQUEST_TIMEOUT_MS
-        promise = self._client.request(leader.address, PRODUCE_KEY, request, timeout_ms=timeout_ms)
+        promise = self._client.request(leader.address, ApiKey.PRODUCE, request, timeout_ms=timeout_ms)
         sent_us = self._client.heap.now_us
 
         def answered() -> None:

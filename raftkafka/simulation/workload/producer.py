@@ -15,8 +15,9 @@ from collections.abc import Callable, Sequence
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
-from raftkafka.simulation.client import INIT_PRODUCER_ID_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.batch import Batch, Delivery, build_payload
 from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot, key_of
 from raftkafka.simulation.workload.partition_queue import Identity, PartitionQueue
@@ -187,7 +188,7 @@ class Producer:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
         while self._renewing:
             try:
-                response = await self._client.call_any_broker(INIT_PRODUCER_ID_KEY, request)
+                response = await self._client.call_any_broker(ApiKey.INIT_PRODUCER_ID, request)
             except RequestLost:
                 await self._client.retry_pause()
                 continue

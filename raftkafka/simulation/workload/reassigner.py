@@ -16,6 +16,7 @@ from typing import Any
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.observed import Observed
 from raftkafka.metadata.configs import ResourceType
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -29,14 +30,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
 )
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from raftkafka.replication.throttle import FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
-from raftkafka.simulation.client import (
-    ALTER_PARTITION_REASSIGNMENTS_KEY,
-    ELECT_LEADERS_KEY,
-    INCREMENTAL_ALTER_CONFIGS_KEY,
-    METADATA_KEY,
-    RequestLost,
-    SimClient,
-)
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.known_cluster import Slot, key_of
 from raftkafka.simulation.workload.recording import Recording, error_name
 
@@ -119,7 +113,7 @@ class Reassigner:
         """Preferred leaders everywhere."""
         try:
             response = await self._client.call_any_broker(
-                ELECT_LEADERS_KEY, ElectLeadersRequest(election_type=0, topic_partitions=None, timeout_ms=TIMEOUT_MS)
+                ApiKey.ELECT_LEADERS, ElectLeadersRequest(election_type=0, topic_partitions=None, timeout_ms=TIMEOUT_MS)
             )
         except RequestLost:
             return
@@ -136,7 +130,7 @@ class Reassigner:
         resources = throttle_resources(node_id, rate, list(dict.fromkeys(topic for topic, _ in self._slots)))
         try:
             response = await self._client.call_any_broker(
-                INCREMENTAL_ALTER_CONFIGS_KEY, IncrementalAlterConfigsRequest(resources=resources)
+                ApiKey.INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsRequest(resources=resources)
             )
         except RequestLost:
             return False
@@ -162,7 +156,7 @@ class Reassigner:
         text = ", ".join(key_of(slot) + (f" to {replicas}" if replicas else "") for slot, replicas in targets.items())
         begun_us = self._client.heap.now_us
         try:
-            response = await self._client.call_any_broker(ALTER_PARTITION_REASSIGNMENTS_KEY, request)
+            response = await self._client.call_any_broker(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)
         except RequestLost as lost:
             self._recording.note(self._client.name, f"{what} {text}: no answer")
             if lost.sent:
@@ -216,7 +210,7 @@ class Reassigner:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic) for topic in topics], allow_auto_topic_creation=False)
         while topics:
             try:
-                response = await self._client.call_any_broker(METADATA_KEY, request)
+                response = await self._client.call_any_broker(ApiKey.METADATA, request)
             except RequestLost:
                 await self._client.retry_pause()
                 continue

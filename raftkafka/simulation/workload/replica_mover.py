@@ -15,6 +15,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.controller.replica_balance import drain, fair_share
 from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,
@@ -23,15 +24,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
 from raftkafka.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest
-from raftkafka.simulation.client import (
-    ALTER_PARTITION_REASSIGNMENTS_KEY,
-    INCREMENTAL_ALTER_CONFIGS_KEY,
-    LIST_PARTITION_REASSIGNMENTS_KEY,
-    METADATA_KEY,
-    Address,
-    RequestLost,
-    SimClient,
-)
+from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.workload.reassigner import throttle_resources
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.world import CLIENT_PORT
@@ -83,7 +76,7 @@ class ReplicaMover:
 
     async def _ask_placement(self) -> Placement:
         request = MetadataRequest(topics=None, allow_auto_topic_creation=False)
-        response = await self.call(METADATA_KEY, request)
+        response = await self.call(ApiKey.METADATA, request)
         brokers = [PlacedBroker(node_id=NodeId(broker.node_id), rack=broker.rack) for broker in response.brokers]
         partitions = [
             PlacedPartition(
@@ -145,7 +138,7 @@ class ReplicaMover:
             by_topic.setdefault(move.name.rpartition("-")[0], []).append(partition)
         topics = [ReassignableTopic(name=topic, partitions=partitions) for topic, partitions in by_topic.items()]
         request = AlterPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, allow_replication_factor_change=False, topics=topics)
-        response = await self.call(ALTER_PARTITION_REASSIGNMENTS_KEY, request, done=lambda response: not response.error_code)
+        response = await self.call(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request, done=lambda response: not response.error_code)
         codes = [each.error_code for topic in response.responses for each in topic.partitions]
         text = ", ".join(f"{move.name} {list(move.old_replicas)} to {list(move.new_replicas)}" for move in moves)
         self._note(f"move {text}: {' '.join(map(error_name, codes))}")
@@ -153,7 +146,7 @@ class ReplicaMover:
     async def _are_moving(self, moves: Sequence[ReplicaMove]) -> bool:
         names = {move.name: None for move in moves}
         request = ListPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, topics=None)
-        response = await self.call(LIST_PARTITION_REASSIGNMENTS_KEY, request, done=lambda response: not response.error_code)
+        response = await self.call(ApiKey.LIST_PARTITION_REASSIGNMENTS, request, done=lambda response: not response.error_code)
         return any(f"{topic.name}-{each.partition_index}" in names for topic in response.topics for each in topic.partitions)
 
     async def _throttle(self, nodes: Sequence[NodeId], topics: Sequence[str], rate: str | None) -> None:
@@ -164,7 +157,7 @@ class ReplicaMover:
             codes = ""
             while address in self._client.bootstrap and not codes:
                 try:
-                    response = await self._client.call(address, INCREMENTAL_ALTER_CONFIGS_KEY, request)
+                    response = await self._client.call(address, ApiKey.INCREMENTAL_ALTER_CONFIGS, request)
                 except RequestLost:
                     await self._client.retry_pause()
                     continue

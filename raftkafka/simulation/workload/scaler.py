@@ -14,18 +14,12 @@ from typing import Any
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NodeId
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
 from raftkafka.protocol.messages.describe_quorum import DescribeQuorumRequest, PartitionData, RequestPartitionData, RequestTopicData
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
-from raftkafka.simulation.client import (
-    ADD_RAFT_VOTER_KEY,
-    DESCRIBE_QUORUM_KEY,
-    REMOVE_RAFT_VOTER_KEY,
-    UNREGISTER_BROKER_KEY,
-    RequestLost,
-    SimClient,
-)
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.workload.replica_mover import ReplicaMover
@@ -107,7 +101,7 @@ class Scaler:
                     voter_directory_id=seen.replica_directory_id,
                     listeners=[Listener(name=CONTROLLER_LISTENER, host=f"n{node_id}", port=CONTROLLER_PORT)],
                 )
-                await self._change_voters(f"give n{node_id} a vote", ADD_RAFT_VOTER_KEY, request)
+                await self._change_voters(f"give n{node_id} a vote", ApiKey.ADD_RAFT_VOTER, request)
             await self._client.heap.sleep(LOOK_EVERY_MS)
 
     # Scale in
@@ -143,7 +137,7 @@ class Scaler:
         self._begin(f"scale in: {name} is unregistered")
         decided = (ErrorCode.NONE, ErrorCode.BROKER_ID_NOT_REGISTERED)
         request = UnregisterBrokerRequest(broker_id=node_id)
-        await self._mover.call(UNREGISTER_BROKER_KEY, request, done=lambda response: response.error_code in decided)
+        await self._mover.call(ApiKey.UNREGISTER_BROKER, request, done=lambda response: response.error_code in decided)
         await self._mover.drain(node_id)
         self.retired[node_id] = None
         self._recording.note(self._client.name, f"{name} is gone")
@@ -162,7 +156,7 @@ class Scaler:
             well = [each for each in others if each.last_caught_up_timestamp >= newest_ms - SILENCE_MS]
             if others and well == others:
                 request = RemoveRaftVoterRequest(cluster_id=None, voter_id=node_id, voter_directory_id=voter.replica_directory_id)
-                await self._change_voters(f"take the vote of n{node_id}", REMOVE_RAFT_VOTER_KEY, request)
+                await self._change_voters(f"take the vote of n{node_id}", ApiKey.REMOVE_RAFT_VOTER, request)
             await self._client.heap.sleep(LOOK_EVERY_MS)
 
     # The quorum
@@ -182,7 +176,7 @@ class Scaler:
         def is_known(response: Any) -> bool:
             return not response.error_code and bool(response.topics) and not response.topics[0].partitions[0].error_code
 
-        response = await self._mover.call(DESCRIBE_QUORUM_KEY, DescribeQuorumRequest(topics=[topic]), done=is_known)
+        response = await self._mover.call(ApiKey.DESCRIBE_QUORUM, DescribeQuorumRequest(topics=[topic]), done=is_known)
         found: PartitionData = response.topics[0].partitions[0]
         return found
 

@@ -6,12 +6,13 @@ from collections.abc import Mapping, Sequence
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.metadata.configs import ResourceType
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterableConfig,
     AlterConfigsResource,
     IncrementalAlterConfigsRequest,
 )
-from raftkafka.simulation.client import INCREMENTAL_ALTER_CONFIGS_KEY, RequestLost
+from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.workload.known_cluster import Slot
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
@@ -44,7 +45,9 @@ class ShareClients:
         resource = AlterConfigsResource(resource_type=ResourceType.GROUP, resource_name=GROUP, configs=[setting])
         while True:
             try:
-                response = await client.call_any_broker(INCREMENTAL_ALTER_CONFIGS_KEY, IncrementalAlterConfigsRequest(resources=[resource]))
+                response = await client.call_any_broker(
+                    ApiKey.INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsRequest(resources=[resource])
+                )
             except RequestLost:
                 pass
             else:

@@ -16,16 +16,10 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages import share_acknowledge, share_fetch
 from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
-from raftkafka.simulation.client import (
-    SHARE_ACKNOWLEDGE_KEY,
-    SHARE_FETCH_KEY,
-    SHARE_GROUP_HEARTBEAT_KEY,
-    Address,
-    RequestLost,
-    SimClient,
-)
+from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.batch import values_in
 from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
@@ -134,7 +128,7 @@ class ShareMember:
             subscribed_topic_names=self._topics if joins else None,
         )
         try:
-            response = await self._coordinator.call(SHARE_GROUP_HEARTBEAT_KEY, request)
+            response = await self._coordinator.call(ApiKey.SHARE_GROUP_HEARTBEAT, request)
         except RequestLost:
             return False
         if response.error_code != ErrorCode.NONE:
@@ -160,7 +154,7 @@ class ShareMember:
         request = ShareGroupHeartbeatRequest(group_id=self._coordinator.group, member_id=self._member_id, member_epoch=LEAVE)
         if self._epoch != JOIN:
             with contextlib.suppress(RequestLost):
-                await self._coordinator.call(SHARE_GROUP_HEARTBEAT_KEY, request)
+                await self._coordinator.call(ApiKey.SHARE_GROUP_HEARTBEAT, request)
         self._begin_anew()
 
     # The records
@@ -221,7 +215,7 @@ class ShareMember:
         )
         leaderships = {slot: self._book.leadership(slot, node_id) for slot in slots}
         session.slots = slots  # before the answer: when none comes, their leader is in doubt
-        response = await self._ask(node_id, session, SHARE_FETCH_KEY, request, said)
+        response = await self._ask(node_id, session, ApiKey.SHARE_FETCH, request, said)
         if response is None:
             return
         names = {bytes(self._known.topic_id(topic)): topic for topic in self._topics}
@@ -285,7 +279,7 @@ class ShareMember:
             is_renew_ack=any(RENEW in each.types for each in said),
             topics=self._topics_of(share_acknowledge, (), said),
         )
-        await self._ask(node_id, session, SHARE_ACKNOWLEDGE_KEY, request, said)
+        await self._ask(node_id, session, ApiKey.SHARE_ACKNOWLEDGE, request, said)
 
     def _topics_of(self, schema: Any, slots: Sequence[Slot], said: Sequence[_Said]) -> list[Any]:
         """The partitions of a request, with what is said of their records; `schema` is the module of the request."""
@@ -330,7 +324,7 @@ class ShareMember:
             self._recording.note(self._client.name, f"share session with n{node_id} ends: {error_name(response.error_code)}")
             self._drop(node_id, session)
             return None
-        code_of = "acknowledge_error_code" if api_key == SHARE_FETCH_KEY else "error_code"
+        code_of = "acknowledge_error_code" if api_key == ApiKey.SHARE_FETCH else "error_code"
         errors = {
             (bytes(topic.topic_id), result.partition_index): getattr(result, code_of)
             for topic in response.responses

@@ -12,9 +12,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
-from raftkafka.simulation.client import FETCH_KEY, LIST_OFFSETS_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.known_cluster import KnownCluster, Leader, Slot, key_of
 from raftkafka.simulation.workload.recording import Recording
@@ -96,7 +97,7 @@ class TableReader:
                 continue
             part = ListOffsetsPartition(partition_index=slot[1], current_leader_epoch=leader.epoch, timestamp=timestamp)
             request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=slot[0], partitions=[part])])
-            response = await self._ask(slot, leader, LIST_OFFSETS_KEY, request)
+            response = await self._ask(slot, leader, ApiKey.LIST_OFFSETS, request)
             if response is not None and response.topics[0].partitions[0].error_code == ErrorCode.NONE:
                 return int(response.topics[0].partitions[0].offset)
             await self._again(slot)
@@ -109,7 +110,7 @@ class TableReader:
             slot[0], self._known.topic_id(slot[0]), slot[1], position, MAX_BYTES, current_leader_epoch=leader.epoch, last_fetched_epoch=-1
         )
         request = FetchRequestData(partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES)
-        response = await self._ask(slot, leader, FETCH_KEY, request)
+        response = await self._ask(slot, leader, ApiKey.FETCH, request)
         if response is None or response.error_code != ErrorCode.NONE or not response.partitions:
             await self._again(slot)
             return None

@@ -6,8 +6,9 @@ from collections.abc import Sequence
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
-from raftkafka.simulation.client import INIT_PRODUCER_ID_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.batch import Batch
 from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot, key_of
 from raftkafka.simulation.workload.partition_queue import Identity, PartitionQueue
@@ -101,7 +102,7 @@ class TableWriter:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)
         while True:
             try:
-                response = await self._client.call_any_broker(INIT_PRODUCER_ID_KEY, request)
+                response = await self._client.call_any_broker(ApiKey.INIT_PRODUCER_ID, request)
             except RequestLost:
                 await self._client.retry_pause()
                 continue

@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from raftkafka.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
 from raftkafka.protocol.messages.end_txn import EndTxnRequest
@@ -27,17 +28,7 @@ from raftkafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequestPartition,
     TxnOffsetCommitRequestTopic,
 )
-from raftkafka.simulation.client import (
-    ADD_OFFSETS_TO_TXN_KEY,
-    ADD_PARTITIONS_TO_TXN_KEY,
-    END_TXN_KEY,
-    INIT_PRODUCER_ID_KEY,
-    PRODUCE_KEY,
-    REQUEST_TIMEOUT_MS,
-    TXN_OFFSET_COMMIT_KEY,
-    RequestLost,
-    SimClient,
-)
+from raftkafka.simulation.client import REQUEST_TIMEOUT_MS, RequestLost, SimClient
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.coordinator_link import TRANSACTION, WRONG_COORDINATOR, CoordinatorLink
@@ -127,16 +118,16 @@ class TransactionalClient:
         self._has_begun = False
         """Whether anything was sent since the last end."""
         client.versions.update(
-            {PRODUCE_KEY: 12, END_TXN_KEY: 5, TXN_OFFSET_COMMIT_KEY: 5}
+            {ApiKey.PRODUCE: 12, ApiKey.END_TXN: 5, ApiKey.TXN_OFFSET_COMMIT: 5}
             if has_own_epoch
-            else {PRODUCE_KEY: 9, END_TXN_KEY: 3, TXN_OFFSET_COMMIT_KEY: 3}
+            else {ApiKey.PRODUCE: 9, ApiKey.END_TXN: 3, ApiKey.TXN_OFFSET_COMMIT: 3}
         )
 
     async def init(self) -> None:
         """Takes the transactional id over from whoever had it; tries for ever."""
         request = InitProducerIdRequest(transactional_id=self._id, transaction_timeout_ms=self._timeout_ms)
         while True:
-            response = await self._ask_once(INIT_PRODUCER_ID_KEY, request)
+            response = await self._ask_once(ApiKey.INIT_PRODUCER_ID, request)
             if response is not None and response.error_code == ErrorCode.NONE:
                 break
             await self.client.retry_pause()
@@ -164,7 +155,7 @@ class TransactionalClient:
                 v3_and_below_producer_epoch=self.producer_epoch,
                 v3_and_below_topics=topics,
             )
-            await self._ask(ADD_PARTITIONS_TO_TXN_KEY, request, _code_of_partitions)
+            await self._ask(ApiKey.ADD_PARTITIONS_TO_TXN, request, _code_of_partitions)
             self._added[slot] = None
         sequence = self._sequences.get(slot, 0)
         payload = build_batch(
@@ -191,7 +182,7 @@ class TransactionalClient:
             )
             request = ProduceRequest(transactional_id=self._id, acks=-1, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=[data])
             try:
-                response = await self.client.call(leader.address, PRODUCE_KEY, request, timeout_ms=self._request_ms)
+                response = await self.client.call(leader.address, ApiKey.PRODUCE, request, timeout_ms=self._request_ms)
             except RequestLost:
                 self.known.suspect(slot)
                 await self.client.retry_pause()
@@ -212,7 +203,7 @@ class TransactionalClient:
             adding = AddOffsetsToTxnRequest(
                 transactional_id=self._id, producer_id=self.producer_id, producer_epoch=self.producer_epoch, group_id=group.group
             )
-            await self._ask(ADD_OFFSETS_TO_TXN_KEY, adding, lambda response: int(response.error_code))
+            await self._ask(ApiKey.ADD_OFFSETS_TO_TXN, adding, lambda response: int(response.error_code))
             self._added[group.group] = None
         topics: dict[str, TxnOffsetCommitRequestTopic] = {}
         for (topic, partition), offset in offsets.items():
@@ -225,7 +216,7 @@ class TransactionalClient:
             producer_epoch=self.producer_epoch,
             topics=list(topics.values()),
         )
-        await self._ask(TXN_OFFSET_COMMIT_KEY, request, _code_of_offsets, group)
+        await self._ask(ApiKey.TXN_OFFSET_COMMIT, request, _code_of_offsets, group)
 
     async def end(self, *, commits: bool) -> None:
         """Ends the transaction. Raises `TransactionFailed` when it certainly was not committed, `EndUnknown` when nobody knows."""
@@ -240,7 +231,7 @@ class TransactionalClient:
         is_unsure = False
         while self.client.heap.now_us < until_us:
             try:
-                response = await self._coordinator.call(END_TXN_KEY, request, timeout_ms=self._end_ms)
+                response = await self._coordinator.call(ApiKey.END_TXN, request, timeout_ms=self._end_ms)
             except RequestLost as lost:
                 is_unsure |= lost.sent
                 await self.client.retry_pause()
@@ -290,7 +281,7 @@ class TransactionalClient:
             response = await (link or self._coordinator).call(api_key, request)
         except RequestLost:
             return None
-        if api_key == INIT_PRODUCER_ID_KEY and response.error_code in WRONG_COORDINATOR:
+        if api_key == ApiKey.INIT_PRODUCER_ID and response.error_code in WRONG_COORDINATOR:
             self._coordinator.forget()
         return response
 

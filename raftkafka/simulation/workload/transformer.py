@@ -9,8 +9,9 @@ from __future__ import annotations
 import attrs
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
-from raftkafka.simulation.client import OFFSET_FETCH_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.committed_reader import CommittedReader
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
 from raftkafka.simulation.workload.known_cluster import Slot, key_of
@@ -110,7 +111,7 @@ class Transformer:
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group.group, topics=topics)], require_stable=True)
         while True:
             try:
-                answer = (await group.call(OFFSET_FETCH_KEY, request)).groups[0]
+                answer = (await group.call(ApiKey.OFFSET_FETCH, request)).groups[0]
             except RequestLost:
                 answer = None
             if answer is not None and answer.error_code == ErrorCode.NONE:

@@ -6,8 +6,9 @@ Producers of both generations, and the brokers between them, have to get along w
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
-from raftkafka.simulation.client import UPDATE_FEATURES_KEY, RequestLost, SimClient
+from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.recording import Recording, error_name
 
 FEATURE = "transaction.version"
@@ -41,7 +42,7 @@ class Upgrader:
         for way in (UPGRADE, SAFE_DOWNGRADE):
             update = FeatureUpdateKey(feature=FEATURE, max_version_level=level, upgrade_type=way)
             try:
-                response = await self._client.call_any_broker(UPDATE_FEATURES_KEY, UpdateFeaturesRequest(feature_updates=[update]))
+                response = await self._client.call_any_broker(ApiKey.UPDATE_FEATURES, UpdateFeaturesRequest(feature_updates=[update]))
             except RequestLost:
                 return False
             self._recording.note(self._client.name, f"{FEATURE}={level}: {error_name(response.error_code)}")

@@ -15,6 +15,7 @@ import trio
 from raftkafka.base.errors import DecodeError, ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import BACKOFF_S, ClusterClient, Unsupported
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import read_versioned
 from raftkafka.protocol.messages.consumer_group_describe import Assignment, ConsumerGroupDescribeRequest
 from raftkafka.protocol.messages.consumer_group_describe import DescribedGroup as ModernGroup
@@ -28,7 +29,6 @@ from raftkafka.tools.java_order import in_hash_map_order, string_hash
 DEAD = "Dead"
 EMPTY = "Empty"
 
-_CONSUMER_GROUP_DESCRIBE = 69
 _LAST_OFFSET_FETCH_WITH_NAMES = 9
 _CONSUMER_MEMBER = 1
 _LOADING = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE})
@@ -95,7 +95,7 @@ async def all_groups(cluster: ClusterClient, *, states: Sequence[str] = (), type
 
 async def described_group(cluster: ClusterClient, group_id: str) -> Group | None:
     """Returns a group, or None if it does not exist. Raises `CommandFailed` for any other error from the coordinator."""
-    if cluster.supports(_CONSUMER_GROUP_DESCRIBE):
+    if cluster.supports(ApiKey.CONSUMER_GROUP_DESCRIBE):
         try:
             response = await cluster.send_to_coordinator(group_id, ConsumerGroupDescribeRequest(group_ids=[group_id]))
         except Unsupported:  # The coordinator is older than the bootstrap broker.

@@ -11,6 +11,7 @@ from raftkafka.base.errors import ErrorCode, PeerError
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import BACKOFF_S, TRANSACTION_COORDINATOR, ClusterClient, PartitionsUnavailable
 from raftkafka.client.connection import RequestFailed
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse, ProducerState, TopicRequest
 from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest, TransactionState
 from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest
@@ -19,7 +20,6 @@ from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java_errors import JavaError, as_java_error, response_error
 from raftkafka.tools.java_order import in_hash_map_order, integer_hash
 
-_LIST_TRANSACTIONS = 66
 _LOADING = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE})
 
 
@@ -44,7 +44,7 @@ async def list_by_coordinator(
     )
     found = {}
     for broker_id in in_hash_map_order([broker.node_id for broker in await cluster.brokers()], integer_hash):
-        if cluster.versions().get(_LIST_TRANSACTIONS, (0, needed))[1] < needed:
+        if cluster.versions().get(ApiKey.LIST_TRANSACTIONS, (0, needed))[1] < needed:
             raise response_error(
                 ErrorCode.UNSUPPORTED_VERSION, f"This filter needs ListTransactions version {needed}, which the brokers do not support"
             )

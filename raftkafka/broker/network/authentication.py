@@ -35,6 +35,8 @@ from raftkafka.security.oauth import TokenKeys
 from raftkafka.security.sasl import CredentialOf, SaslSettings
 from raftkafka.security.scram_decoys import Decoys
 
+_SASL_KEYS = (ApiKey.SASL_HANDSHAKE.value, ApiKey.SASL_AUTHENTICATE.value)
+"""Plain ints, because every request on an authenticated connection is compared with them."""
 MAX_DEFERRAL_MS = 30_000
 DEFERRAL_POLL_MS = 50
 _RAW = RequestHeader(ApiKey.SASL_AUTHENTICATE, -1, 0, None)
@@ -112,11 +114,7 @@ class Logins:
         key = int.from_bytes(frame[:2], "big")
         if len(frame) > self.max_bytes:
             raise PeerError(f"{len(frame)} bytes before authentication; sasl.server.max.receive.size allows {self.max_bytes}")
-        allowed = (
-            (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
-            if login.of_nodes or login.exchange is not None
-            else (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE, ApiKey.API_VERSIONS)
-        )
+        allowed = _SASL_KEYS if login.of_nodes or login.exchange is not None else (*_SASL_KEYS, ApiKey.API_VERSIONS)
         if key not in allowed:
             raise PeerError(f"the client sent API {key} before authenticating; set security.protocol=SASL_PLAINTEXT or SASL_SSL")
 
@@ -132,7 +130,7 @@ class Logins:
         if login.principal:
             if login.of_nodes:
                 return False
-            if key not in (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE):
+            if key not in _SASL_KEYS:
                 if now_ms >= login.ends_ms:
                     raise PeerError("the client's SASL session has expired without re-authentication")
                 return False

@@ -18,6 +18,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.observed import Observed
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
+from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
@@ -26,7 +27,6 @@ from raftkafka.protocol.messages.describe_transactions import DescribeTransactio
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from raftkafka.protocol.messages.sync_group import SyncGroupRequest
-from raftkafka.simulation import client as apis
 from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.cluster_queries import newest_image, running_nodes
 from raftkafka.simulation.invariants import failure_detection
@@ -144,7 +144,7 @@ class DeadClients:
             protocol_type="dead",
             protocols=[JoinGroupRequestProtocol(name="none", metadata=b"")],
         )
-        joined = _accepted(await link.call(apis.JOIN_GROUP_KEY, join))
+        joined = _accepted(await link.call(ApiKey.JOIN_GROUP, join))
         sync = SyncGroupRequest(
             group_id=name,
             generation_id=joined.generation_id,
@@ -153,10 +153,10 @@ class DeadClients:
             protocol_type=joined.protocol_type,
             protocol_name=joined.protocol_name,
         )
-        _accepted(await link.call(apis.SYNC_GROUP_KEY, sync))
+        _accepted(await link.call(ApiKey.SYNC_GROUP, sync))
 
         async def is_present() -> bool:
-            response = await link.call(apis.DESCRIBE_GROUPS_KEY, DescribeGroupsRequest(groups=[name]))
+            response = await link.call(ApiKey.DESCRIBE_GROUPS, DescribeGroupsRequest(groups=[name]))
             return bool(_accepted(response.groups[0]).members)
 
         check = failure_detection.dead_members_leave
@@ -167,10 +167,10 @@ class DeadClients:
         join = ConsumerGroupHeartbeatRequest(
             group_id=name, member_id=name, rebalance_timeout_ms=self._timeout_ms, subscribed_topic_names=[name], topic_partitions=[]
         )
-        _accepted(await link.call(apis.CONSUMER_GROUP_HEARTBEAT_KEY, join))
+        _accepted(await link.call(ApiKey.CONSUMER_GROUP_HEARTBEAT, join))
 
         async def is_present() -> bool:
-            response = await link.call(apis.CONSUMER_GROUP_DESCRIBE_KEY, ConsumerGroupDescribeRequest(group_ids=[name]))
+            response = await link.call(ApiKey.CONSUMER_GROUP_DESCRIBE, ConsumerGroupDescribeRequest(group_ids=[name]))
             group = response.groups[0]
             return group.error_code != ErrorCode.GROUP_ID_NOT_FOUND and bool(_accepted(group).members)
 
@@ -180,14 +180,14 @@ class DeadClients:
     async def _open_transaction(self, name: str) -> _DeadClient:
         link = CoordinatorLink(self._world.add_client(), name, key_type=TRANSACTION)
         init = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=self._timeout_ms)
-        producer = _accepted(await link.call(apis.INIT_PRODUCER_ID_KEY, init))
+        producer = _accepted(await link.call(ApiKey.INIT_PRODUCER_ID, init))
         add = AddOffsetsToTxnRequest(
             transactional_id=name, producer_id=producer.producer_id, producer_epoch=producer.producer_epoch, group_id=name
         )
-        _accepted(await link.call(apis.ADD_OFFSETS_TO_TXN_KEY, add))
+        _accepted(await link.call(ApiKey.ADD_OFFSETS_TO_TXN, add))
 
         async def is_present() -> bool:
-            response = await link.call(apis.DESCRIBE_TRANSACTIONS_KEY, DescribeTransactionsRequest(transactional_ids=[name]))
+            response = await link.call(ApiKey.DESCRIBE_TRANSACTIONS, DescribeTransactionsRequest(transactional_ids=[name]))
             return bool(_accepted(response.transaction_states[0]).transaction_state == "Ongoing")
 
         timeout_ms = self._timeout_ms + self._config.transaction_abort_timed_out_transaction_cleanup_interval_ms

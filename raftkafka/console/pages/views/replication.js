@@ -5,5 +5,5 @@ import { session } from "../server.js";
 import { t } from "../texts.js";
 
 export function open(root) {
-  show(root, session.clusterId ? h("iframe", { src: "trace/", title: t("replication.name") }) : h("p", { class: "empty" }, t("replication.foreign")));
+  show(root, session.clusterId ? h("iframe", { src: "film/", title: t("replication.name") }) : h("p", { class: "empty" }, t("replication.foreign")));
 }

@@ -1,23 +1,23 @@
-"""Lessons: texts with a question, runs of the simulator, and what must be seen in them.
+"""Parses lessons and checks them against simulator runs. A lesson has a question, one or more runs, and the events expected in each run.
 
     title Why must a vote be on disk before it is given?
-    ask A node has promised its vote. Then its power fails. What if it has forgotten?
+    ask A node grants a vote and then loses power. What if it forgets the vote?
 
-    run A vote that is forgotten
-        seed 2                                      a script of the simulator (docs/internals/simulation.md), or
-        counterexample truncate-by-epoch            a stored one; `with the rule` behind it: nothing is left out
-    Whatever stands between is for the reader.
+    run A forgotten vote
+        seed 2                                      a simulator script (docs/internals/simulation.md), or
+        counterexample truncate-by-epoch            a stored one; append `with the rule` to keep the safety rule enabled
+    All other lines are text for the reader.
 
     see {voter} election: votes for {first} in epoch {epoch}
-    {voter} has promised its vote to {first}.
+    {voter} votes for {first}.
 
     end broken: Q1 election-safety
 
-A `see` names who it happens to, what it is about (`film.phrases.What`), and words of the event. Names in braces are found there, must be
-the same from then on, and can be used in the text. `end` says what comes of the run: `good`, `lost` (acknowledged records are gone, as
-acks=1 allows) or `broken: INVARIANT`. A translation repeats all but the title, the question and the text.
+A `see` line gives an event's actor, its category (`trace.phrases.Category`), and part of its text. A name in braces captures a value, which
+must be the same in later steps and can be used in the text. `end` gives the outcome of the run: `good`, `lost` (acknowledged records are
+lost, as acks=1 allows) or `broken: INVARIANT`. A translation changes only the titles, the question and the text.
 
-Invariant: a lesson names no time and needs no node by its name: it holds as long as its events happen, in their order.
+Invariant: steps refer to no times and need no fixed node names, so a lesson stays valid as long as its events happen in order.
 """
 
 from __future__ import annotations
@@ -44,12 +44,12 @@ GOOD, LOST, BROKEN = "good", "lost", "broken: "
 
 
 class LessonError(Exception):
-    """A file is no lesson, or a run does not show what its lesson says."""
+    """Raised if a lesson file is invalid, or if a run does not match its lesson."""
 
 
 @attrs.frozen
 class Event:
-    """Something that happened in a run, in microseconds."""
+    """An event of a simulator run, with its time in microseconds."""
 
     at_us: int
     who: str
@@ -60,7 +60,7 @@ class Event:
 
 @attrs.frozen(kw_only=True)
 class Step:
-    """Something to see, and what the reader is told of it."""
+    """The pattern of an expected event, and the text that explains the event to the reader."""
 
     who: str
     what: str
@@ -68,7 +68,7 @@ class Step:
     text: str = ""
 
     def found(self, event: Event, known: Mapping[str, str]) -> dict[str, str] | None:
-        """What the names stand for when this is the event; None when it is another one."""
+        """Returns the known and newly captured values if the event matches this step, and None otherwise."""
         if event.what != self.what:
             return None
         values = dict(known)
@@ -83,7 +83,7 @@ class Step:
 
 
 def _part(part: str, names: list[str], values: Mapping[str, str]) -> str:
-    """A piece of a pattern as a regular expression; a name that is new is found."""
+    """Converts one token of a pattern to a regular expression. A new name becomes a capture group and is appended to `names`."""
     if part == "*":
         return ".*?"
     name = NAME.fullmatch(part)
@@ -105,11 +105,11 @@ class Part:
     steps: tuple[Step, ...] = ()
     end: str = GOOD
     closing: str = ""
-    """What is to be said after the last step."""
+    """The text that is shown after the last step."""
 
     @property
     def rules(self) -> tuple[Rule, ...]:
-        """What the nodes do not follow."""
+        """The safety rules that are disabled in this run."""
         return tuple(map(rule_named, self.script.broken_rules))
 
     @property
@@ -119,7 +119,7 @@ class Part:
 
 @attrs.frozen(kw_only=True)
 class Lesson:
-    """`number` counts from 1. `live` are commands on a real cluster (`teaching.live`)."""
+    """A parsed lesson. `number` starts at 1. `live` holds a heading followed by commands for a real cluster (`teaching.live`)."""
 
     number: int
     title: str
@@ -130,7 +130,7 @@ class Lesson:
 
 @attrs.frozen
 class Seen:
-    """A step where it was found: `index` is the place of its event."""
+    """A step that matched an event. `index` is the position of the event in the run."""
 
     index: int
     at_us: int
@@ -140,7 +140,7 @@ class Seen:
 
 
 def lessons(language: str = "en") -> list[Lesson]:
-    """All of them, in their order."""
+    """Returns all lessons in a language, ordered by number."""
     suffix = ".txt" if language == "en" else f".{language}.txt"
     folder = resources.files(__package__) / "lessons"
     names = sorted(entry.name for entry in folder.iterdir() if entry.name.endswith(suffix) and entry.name.count(".") == suffix.count("."))
@@ -148,7 +148,7 @@ def lessons(language: str = "en") -> list[Lesson]:
 
 
 def parse_lesson(number: int, text: str) -> Lesson:
-    """Reads a file; raises `LessonError`."""
+    """Parses the text of a lesson file. Raises `LessonError` if it is invalid."""
     head: dict[str, str] = {}
     parts: list[Part] = []
     live: list[str] = []
@@ -177,7 +177,7 @@ def parse_lesson(number: int, text: str) -> Lesson:
 
 
 def _blocks(text: str) -> Iterator[tuple[str, str, list[str], str]]:
-    """Each line that begins with a word of the format, with the indented lines and the text behind it."""
+    """Yields (keyword, rest of the line, indented lines, text) for each line that starts with a keyword of the format."""
     starts = re.compile(r"^(title|ask|run|see|end|live) (.*)$", re.MULTILINE)
     found = list(starts.finditer(text))
     for index, start in enumerate(found):
@@ -199,8 +199,11 @@ def _script(lines: Sequence[str]) -> Script:
 
 
 def see(part: Part, events: Sequence[Event]) -> tuple[list[Seen], dict[str, str]]:
-    """Where the steps of a part are among the events of its run, and what the names stand for. Raises `LessonError` with the step that is
-    not there. Each is looked for behind the one before it, and names are given up again when a later step does not fit them."""
+    """Matches the steps of a part to the events of its run, in order. Returns the matches and the captured values.
+
+    The search backtracks if a later step does not match the values captured earlier. Raises `LessonError` with the first step that cannot
+    be matched.
+    """
 
     def search(place: int, start: int, known: dict[str, str]) -> tuple[list[int], dict[str, str]] | None:
         if place == len(part.steps):
@@ -228,17 +231,17 @@ def see(part: Part, events: Sequence[Event]) -> tuple[list[Seen], dict[str, str]
 
 
 def filled(text: str, values: Mapping[str, str]) -> str:
-    """The text with what its names stand for."""
+    """Replaces the names in braces with their captured values."""
     return NAME.sub(lambda name: values.get(name[1], name[0]), text)
 
 
 def ends_as_said(part: Part, result: Result) -> str | None:
-    """What is wrong with the end of a run; None when it is what its part says."""
+    """Returns an error message if the outcome of the run differs from the part's `end` line, and None otherwise."""
     first = f"{BROKEN}{result.violations[0].invariant}" if result.violations else LOST if result.allowed_losses else GOOD
     return None if first == part.end else f"{part.title}: it ends with {first!r}, and should with {part.end!r}"
 
 
 def events_of(film: Mapping[str, Any]) -> list[Event]:
-    """What happened in a film (`film.reel`)."""
+    """Returns the events of a trace (see `trace.buffer`)."""
     texts, lanes, subjects = film["texts"], film["lanes"], film["subjects"]
     return [Event(at, lanes[lane], texts[what], subjects[subject], texts[text]) for at, lane, what, subject, text in film["events"]]

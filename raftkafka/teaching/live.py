@@ -1,11 +1,11 @@
-"""The part of a lesson that is done on a real cluster: commands of this program, and what each must say.
+"""Runs the live part of a lesson: `raftkafka` commands on a real cluster, each with its expected output.
 
     cluster up --name learn --nodes 3 --port {port}
     topics --bootstrap-server {bootstrap} --describe --topic orders
     > Leader: {leader}
 
-`{port}` is free, and `{bootstrap}` names all nodes, as any may be the one that is killed. What follows `>` is looked for in what the
-command before it says, which is given again until it is there. Names in braces are found, and can be used from then on.
+`{port}` is a free port. `{bootstrap}` lists all nodes, because the lesson may kill any of them. A line that starts with `>` is a pattern
+for the output of the preceding command, which is retried until its output matches. A name in braces captures a value for later lines.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ NODES = 3
 
 
 def do(lines: Sequence[str], say: Callable[[str], None], *, port: int) -> None:
-    """Carries them out, and tells of each with what it says. Raises `LessonError` when one fails, or does not say what it should."""
+    """Runs the commands and reports each one with its output. Raises `LessonError` if a command fails or its output does not match."""
     known = {"port": str(port), "bootstrap": ",".join(f"localhost:{port + node}" for node in range(NODES))}
     for index, line in enumerate(lines):
         if line.startswith(EXPECTED):
@@ -39,7 +39,7 @@ def do(lines: Sequence[str], say: Callable[[str], None], *, port: int) -> None:
 
 
 def clean() -> None:
-    """Takes away what a lesson has left."""
+    """Stops the lesson's cluster and deletes its data."""
     subprocess.run(program("cluster", "clean", "--name", CLUSTER), capture_output=True, check=False)
 
 

@@ -1,4 +1,4 @@
-"""A lesson as text: what there is to see in its runs, with the times."""
+"""Formats a lesson for the terminal, with the time of each step."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ INDENT = " " * 12
 
 
 def told(lesson: Lesson) -> Iterator[str]:
-    """Lines for a terminal; each run begins when its text has been read."""
+    """Yields the lines of a lesson. Each simulation starts only after its introduction has been yielded."""
     yield f"{lesson.number}. {lesson.title}"
     yield fill(lesson.ask, WIDTH)
     for part in lesson.parts:

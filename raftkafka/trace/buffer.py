@@ -1,8 +1,8 @@
-"""What was filmed, in the form that the viewer reads: messages as they were sent and as they arrived, events, each state of each replica.
+"""Stores a trace in the viewer's format: messages with their send and arrival times, events, and every state of every replica.
 
-Times are microseconds; machines, kinds and texts are numbers of tables, as most are repeated.
+Times are in microseconds. Hosts, kinds and texts are stored as indexes into tables, because most of them repeat.
 
-Invariant: equal calls give equal content, to the byte.
+Invariant: the same sequence of calls produces byte-identical content.
 """
 
 from __future__ import annotations
@@ -16,23 +16,23 @@ from raftkafka.trace.narrator import TraceLine
 from raftkafka.trace.replica_states import ReplicaChange
 
 NEVER = -1
-"""The arrival of a message that was lost."""
+"""The arrival time of a message that was lost or is still in flight."""
 
 KINDS = tuple(kind.value for kind in Kind)
 
 ANSWER, IDLE = 1, 2
-"""Flags of a message."""
+"""The flag bits of a message row."""
 
 
 class Texts:
-    """A table of texts, each named by its place."""
+    """A table of distinct strings, which rows refer to by index."""
 
     def __init__(self) -> None:
         self.table: list[str] = []
         self._places: dict[str, int] = {}
 
     def place(self, text: str) -> int:
-        """Where the text is; it is added when it is new."""
+        """Returns the index of a string, and adds the string if it is new."""
         found = self._places.get(text)
         if found is None:
             found = self._places[text] = len(self.table)
@@ -41,7 +41,7 @@ class Texts:
 
 
 class TraceBuffer:
-    """Rows and the tables that they refer to. `nodes` are the machines that have a row of their own from the beginning."""
+    """The rows of a trace and the tables that they refer to. `nodes` are the hosts that always have a row in the timeline."""
 
     def __init__(self, nodes: Sequence[str]) -> None:
         self._node_count = len(nodes)
@@ -59,7 +59,7 @@ class TraceBuffer:
             self._lanes.place(name)
 
     def message(self, at_us: int, source: str, target: str, message: Message) -> list[int]:
-        """A message that was sent; to the row that is returned `arrived` adds when it arrives."""
+        """Records a sent message. Returns its row, which the caller passes to `arrived` when the message is delivered."""
         row = [
             at_us,
             NEVER,
@@ -90,7 +90,7 @@ class TraceBuffer:
         )
 
     def replica(self, at_us: int, change: ReplicaChange) -> None:
-        """A replica has come to be another."""
+        """Records the new state of a replica."""
         state = change.after
         row = [
             at_us,
@@ -106,12 +106,14 @@ class TraceBuffer:
         self._replicas.setdefault((change.subject, change.who), []).append(row)
 
     def machine(self, at_us: int, name: str, state: str) -> None:
-        """A machine is `up`, `paused` or `down` from now on."""
+        """Records that a host is now `up`, `paused` or `down`."""
         self._machines.setdefault(name, []).append([at_us, state])
 
     def more(self) -> dict[str, Any]:
-        """What has come since this was asked last, for who shows the film while it is made: `arrivals` are the places and times of messages
-        that were told before and have arrived since."""
+        """Returns the data added since the previous call, so that a viewer can show the trace while it is recorded.
+
+        `arrivals` lists the index and arrival time of each message that an earlier call returned and that has arrived since.
+        """
         texts, subjects, lanes, messages, events, states = self._told
         late = [[self._place(row, messages), row[1]] for row in self._arrived if row[0] <= self._told_until_us]
         self._arrived.clear()
@@ -141,14 +143,14 @@ class TraceBuffer:
         return found
 
     def _place(self, row: list[int], end: int) -> int:
-        """Where a message is among the first ones: they are in the order of their times."""
+        """Returns the index of a row among the first `end` messages, which are sorted by send time."""
         place = bisect_left(self._messages, row[0], hi=end, key=lambda each: each[0])
         while place < end and self._messages[place] is not row:
             place += 1
         return place
 
     def content(self, *, end_us: int, faults: Sequence[Sequence[Any]]) -> dict[str, Any]:
-        """Everything, as JSON can hold it. A fault is [from, to, machines, kind, text]."""
+        """Returns the whole trace as JSON-serializable data. A fault is [from, to, hosts, kind, text]."""
         return {
             "end_us": end_us,
             "lanes": self._lanes.table,

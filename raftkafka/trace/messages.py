@@ -1,11 +1,11 @@
-"""What the frames of a connection say, in a few words: the kind of message, its name, and the fields that matter.
+"""Decodes the frames of a connection into short summaries: the kind of message, its name, and its most important fields.
 
-    request  Fetch        records-0 from 14, epoch 2, hw 12
-    answer   Fetch        records-0 14..16, hw 14
-    raft     Append       epoch 3, 41..42, hw 41
+    request   Fetch        records-0 from 14 epoch 2
+    response  Fetch        records-0 14..16 of epoch 2 hw 14
+    raft      Append       epoch 3, entries 41..42, hw 41
 
-A connection is told apart by its first frame: nodes introduce themselves on the links between them; everything else is Kafka's protocol.
-An answer is read with the key and version of the request that it answers.
+The first frame identifies the protocol of a connection. A control link between nodes starts with `Hello`, and every other connection uses
+the Kafka protocol. A response is decoded with the API key and version of its request.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ NOT_A_REPLICA = -1
 
 
 class Kind(enum.Enum):
-    """What a message belongs to."""
+    """The category of a message. The viewer colours and filters messages by category."""
 
     RAFT = "raft"
     CONTROL = "control"
@@ -53,7 +53,7 @@ class Kind(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class Message:
-    """A frame. `idle`: it keeps things going and tells nothing new (heartbeats, fetches that bring nothing)."""
+    """The summary of one frame. An `idle` message carries no new information, such as a heartbeat or an empty fetch."""
 
     kind: Kind
     name: str
@@ -66,12 +66,16 @@ class Message:
 
 
 TopicName = Callable[[bytes], str]
-"""The name of a topic by its id."""
+"""A function that returns the topic name for a topic id."""
 
 
 @attrs.define(eq=False)
 class _Connection:
-    """`dialer` opened it and asks; `asked` holds what is to be answered: by correlation id the key, the version, and its kind."""
+    """The decoding state of one connection.
+
+    `dialer` opened the connection and sends the requests. `in_flight` maps the correlation id of each pending request to its API key,
+    version and kind.
+    """
 
     dialer: str
     between_nodes: bool
@@ -80,30 +84,32 @@ class _Connection:
 
 
 class MessageReader:
-    """Reads the frames of all connections of a scene, in the order in which they were sent."""
+    """Decodes the frames of all traced connections. The caller must pass them in the order in which they were sent."""
 
     def __init__(self, topic_name: TopicName) -> None:
         self._topic_name = topic_name
         self._connections: dict[int, _Connection] = {}
 
     def joined(self, connection: int, dialer: str, *, between_nodes: bool) -> None:
-        """A connection that may be older than this reader: answers to what was asked before are not understood."""
+        """Registers a connection that may be older than this reader. Responses to its earlier requests cannot be decoded."""
         if connection not in self._connections:
             self._connections[connection] = _Connection(dialer, between_nodes, seen_from_the_start=False)
 
     def forget(self, connection: int) -> None:
-        """It is closed."""
+        """Discards the state of a closed connection."""
         self._connections.pop(connection, None)
 
     def read(self, connection: int, source: str, data: bytes) -> Iterator[Message]:
-        """The messages in what was sent at once."""
+        """Yields the messages in the data of one write."""
         for frame in frames_of(data):
             message = self.message(connection, source, frame)
             if message is not None:
                 yield message
 
     def expect_answer(self, connection: int, frame: memoryview) -> None:
-        """A request between nodes that its sender tells of: only its header is read, so that the answer is understood."""
+        """Reads only the header of a request from another node, so that the response can be decoded. The sending node traces
+        the request.
+        """
         try:
             header, _ = read_request_header(frame)
         except DecodeError:
@@ -112,12 +118,12 @@ class MessageReader:
         self._connections[connection].asked[header.correlation_id] = (header.api_key, header.api_version, kind)
 
     def awaits_answers(self, connection: int) -> bool:
-        """Whether there may be something to understand in what its listening side sends."""
+        """Returns whether this reader may be able to decode the next frame from the server side of the connection."""
         known = self._connections.get(connection)
         return known is not None and (known.between_nodes or bool(known.asked))
 
     def message(self, connection: int, source: str, frame: bytes | memoryview) -> Message | None:
-        """One frame, without its length; None when it answers what was not seen."""
+        """Decodes one frame without its length prefix. Returns None for a response whose request was sent before tracing started."""
         known = self._connections.get(connection)
         if known is None:
             known = self._connections[connection] = _Connection(source, _is_hello(frame))
@@ -194,7 +200,7 @@ def _kind_of(key: int) -> Kind:
 
 
 def _raft_message(message: raft.RaftMessage) -> Message:
-    """Of the metadata quorum."""
+    """Summarizes a Raft message of the metadata quorum."""
     name, text, is_answer, idle = type(message).__name__, f"epoch {message.epoch}", False, False
     match message:
         case raft.VoteRequest():
@@ -225,7 +231,7 @@ def _raft_message(message: raft.RaftMessage) -> Message:
     return Message(kind=Kind.RAFT, name=name, is_answer=is_answer, text=text, idle=idle)
 
 
-# Between the brokers and the controller
+# Messages between the brokers and the controller
 
 
 def _control_message(message: Any, topic_name: TopicName) -> Message:
@@ -277,7 +283,7 @@ def _decision_text(item: control.AlterPartitionResult, topic_name: TopicName) ->
     return f"{name} isr {isr}, epoch {item.leader_epoch}, partition epoch {item.partition_epoch}"
 
 
-# Kafka's protocol
+# The Kafka protocol
 
 
 def _request_text(key: int, body: Any, topic_name: TopicName) -> str:
@@ -353,7 +359,7 @@ SHOWN_FIELDS = (
     *("leader_epoch", "current_leader_epoch", "leader_id", "node_id", "producer_id", "producer_epoch"),
     *("group_id", "member_id", "generation_id", "generation_id_or_member_epoch", "key", "keys", "coordinator_keys"),
 )
-"""The fields of a message of Kafka's that are worth a word, besides errors."""
+"""The fields of a Kafka message that appear in its summary, in addition to error codes."""
 
 MAX_TEXT = 200
 
@@ -362,7 +368,7 @@ def _body_text(body: Any, topic_name: TopicName) -> str:
     text = ""
     for word in _field_texts(body, topic_name):
         text += f" {word}" if text else word
-        if len(text) > MAX_TEXT:  # of thousands of partitions the rest is not looked at
+        if len(text) > MAX_TEXT:  # stop early, because a message may list thousands of partitions
             return text[: MAX_TEXT - 1] + "…"
     return text
 

@@ -1,8 +1,8 @@
-"""The decisive moment of a run, at which its film opens.
+"""Finds the key moment of a run, at which the viewer opens.
 
-What breaks an invariant is mostly noticed when it happens. What the committed log shows, a batch that is there twice, is noticed when the
-high watermark has passed it, and what only the history shows, a record that is gone, when everything has been read back: then the moment is
-the one at which the log came to be so. Of a good run it is the first new leader after a fault.
+Most invariant violations are detected as they happen, but some are detected later. A duplicated batch is detected when the high watermark
+passes it, and a lost record is detected when the log is read back at the end. In these cases the key moment is the time of the append or
+the loss. In a run without violations, it is the first leader change after a fault.
 """
 
 from __future__ import annotations
@@ -12,24 +12,26 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 FOUND_LATER = ("batches", "checker", "clients", "K1", "C2 commits", "T1 ", "T2 ", "T3 ", "T4 ", "T5 ", "T6 ", "T8 ", "T9 ")
-"""How the names of the checks begin that look at what is committed, or at the end."""
+"""Name prefixes of the checks that detect a violation late, because they examine the committed log or the final history."""
 PLACE = re.compile(r"\b([\w.]+-\d+)\b")
 OFFSET = re.compile(r"(?:\bat(?: offsets?)? |-\d+=)(\d+)(?: and (\d+))?")
 LATER_LEADER = re.compile(r"LEADS in epoch [1-9]|LEADS the quorum in epoch (?!1\b)")
-"""Who leads first follows nobody."""
+"""Matches a leader change. The first leader of a partition or of the quorum does not count as a change."""
 TELLING = ("fault", "machine", "election", "leader", "isr", "log")
 SHORTEST_US, LONGEST_US = 2_000, 1_500_000
 STEPS_BEFORE = 4
-"""So many times at which something tells what happened are in view before the moment."""
+"""The number of distinct times with a significant event that the initial view includes before the key moment."""
 
 Film = Mapping[str, Any]
 Event = tuple[int, str, str]
-"""When, what about, and the sentence."""
+"""An event as (time, category, text)."""
 
 
 def decisive_moment(film: Film, invariant: str, text: str) -> dict[str, int] | None:
-    """When it happened (`at`), and what is to be in view (`from`, `to`), in microseconds. `invariant` and `text` say what was broken; empty
-    for a good run. None when nothing happened at all."""
+    """Returns the key moment (`at`) and the time range to show (`from`, `to`) in microseconds, or None if nothing happened.
+
+    `invariant` and `text` describe the violation, and are empty if the run had none.
+    """
     events = [(row[0], film["texts"][row[2]], film["texts"][row[4]]) for row in film["events"]]
     at_us = _of_violation(film, events, invariant, text) if invariant else _of_good_run(film, events)
     if at_us is None:
@@ -56,14 +58,14 @@ def _of_violation(film: Film, events: Sequence[Event], invariant: str, text: str
 
 
 def _appends(film: Film, place: str, offset: int) -> Iterator[int]:
-    """When a leader came to have a record at an offset."""
+    """Yields the times of the leader states whose log contains the offset. The earliest one is the time of the append."""
     for replica in film["replicas"]:
         if replica["subject"] == place:
             yield from (row[0] for row in replica["states"] if row[1] == "leader" and row[4] > offset)
 
 
 def _losses(film: Film, place: str, offset: int) -> Iterator[int]:
-    """When a replica that had a record had it no more, or one led that never had it, although another one did."""
+    """Yields the times, after a record was appended, at which a replica lost the record or was the leader without it."""
     appended_us = min(_appends(film, place, offset), default=film["end_us"])
     for replica in film["replicas"]:
         if replica["subject"] == place:

@@ -1,13 +1,12 @@
-"""Tells a run to a person: one line per thing worth knowing, in columns.
+"""Writes a run as an event log for people to read, with one line for each notable event.
 
-           time  who      what       where      text
+           time  actor    category   log        text
        0.068313  n3       leader     records-0  LEADS in epoch 0 from offset 0, hw 0, isr 3,2,1
        0.117444  c4       client                send records-1 0..3 at 0 ok
     !  4.200000  n2       fault                 begins: 4200 ms +3000 kill n2
        4.512071  n1→n3    raft       quorum     PreVote epoch 1, log ends at 120 in epoch 1
 
-What keeps going and tells nothing new (heartbeats, fetches, produce requests, whose outcome the client tells) is left out unless all is
-asked for.
+Routine traffic (heartbeats, fetches, and produce requests, whose outcome the client logs) appears only in verbose mode.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ from raftkafka.trace.scene import Scene
 US_PER_SECOND = 1_000_000
 
 RARE_KINDS = (Kind.RAFT, Kind.CONTROL)
-"""Messages that are told, unless they are idle: the others go along with what clients and replicas do, which is told anyway."""
+"""The kinds of message that are logged unless they are idle. Other messages only repeat the logged events of clients and replicas."""
 
 _WHAT_OF = {Kind.RAFT: What.RAFT, Kind.CONTROL: What.CONTROL}
 
@@ -36,7 +35,7 @@ MARKED = (What.FAULT, What.VIOLATION)
 
 @attrs.frozen(kw_only=True)
 class TraceLine:
-    """One line. `who` is a machine, or `sender→receiver`; `where` a partition, the quorum or nothing."""
+    """One line of the event log. `who` is a host or `sender→receiver`. `where` is a partition, the quorum, or empty."""
 
     at_us: int
     who: str
@@ -54,7 +53,7 @@ Sink = Callable[[TraceLine], None]
 
 
 class Narrator:
-    """A watcher that tells lines to a sink; all of them when `verbose`."""
+    """A trace watcher that passes event log lines to a sink. With `verbose`, it includes routine traffic."""
 
     def __init__(self, scene: Scene, sink: Sink, *, verbose: bool = False) -> None:
         self._scene = scene
@@ -89,14 +88,14 @@ class Narrator:
                 self._tell(f"{source}→{target}", _WHAT_OF.get(message.kind, What.MESSAGE), where, str(message))
 
     def arrived(self, connection: int, source: str, target: str, data: bytes) -> None:
-        """That something was sent is told; that it arrived shows in what comes of it."""
+        """Does nothing. A message is logged when it is sent, and its effects show that it arrived."""
 
     def processed(self, who: str, node: NodePort) -> None:
         for change in self._states.changes(who, node):
             self.changed(change)
 
     def changed(self, change: ReplicaChange) -> None:
-        """A replica is another than it was."""
+        """Logs a change in the state of a replica."""
         for what, text in _change_texts(change, verbose=self._verbose):
             self._tell(change.who, what, change.subject, text)
 
@@ -105,7 +104,10 @@ class Narrator:
 
 
 def _change_texts(change: ReplicaChange, *, verbose: bool) -> Iterator[tuple[What, str]]:
-    """What a change of a replica means, where no `Observed` tells it. Followers' high watermarks and log ends are told when all is told."""
+    """Yields the lines for the parts of a replica change that no node event reports.
+
+    Log growth and the advance of a follower's high watermark appear only in verbose mode.
+    """
     before, after = change.before, change.after
     if before is None:
         return

@@ -1,6 +1,6 @@
-"""One HTML page of a film: style, program and data inside, nothing outside.
+"""Builds the viewer's HTML page. A saved page contains its style sheet, scripts and trace data.
 
-Invariant: the page names no address, so that it works without a network; equal films give equal pages.
+Invariant: a saved page refers to no URL, so it works offline. Equal traces produce identical pages.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ PROGRAM = (
     *("en.js", "ko.js", "texts.js", "model.js", "theme.js"),
     *("timeline.js", "overview.js", "strips.js", "numbers.js", "why.js", "page.js"),
 )
-"""The parts of the program, in the order in which they need each other."""
+"""The viewer's scripts, in dependency order."""
 DATA = "{{data}}"
-"""Where the film stands in `empty_page`."""
+"""The placeholder for the trace data in `empty_page`."""
 
 
 def page(title: str, content: Mapping[str, Any]) -> str:
-    """The page that shows what was filmed."""
+    """Returns a self-contained page that shows a trace."""
     data = json.dumps(content, separators=(",", ":"), ensure_ascii=False)
     # Inside a script element, `</script`, `<!--` and `<script` all change where the element ends.
     return empty_page(title).replace(DATA, data.replace("<", "\\u003c"))
@@ -36,13 +36,15 @@ def empty_page(title: str) -> str:
 
 
 def live_page(title: str) -> str:
-    """The page of a film that is being made (`live.js`). Its parts are files beside it."""
+    """Returns the page for a live trace (`live.js`). It loads its scripts and style sheet as separate files."""
     return hosted_page(title, scripts=("live.js",))
 
 
 def hosted_page(title: str, *, scripts: Sequence[str], styles: Sequence[str] = (), first: Sequence[str] = ()) -> str:
-    """The page with its parts as files beside it (`viewer_file`), and with more of them, which open the film. `first`: scripts that run
-    before the browser has seen anything else."""
+    """Returns a page that loads the viewer's files (`viewer_file`) by relative URL.
+
+    `scripts` run after the viewer's scripts and must open the trace. The scripts in `first` run before anything else is loaded.
+    """
     program = "\n".join(f'<script src="{name}"></script>' for name in (*PROGRAM, *scripts))
     sheets = "\n".join(f'<link rel="stylesheet" href="{name}">' for name in ("page.css", *styles))
     begins = "".join(f'<script src="{name}"></script>\n' for name in first)
@@ -56,5 +58,5 @@ def _page(title: str, *, style: str, program: str) -> str:
 
 
 def viewer_file(name: str) -> str:
-    """One of the page's parts."""
+    """Returns the contents of a file in `viewer/`."""
     return resources.files(__package__).joinpath("viewer", name).read_text(encoding="utf-8")

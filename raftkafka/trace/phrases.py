@@ -1,4 +1,7 @@
-"""What nodes say of themselves (`Observed`), for people: what it is about, where it happened, a sentence with epochs and offsets."""
+"""Turns the events that nodes report into a category, a log name, and a sentence with epochs and offsets.
+
+The lessons' `see` lines, `viewer/why.js` and `viewer/ko.js` match these sentences by their text. Change them together.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from raftkafka.trace.replica_states import QUORUM
 
 
 class What(enum.Enum):
-    """What something is about: the column by which the eye finds it."""
+    """The category of an event, which is a column of the event log."""
 
     FAULT = "fault"
     MACHINE = "machine"
@@ -36,7 +39,7 @@ class What(enum.Enum):
 
 @attrs.frozen
 class Said:
-    """`where` is a partition, the quorum, or empty."""
+    """The description of an event. `where` is a partition, the quorum, or empty."""
 
     what: What
     where: str
@@ -133,11 +136,11 @@ _TABLES: tuple[tuple[What, Mapping[str, str]], ...] = (
 )
 
 REPEATED = ("metadata-leader",)
-"""What only repeats what another line has said."""
+"""Event kinds that are omitted because another line has the same information."""
 
 
 def phrase(observed: Observed) -> Said | None:
-    """What a person is told of it; None when another line says it already."""
+    """Returns the description of an event, or None if another line has the same information."""
     kind, fields = observed.kind, observed.fields
     if kind in REPEATED:
         return None
@@ -156,14 +159,14 @@ def phrase(observed: Observed) -> Said | None:
 
 
 def _group(kind: str, fields: Fields, where: str) -> Said:
-    """Coordinators name a partition of the offsets topic by its number."""
+    """Describes a group or coordinator event. Coordinators identify a partition of `__consumer_offsets` by its number only."""
     rest = " ".join(f"{name} {_value(value)}" for name, value in fields.items() if name not in ("partition", "group"))
     name = f"{fields['group']} " if "group" in fields else ""
     return Said(What.GROUP, f"__consumer_offsets-{where}" if where.isdigit() else where, f"{name}{kind.replace('-', ' ')}: {rest}")
 
 
 def _fill(text: str, fields: Fields) -> str:
-    """The text with the fields put in; a field that is not there is shown as a question mark."""
+    """Substitutes the fields into a template. A missing field is shown as a question mark."""
     return text.format_map(defaultdict(lambda: "?", {name: _value(value) for name, value in fields.items()}))
 
 

@@ -1,6 +1,6 @@
-"""What the replicas of a node are at a moment, seen from outside, and what changed since they were last looked at.
+"""Takes snapshots of the states of a node's replicas, and reports the changes since the previous snapshot.
 
-Invariant: looking changes nothing.
+Invariant: taking a snapshot does not change the node.
 """
 
 from __future__ import annotations
@@ -18,12 +18,15 @@ from raftkafka.replication.partition import Partition
 from raftkafka.trace.scene import Scene
 
 QUORUM = "quorum"
-"""The name of the metadata log among the partitions."""
+"""The name under which the metadata log is listed among the partitions."""
 
 
 @attrs.frozen(kw_only=True)
 class ReplicaState:
-    """One replica of a partition, or of the metadata log. `isr` is what the leader goes by, `proposed_isr` what it has asked for."""
+    """The state of one replica of a partition or of the metadata log.
+
+    `isr` is the leader's current ISR, and `proposed_isr` is the ISR of its pending AlterPartition request.
+    """
 
     role: str
     leader_epoch: int
@@ -33,21 +36,21 @@ class ReplicaState:
     isr: tuple[int, ...] = ()
     proposed_isr: tuple[int, ...] = ()
     epochs: tuple[tuple[int, int], ...] = ()
-    """(epoch, its first offset) for each epoch in the log."""
+    """The (leader epoch, start offset) of each epoch in the log."""
 
     @property
     def leads(self) -> bool:
         return self.role == "leader"
 
     def has_only_grown(self, before: ReplicaState) -> bool:
-        """Whether nothing has happened since but that records were added and committed."""
+        """Returns whether the only change since `before` is that records were appended or committed."""
         grown = self.log_end_offset >= before.log_end_offset and self.high_watermark >= before.high_watermark
         return grown and attrs.evolve(self, log_end_offset=before.log_end_offset, high_watermark=before.high_watermark) == before
 
 
 @attrs.frozen
 class ReplicaChange:
-    """A replica is another than it was; `before` is None for one that was not there."""
+    """A change in the state of a replica. `before` is None for a new replica."""
 
     who: str
     subject: str
@@ -56,17 +59,17 @@ class ReplicaChange:
 
 
 class ReplicaStates:
-    """The states of all replicas of a scene, as far as they were looked at."""
+    """The last observed state of every traced replica."""
 
     def __init__(self, scene: Scene, *, most: int | None = None) -> None:
-        """Of a node that has more partitions than `most` only so many are looked at, those of the cluster's own topics last."""
+        """`max_partitions` limits the number of partitions that are traced on each node. Internal topics are omitted first."""
         self._scene = scene
         self._most = most
         self._states: dict[tuple[str, str], ReplicaState] = {}
         self._topic_names: dict[bytes, str] = {}
 
     def topic_name(self, topic_id: bytes) -> str:
-        """The name of a topic that some node has known."""
+        """Returns the name of a topic from the metadata of any node, or `topic?` if no node has known the id."""
         if topic_id not in self._topic_names:
             for node in self._scene.nodes():
                 if isinstance(node, BrokerNode):
@@ -75,7 +78,10 @@ class ReplicaStates:
         return self._topic_names.get(topic_id, "topic?")
 
     def changes(self, who: str, node: NodePort, *, with_growth: bool = True) -> Iterator[ReplicaChange]:
-        """What has changed in a node since the last look. Without growth, replicas that have only more records wait for a later look."""
+        """Yields the changes in a node's replicas since the previous call.
+
+        If `with_growth` is false, a replica that has only appended or committed records is left for a later call.
+        """
         if not isinstance(node, BrokerNode):
             return
         for subject, state in _states_of(node, self._most):

@@ -1,4 +1,4 @@
-"""What is filmed, as the parts of this package see it."""
+"""The interface through which this package reads the traced system."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from raftkafka.broker.node_port import NodePort
 
 
 class Scene(Protocol):
-    """A world of many nodes, or one real node."""
+    """The traced system: a simulated cluster or one real node."""
 
     @property
     def now_us(self) -> int:
-        """Microseconds, from where the scene counts them."""
+        """The current time in microseconds. The source chooses the origin."""
 
     def nodes(self) -> Iterable[NodePort]:
-        """Those that run now."""
+        """Returns the nodes that are running."""

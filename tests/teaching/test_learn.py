@@ -1,4 +1,4 @@
-"""`raftkafka learn` in a terminal."""
+"""Tests of `raftkafka learn`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Every lesson is run, and its events are held against its text; translations have the same steps."""
+"""Runs every lesson and checks its steps against the events. Translations must have the same steps."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from raftkafka.teaching.lessons import LANGUAGES, NAME, LessonError, Part, ends_
 from tests.trace.program import HAS_NODE, left_in_english, roots, told
 
 READ = ("fault", "machine", "election", "leader", "isr", "log", "broker", "client", "VIOLATION")
-"""What the page lists."""
+"""The event categories that the viewer lists."""
 ROOTS = ("fault: ", "message: c", "machine: starts")
-"""Where "why?" must end: at what was done to the cluster, at what a client wanted, or at the beginning."""
+"""The allowed root causes: an injected fault, a client request, or the start of a node."""
 ERROR = re.compile(r"(?<!\()\b[A-Z]+(_[A-Z]+)+")
 PARTS = [pytest.param(part, id=f"{lesson.number}-{place}") for lesson in lessons() for place, part in enumerate(lesson.parts, start=1)]
 

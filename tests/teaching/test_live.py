@@ -1,4 +1,4 @@
-"""What lessons do on real brokers: every command says what its lesson says."""
+"""Runs the live parts of the lessons on real brokers and checks the output of every command."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""The built site in a real browser, which asks nobody but its own server: the terminal's digest, a leader killed by a click, a rule that a
-link switches off, a lesson."""
+"""Browser tests of the built site: run digests, fault injection by click, links that disable a safety rule, and lessons."""
 
 from __future__ import annotations
 
@@ -25,12 +24,12 @@ pytestmark = [
 ]
 
 PARTS = Path(__file__).parents[2] / "build" / "site-parts"
-"""Where `make site` keeps what it has fetched."""
+"""The download cache of `make site`."""
 COMPUTES_MS = 240_000
 
 
 class Quiet(http.server.SimpleHTTPRequestHandler):
-    """Serves files without a word."""
+    """Serves files without logging."""
 
     def log_message(self, format: str, *args: object) -> None:
         pass
@@ -72,7 +71,7 @@ def test_a_link_switches_a_rule_off_and_shows_the_violation_at_its_moment(site: 
     example = read(Rule.CHECK_SEQUENCE)
     script = example.script
     settings = ",".join(f"{path}:{value}" for path, value in script.settings.items())
-    plan = ";".join(map(str, script.plan.faults))  # as somebody would type it
+    plan = ";".join(map(str, script.plan.faults))  # not URL-encoded, as a user would type it
     with opened(f"{site}#seed={script.seed}&profile={script.profile}&break={example.rule.value}&set={settings}&plan={plan}") as page:
         expect(page.locator("#verdict")).to_have_text("broken", timeout=COMPUTES_MS)
         expect(page.locator("#story")).to_contain_text("The leader uses sequence numbers to detect a retried batch")

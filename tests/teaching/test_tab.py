@@ -1,4 +1,4 @@
-"""What the worker of the site tells the page, without a browser."""
+"""Tests the messages that the site's worker sends to the page, without a browser."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A page in a real browser that complains of nothing."""
+"""Opens a page in a real browser and checks it for errors."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ LAPTOP = {"width": 1280, "height": 800}
 def opened(
     address: str, *, size: dict[str, int] = LAPTOP, locale: str = "en", scheme: str = "light", offline: bool = False
 ) -> Iterator[Any]:
-    """A page; afterwards it is seen to have met no error, and to have asked nobody but its own server."""
+    """Yields a page. Afterwards, asserts that it had no JavaScript errors and sent requests only to its own server."""
     complaints: list[str] = []
     asked: list[str] = []
     with playwright.sync_playwright() as starter:

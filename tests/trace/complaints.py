@@ -1,4 +1,4 @@
-"""What the simulator's checks can say, read from their source: each text with numbers where values are put in."""
+"""Extracts the violation messages of the simulator's checkers from their source code, with a number in place of each value."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ import raftkafka.simulation
 
 VALUE = "7"
 RAISED = {"Breach": "", "Anomaly": " (operations 1, 2)"}
-"""What is made of a text, and what the run puts behind it."""
+"""The classes that take a violation message, and the suffix that a run appends to the message of each."""
 
 
 def complaints() -> set[str]:
-    """All whose words are in the source."""
+    """Returns all violation messages whose text is in the source code."""
     found: set[str] = set()
     for package in (raftkafka.simulation, jepsen_like.checker):
         for path in Path(str(package.__file__)).parent.rglob("*.py"):
@@ -34,7 +34,7 @@ def _said_in(function: ast.FunctionDef) -> Iterator[str]:
 
 
 def _texts(expression: ast.expr, function: ast.FunctionDef) -> list[str]:
-    """What a text can be; `VALUE` when that is only known when it runs."""
+    """Returns the possible values of a string expression, with `VALUE` for the parts that are known only at run time."""
     match expression:
         case ast.Constant(value=str(text)):
             return [text]

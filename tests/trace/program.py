@@ -1,4 +1,4 @@
-"""The program of the page without a page: what it makes of English sentences, and what it says led to an event."""
+"""Runs the viewer's scripts in Node.js, without a page, to test its translations and its search for causes."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ return given.steps.map(([at, who, what]) => {
 
 
 def evaluated(body: str, given: Any) -> Any:
-    """What a function of the page's program returns, in Korean."""
+    """Runs a JavaScript function body with the viewer's scripts loaded and the language set to Korean. Returns its result."""
     viewer = resources.files("raftkafka.trace") / "viewer"
     program = "\n".join((viewer / name).read_text(encoding="utf-8") for name in PARTS)
     asked = f"{BROWSER}\n{program}\nconsole.log(JSON.stringify(((given) => {{ {body} }})({json.dumps(given)})));"
@@ -38,17 +38,17 @@ def evaluated(body: str, given: Any) -> Any:
 
 
 def told(texts: Sequence[str]) -> list[str]:
-    """The same texts in Korean, as far as there are phrases for them."""
+    """Returns the texts in Korean. A text without a translation stays unchanged."""
     answer: list[str] = evaluated("return given.map(told);", texts)
     return answer
 
 
 def left_in_english(texts: Sequence[str]) -> list[str]:
-    """Those of which nothing is told in Korean."""
+    """Returns the texts of which no part is translated into Korean."""
     return [text for text, korean in zip(texts, told(texts), strict=True) if not HANGUL.search(korean)]
 
 
 def roots(film: Mapping[str, Any], steps: Sequence[tuple[int, str, str]]) -> list[str]:
-    """Where "why?" ends, for each event that is named by its time, its machine and what it is about."""
+    """Returns the root cause that "Why?" finds for each event, which is given as (time, host, category)."""
     answer: list[str] = evaluated(ROOTS, {"film": film, "steps": steps})
     return answer

@@ -1,4 +1,4 @@
-"""At which moment a film opens: the one at which it happened, not the one at which it was found."""
+"""The viewer opens at the moment when a violation happened, not when it was detected."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ TEXTS = ["fault", "leader", "VIOLATION", "begins: kill n1", "LEADS in epoch 1 fr
 
 
 def film(*events: tuple[int, int, int], faults: tuple[int, ...] = (), states: Any = ()) -> dict[str, Any]:
-    """Events as (when, what, text), and the states of replicas of `records-0` as (who, [(when, role, log end)])."""
+    """Builds a trace from events as (time, category, text) and replicas of `records-0` as (host, [(time, role, log end offset)])."""
     return {
         "end_us": 9_000_000,
         "texts": TEXTS,

@@ -1,4 +1,4 @@
-"""The page of a run, as somebody sees it who has been sent it: story, legend, why, numbers, two languages, a telephone, the keyboard."""
+"""Browser tests of a saved trace page: summary, causes, metrics, keyboard, Korean and the phone layout."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.slow, needs_browser]
 
 @pytest.fixture(scope="module")
 def address(tmp_path_factory: pytest.TempPathFactory) -> str:
-    """A run without `deduplicate-by-producer-sequence`."""
+    """Returns the URL of the page of a run in which `deduplicate-by-producer-sequence` is disabled."""
     example = read(Rule.CHECK_SEQUENCE)
     films: list[RunRecorder] = []
 

@@ -1,4 +1,4 @@
-"""The words of the page in both languages, and that whatever it tells is told in the other one."""
+"""Checks that every text of the viewer exists in English and in Korean."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from tests.trace.complaints import complaints
 from tests.trace.program import left_in_english, needs_node, told
 
 OBSERVED = re.compile(r"\bobserved?\(\s*\"([a-z-]+)\"")
-"""How nodes tell what happens in them."""
+"""Matches the calls with which nodes report events."""
 
 
 def table(name: str) -> Any:
-    """The object in a file of the page, which is strict JSON."""
+    """Returns the object that a text file of the viewer defines, which must be strict JSON."""
     text = (resources.files("raftkafka.trace") / "viewer" / name).read_text(encoding="utf-8")
     return json.JSONDecoder().raw_decode(text, text.index("= {") + 2)[0]
 

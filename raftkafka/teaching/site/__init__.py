@@ -1,8 +1,11 @@
-"""The cluster as a folder of static files: the nodes, the simulator and the page in a browser tab.
+"""A static web site that runs the nodes, the simulator and the trace viewer in a browser tab.
 
-tab         runs a script of the simulator, and tells the page while it does; in the tab and anywhere else
-build       fetches what the tab needs, and puts the folder together
-frozen      the program as memory, so that a tab goes on where the build has ended
-pages/      the page's own part, and the workers that run Python and unpack its memory
-stand_ins/  a replacement for crc32c, which has no build for browsers
+Read the modules in this order:
+
+    tab.py       runs a simulator script and streams its trace to the page; also works without a browser
+    build.py     downloads the dependencies and assembles the site
+    snapshot.py  prepares Python's memory snapshot at build time and completes it in the browser
+    texts.py     the safety rules and lesson texts that the page loads
+    pages/       the site's scripts, including the web workers that run Python and decompress its snapshot
+    stand_ins/   a replacement for crc32c, which has no build for browsers
 """

@@ -1,7 +1,7 @@
-"""Puts the site together: a folder of static files that any web server can serve, and that asks nobody else.
+"""Builds the site: a directory of static files that any web server can serve, and that makes no requests to other servers.
 
-What runs Python in a browser comes from npm and PyPI by their ordinary clients, in fixed versions, and is kept in a cache. Nothing of it is
-part of the project.
+Pyodide (Python for browsers) and the other dependencies are downloaded in pinned versions with npm and pip, and cached. None of them is
+stored in this repository.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from raftkafka.trace.page import PROGRAM, hosted_page, viewer_file
 
 PYODIDE, HASH_WASM = "pyodide@314.0.8", "hash-wasm@4.13.0"
 PYTHON, PLATFORM = "3.14", "pyemscripten_2026_0_wasm32"
-"""What that version of Pyodide is."""
+"""The Python version and wheel platform of the pinned Pyodide release."""
 WHEELS = ("attrs==26.1.0", "cramjam==2.15.0", "msgpack==1.2.4", "xxhash==4.1.0")
 PYODIDE_FILES = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm", "pyodide-lock.json", "python_stdlib.zip")
 
 DATA = (("simulation", "counterexamples"), ("teaching", "lessons"))
-"""Folders whose files are read in the tab."""
+"""The data directories that Python reads in the browser."""
 HISTORY = ("__init__.py", "history.py", "checker")
-"""What judges a run."""
+"""The parts of `jepsen_like` that check the history of a run."""
 OWN_PROGRAM = ("lesson.js", "lab.js", "site.js")
 OWN_PAGES = (*OWN_PROGRAM, "start.js", "worker.js", "unpack.js", "site.css")
 LONGEST_LINE = 1_000
@@ -49,11 +49,11 @@ TITLE = "raftkafka: a replicated log to break"
 
 
 class BuildError(Exception):
-    """A part could not be fetched or made; says what to do."""
+    """Raised if a download or a build step fails."""
 
 
 def build(output: Path, cache: Path) -> int:
-    """Makes the folder anew; its size in bytes."""
+    """Builds the site and replaces `output` with it. Returns its size in bytes."""
     cache.mkdir(parents=True, exist_ok=True)
     fresh = output.with_name(f"{output.name}.new")
     shutil.rmtree(fresh, ignore_errors=True)
@@ -73,7 +73,7 @@ def build(output: Path, cache: Path) -> int:
     page = hosted_page(TITLE, scripts=("data.js", *OWN_PROGRAM), styles=("site.css",), first=("start.js",))
     (fresh / "index.html").write_text(page, encoding="utf-8")
     (fresh / "licenses.txt").write_text(OTHERS, encoding="utf-8")
-    (fresh / ".nojekyll").touch()  # GitHub Pages leaves files alone then.
+    (fresh / ".nojekyll").touch()  # Stops GitHub Pages from processing the files with Jekyll.
     if output.exists():
         shutil.rmtree(output)
     fresh.rename(output)
@@ -81,7 +81,7 @@ def build(output: Path, cache: Path) -> int:
 
 
 def _npm(package: str, cache: Path) -> Path:
-    """The files of a package of npm."""
+    """Returns the directory of an unpacked npm package, and downloads the package if it is not cached."""
     folder = cache / package
     if not folder.exists():
         if shutil.which("npm") is None:
@@ -97,7 +97,7 @@ def _npm(package: str, cache: Path) -> Path:
 
 
 def _wheels(cache: Path) -> list[Path]:
-    """The packages that a run needs, built for browsers where they are compiled."""
+    """Returns the wheels that the simulator needs. Those with native extensions are WebAssembly builds."""
     folder = cache / "wheels"
     found = {path.name.partition("-")[0]: path for path in folder.glob("*.whl")}
     wanted = [requirement.partition("==") for requirement in WHEELS]
@@ -121,7 +121,11 @@ def _wheels(cache: Path) -> list[Path]:
 
 
 def _write_program(program: Path, files: Path, wheels: list[Path]) -> None:
-    """What Python imports, which is frozen; and what it needs as files: packages that are compiled, and texts."""
+    """Writes two archives.
+
+    `program` holds the Python modules for the memory snapshot. `files` holds the native extensions and data files, which the browser needs
+    on its file system.
+    """
     kept: dict[str, bytes] = {}
     with zipfile.ZipFile(program, "w", zipfile.ZIP_DEFLATED) as frozen:
         for wheel in wheels:
@@ -164,6 +168,7 @@ def _own_files() -> Iterator[tuple[str, Path]]:
 def _run(command: list[str], complaint: str) -> str:
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
-        said = [line for line in (done.stderr or done.stdout).splitlines() if len(line) < LONGEST_LINE]  # The others are programs.
+        # Longer lines are minified source code.
+        said = [line for line in (done.stderr or done.stdout).splitlines() if len(line) < LONGEST_LINE]
         raise BuildError(f"{complaint}:\n" + "\n".join(said[-30:]))
     return done.stdout

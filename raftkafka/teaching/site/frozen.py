@@ -1,6 +1,7 @@
-"""The program as it is frozen when the site is built, and completed in the browser.
+"""Prepares Python for a memory snapshot when the site is built, and completes the setup in the browser.
 
-What is compiled cannot be frozen. Its packages are imported around a hollow part, and begin again in the browser, where the part is there.
+A snapshot cannot contain native extensions. At build time, their packages are imported with a stub in place of the extension. In the
+browser, where the extension is available, each package's `__init__` runs again.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from importlib.machinery import SourceFileLoader
 from types import CodeType, ModuleType
 
 COMPILED = {"msgpack": "msgpack._cmsgpack", "xxhash": "xxhash._xxhash"}
-"""Packages, and their compiled parts."""
+"""The name of the native extension of each package that has one."""
 PROGRAM = "raftkafka.teaching.site.tab"
 STAND_INS = ("crc32c",)
 
@@ -21,7 +22,7 @@ _beginnings: dict[str, CodeType] = {}
 
 
 def freeze(program: str) -> None:
-    """Imports all that a run could import. Only memory is kept, and no file."""
+    """Imports every module that a run might need, because the snapshot keeps memory but no files."""
     for name, part in COMPILED.items():
         sys.modules[part] = hollow = ModuleType(part)
         hollow.__dict__["__getattr__"] = lambda _: None
@@ -32,18 +33,18 @@ def freeze(program: str) -> None:
         _beginnings[name] = beginning
     for name in (PROGRAM, *STAND_INS):
         importlib.import_module(name)
-    # Some modules are imported when they are first used: all those of packages that are needed anyway come along. Of `teaching` the program
-    # is all that runs there.
+    # Some modules are imported lazily, so import every module of each package that is in use. The exception is `teaching`, of which only
+    # the entry module runs in the browser.
     needed = tuple({".".join(name.split(".")[:2]) + "." for name in sys.modules if name.startswith("raftkafka.")} - {"raftkafka.teaching."})
     for module in pkgutil.walk_packages([program]):
         if module.name.startswith(needed):
             importlib.import_module(module.name)
     for place in [place for place in sys.path_importer_cache if place.startswith(program)]:
-        del sys.path_importer_cache[place]  # In the browser other files lie there.
+        del sys.path_importer_cache[place]  # In the browser, this path contains different files.
 
 
 def complete(checksum: Callable[[object], int]) -> None:
-    """The files are there now, with the compiled parts; `checksum` is CRC-32C."""
+    """Loads the native extensions, whose files now exist, and installs `checksum` as the CRC-32C function."""
     for name, part in COMPILED.items():
         del sys.modules[part]
         exec(_beginnings[name], vars(sys.modules[name]))

@@ -1,4 +1,4 @@
-"""Runs a script of the simulator and tells of it while it runs: what the worker of the site calls, which needs no browser."""
+"""Runs a simulator script and streams its trace. The site's web worker calls this module, which also works without a browser."""
 
 from __future__ import annotations
 
@@ -21,13 +21,15 @@ from raftkafka.teaching.lessons import Lesson, LessonError, Part, events_of, fil
 
 TELLS_EVERY_S = 0.3
 LOOKS_EVERY = 200
-"""Events, between two looks at the clock."""
+"""The number of simulator events between two reads of the wall clock."""
 
 
 def run(script: str, is_drawn: bool, lesson: str, tell: Callable[[str], None]) -> None:
-    """Runs a script, or a part of a lesson (`3 0 ko`: the first part of lesson 3, in Korean). `is_drawn`: with the faults that the seed
-    draws, as without a plan. `tell` gets JSON: first what the run is, then what more there is of its film, at last the verdict, or why
-    there is none."""
+    """Runs a script, or a part of a lesson (`3 0 ko` is the first part of lesson 3, in Korean).
+
+    With `random_faults`, the faults are generated from the seed and the script's plan is ignored. `send` receives JSON messages: `begin`
+    describes the run, each `more` extends the trace, and `end` holds the result. Invalid input produces a single `refused` message.
+    """
 
     def say(kind: str, **what: Any) -> None:
         tell(json.dumps({"kind": kind, **what}, separators=(",", ":")))
@@ -63,7 +65,7 @@ def run(script: str, is_drawn: bool, lesson: str, tell: Callable[[str], None]) -
 
 @attrs.frozen
 class _Taught:
-    """A part of a lesson, in a language."""
+    """One part of a lesson, in one language."""
 
     lesson: Lesson
     place: int
@@ -81,14 +83,14 @@ class _Taught:
         return self.lesson.parts[self.place]
 
     def steps(self, film: dict[str, Any]) -> dict[str, Any]:
-        """What there is to see, with its times."""
+        """Returns the matched steps, each with the index of its event, and the closing text."""
         seen, values = see(self.part, events_of(film))
         steps = [{"event": step.index, "who": step.who, "text": step.text} for step in seen]
         return {"steps": steps, "closing": filled(self.part.closing, values)}
 
 
 class _Pace:
-    """Called after every event of a world: tells now and then."""
+    """Is called after every simulator event, and sends the new trace data at a fixed interval of wall-clock time."""
 
     def __init__(self, tell: Callable[[], None]) -> None:
         self._tell = tell

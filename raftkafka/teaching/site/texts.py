@@ -1,4 +1,4 @@
-"""What the page is told besides its program: the rules that can be left out, and of the lessons what can be read before they run."""
+"""The static data of the site: the safety rules that can be disabled, and the lesson texts that are shown before a run."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from raftkafka.teaching.lessons import LANGUAGES, Lesson, lessons
 
 
 def page_data() -> dict[str, Any]:
-    """As JSON can hold it."""
+    """Returns the data in JSON-serializable form."""
     return {
         "rules": [describe_rule(rule) for rule in Rule],
         "lessons": {language: [_opening(lesson) for lesson in lessons(language)] for language in LANGUAGES},

@@ -1,13 +1,13 @@
-"""CRC-32C in a browser, where JavaScript computes it (`hash-wasm`)."""
+"""CRC-32C for the browser, where JavaScript computes it (`hash-wasm`)."""
 
 from __future__ import annotations
 
 
 def checksum(data: bytes | memoryview) -> int:
-    """`teaching.site.frozen` puts another one in its place when the program starts."""
+    """A placeholder that `teaching.site.snapshot` replaces at startup."""
     raise NotImplementedError
 
 
 def crc32c(data: bytes | memoryview) -> int:
-    """Of all the bytes."""
+    """Returns the CRC-32C of the data."""
     return checksum(data)

@@ -13,17 +13,17 @@ def said(*words: str, language: str = "C.UTF-8") -> tuple[int, str]:
     return result.exit_code, result.output
 
 
-def test_it_lists_the_lessons_in_the_language_of_the_terminal() -> None:
+def test_lessons_are_listed_in_the_language_of_the_locale() -> None:
     assert "  3  Why must a vote be on disk before it is given?" in said()[1]
     assert "  3  왜 투표는 먼저 디스크에 적어야 할까요?" in said(language="ko_KR.UTF-8")[1]
 
 
-def test_a_lesson_that_is_not_there_is_refused() -> None:
+def test_unknown_lesson_is_rejected() -> None:
     assert said("13")[0] == 2
 
 
 @pytest.mark.slow
-def test_a_lesson_is_told_with_the_times_of_its_run() -> None:
+def test_lesson_is_printed_with_the_times_of_its_events() -> None:
     code, text = said("3", "--no-live")
     assert code == 0
     assert "2.063 s Two leaders in epoch 2, n2 and n3." in " ".join(text.split())

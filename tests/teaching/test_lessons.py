@@ -22,7 +22,7 @@ PARTS = [pytest.param(part, id=f"{lesson.number}-{place}") for lesson in lessons
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", PARTS)
-def test_what_a_lesson_says_happens(part: Part) -> None:
+def test_lesson_matches_its_run(part: Part) -> None:
     films: list[RunRecorder] = []
 
     def watch(world: World) -> RunRecorder:
@@ -53,7 +53,7 @@ def test_what_a_lesson_says_happens(part: Part) -> None:
         assert [end for end in ends if not end.startswith(ROOTS)] == []
 
 
-def test_there_are_twelve() -> None:
+def test_there_are_twelve_lessons() -> None:
     assert [lesson.number for lesson in lessons()] == list(range(1, 13))
 
 
@@ -73,7 +73,7 @@ def test_a_translation_has_the_same_runs_and_steps(language: str) -> None:
         assert all(step.text and there.text and step.text != there.text for step, there in texts)
 
 
-def test_a_step_that_does_not_happen_is_named() -> None:
+def test_error_names_the_step_that_does_not_match() -> None:
     lesson = parse_lesson(1, "title t\nask a\nrun r\n    seed 1\nsee {node} machine: explodes\nIt explodes.\n")
     with pytest.raises(LessonError, match=r"nothing fits 'see \{node\} machine: explodes'"):
         see(lesson.parts[0], [])
@@ -87,6 +87,6 @@ def test_a_step_that_does_not_happen_is_named() -> None:
         ("title t\nsee n1 log: x\n", "nobody knows what 'see' means there"),
     ],
 )
-def test_what_is_no_lesson_is_refused(text: str, complaint: str) -> None:
+def test_invalid_lesson_is_rejected(text: str, complaint: str) -> None:
     with pytest.raises(LessonError, match=complaint):
         parse_lesson(1, text)

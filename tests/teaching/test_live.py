@@ -16,7 +16,7 @@ LIVE = [pytest.param(lesson, id=str(lesson.number)) for lesson in lessons() if l
 @pytest.mark.slow
 @pytest.mark.cluster
 @pytest.mark.parametrize("lesson", LIVE)
-def test_a_lesson_holds_on_real_brokers(lesson: Lesson, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_live_part_runs_on_real_brokers(lesson: Lesson, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     said: list[str] = []
     try:
@@ -26,6 +26,6 @@ def test_a_lesson_holds_on_real_brokers(lesson: Lesson, tmp_path: Path, monkeypa
     assert sum(each.startswith("$ raftkafka ") for each in said) == sum(not line.startswith("> ") for line in lesson.live[1:])
 
 
-def test_a_command_that_fails_ends_the_lesson_with_its_words() -> None:
+def test_failing_command_raises_an_error_with_its_output() -> None:
     with pytest.raises(LessonError, match="No such command"):
         live.do(["dance"], lambda text: None, port=1)

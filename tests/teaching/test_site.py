@@ -45,7 +45,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     server.shutdown()
 
 
-def test_a_run_is_the_terminals_and_goes_on_when_its_leader_is_killed(site: str) -> None:
+def test_run_has_the_terminal_digest_and_continues_after_a_leader_kill(site: str) -> None:
     with opened(f"{site}#seed=7") as page:
         page.wait_for_function("site.film && site.film.digest", timeout=COMPUTES_MS)
         assert page.evaluate("site.film.digest") == run_seed(7).digest
@@ -67,7 +67,7 @@ def test_a_run_is_the_terminals_and_goes_on_when_its_leader_is_killed(site: str)
         assert f" kill {leader}" in Path(download.value.path()).read_text(encoding="utf-8")
 
 
-def test_a_link_switches_a_rule_off_and_shows_the_violation_at_its_moment(site: str) -> None:
+def test_link_disables_a_safety_rule_and_opens_at_the_violation(site: str) -> None:
     example = read(Rule.CHECK_SEQUENCE)
     script = example.script
     settings = ",".join(f"{path}:{value}" for path, value in script.settings.items())
@@ -78,7 +78,7 @@ def test_a_link_switches_a_rule_off_and_shows_the_violation_at_its_moment(site: 
         assert page.evaluate("film.moment.at > 0 && state.cursor === film.moment.at")
 
 
-def test_a_lesson_on_a_telephone_in_korean(site: str) -> None:
+def test_lesson_in_korean_on_a_phone(site: str) -> None:
     with opened(f"{site}#lesson=3", size=PHONE, locale="ko-KR", scheme="dark") as page:
         asked = page.evaluate("() => { openLesson(5, 0); const asks = element('lesson').textContent; openLesson(3, 0); return asks; }")
         assert "레코드는 끝에만 붙습니다" in asked, "the question is there before anything runs"
@@ -91,7 +91,7 @@ def test_a_lesson_on_a_telephone_in_korean(site: str) -> None:
         assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"]
 
 
-def test_a_setting_is_changed_from_a_moment_on(site: str) -> None:
+def test_config_is_changed_from_the_cursor_onwards(site: str) -> None:
     with opened(f"{site}#seed=3&profile=lesson&plan=") as page:
         page.wait_for_function("site.film && site.film.digest", timeout=COMPUTES_MS)
         page.evaluate("goTo(2e6)")

@@ -20,7 +20,7 @@ def heard(script: str, *, is_drawn: bool = False, lesson: str = "") -> list[Any]
     return [json.loads(each) for each in told]
 
 
-def test_the_film_comes_in_pieces_that_make_the_whole() -> None:
+def test_trace_is_streamed_in_pieces_with_late_arrivals() -> None:
     begun, *pieces, end = heard("seed 3\nprofile lesson\nset duration_ms 800\n200 ms +300 kill n2\n")
     assert (begun["kind"], end["kind"], end["verdict"]) == ("begin", "end", "good")
     assert begun["plan"] == ["200 ms +300 kill n2"]
@@ -31,14 +31,14 @@ def test_the_film_comes_in_pieces_that_make_the_whole() -> None:
     assert sum(arrived < 0 for _, arrived, *_ in messages) < len(messages) / 10
 
 
-def test_without_a_plan_it_is_the_run_that_the_seed_draws() -> None:
+def test_random_faults_reproduce_the_run_of_the_seed() -> None:
     begun, *_, end = heard("seed 5\nset duration_ms 3000\n", is_drawn=True)
     result = run_seed(5, profile=attrs.evolve(load_profile(DEFAULT), duration_ms=3_000))
     assert end["digest"] == result.digest
     assert begun["plan"] == [str(fault) for fault in result.plan.faults] != []
 
 
-def test_a_lesson_says_where_to_look() -> None:
+def test_lesson_returns_its_steps_in_order() -> None:
     *_, end = heard("", lesson="3 0 ko")
     places = [step["event"] for step in end["seen"]["steps"]]
     assert places == sorted(places)
@@ -59,11 +59,11 @@ def refusal(script: str) -> str:
 
 
 @pytest.mark.parametrize("script", WRONG)
-def test_what_cannot_run_is_refused_with_a_sentence(script: str) -> None:
+def test_invalid_script_is_rejected_with_a_message(script: str) -> None:
     assert refusal(script)
 
 
 @needs_node
-def test_refusals_are_told_in_korean() -> None:
+def test_error_messages_are_translated() -> None:
     (no_lesson,) = heard("", lesson="13 0 ko")
     assert left_in_english([*map(refusal, WRONG), no_lesson["text"]]) == []

@@ -28,34 +28,34 @@ def at(film: dict[str, Any], invariant: str = "", text: str = "") -> int | None:
     return moment["at"] if moment is not None else None
 
 
-def test_what_breaks_an_invariant_is_noticed_when_it_happens() -> None:
+def test_most_violations_open_at_the_time_of_detection() -> None:
     assert at(film((1_000_000, 0, 3), (2_000_000, 2, 5)), "Q1 election-safety", "epoch 2 is led by two") == 2_000_000
 
 
-def test_a_record_that_is_there_twice_came_when_the_leader_appended_it() -> None:
+def test_duplicate_opens_at_the_second_append() -> None:
     states = [("n1", [(100, "leader", 3), (700, "leader", 10)]), ("n2", [(100, "follower", 3), (650, "follower", 10)])]
     found = film((8_000_000, 2, 5), states=states)
     assert at(found, "checker duplicate", "value 13 of records-0 is in the log 2 times: at offsets 0 and 9") == 700
 
 
-def test_what_is_found_when_it_is_committed_came_when_it_was_appended() -> None:
+def test_violation_detected_at_commit_opens_at_the_append() -> None:
     film_of_it = film((900, 2, 5), states=[("n1", [(100, "leader", 9), (700, "leader", 11)])])
     assert at(film_of_it, "T1 sequences-follow", "records-0: producer 0 has sequence 0 at offset 9, not 9") == 700
     assert at(film_of_it, "T6 committed-as-a-whole", "transaction 1 of c5 (records-0=9..10) was committed, and [9] cannot be read") == 700
 
 
-def test_a_lost_record_went_when_a_log_was_cut_or_one_led_without_it() -> None:
+def test_lost_record_opens_at_the_truncation() -> None:
     states = [("n1", [(100, "leader", 3), (900, "follower", 1)]), ("n2", [(100, "follower", 3)])]
     found = film((8_000_000, 2, 5), states=states)
     assert at(found, "checker lost-write", "value 7 of records-0 was acknowledged at offset 2, and nobody ever read it") == 900
 
 
-def test_a_good_run_opens_on_the_first_new_leader_after_a_fault() -> None:
+def test_passing_run_opens_at_the_first_leader_change_after_a_fault() -> None:
     assert at(film((500, 1, 4), (2_000, 0, 3), (3_000, 1, 4), faults=(2_000,))) == 3_000
     assert at(film((2_000, 0, 3), faults=(2_000,))) == 2_000
 
 
-def test_what_led_to_it_is_in_view() -> None:
+def test_initial_view_includes_the_preceding_events() -> None:
     moment = decisive_moment(film((100_000, 0, 3), (200_000, 6, 7), (300_000, 1, 4), (400_000, 6, 7), (500_000, 2, 5)), "Q1", "two leaders")
     assert moment is not None
     assert moment["from"] <= 100_000

@@ -33,7 +33,7 @@ def address(tmp_path_factory: pytest.TempPathFactory) -> str:
     return path.as_uri()
 
 
-def test_it_opens_on_the_decisive_moment_with_the_rule_beside_it(address: str) -> None:
+def test_page_opens_at_the_key_moment_and_shows_the_disabled_rule(address: str) -> None:
     with opened(address) as page:
         expect(page.locator("#verdict")).to_have_text("broken")
         expect(page.locator("#story")).to_contain_text("The leader uses sequence numbers to detect a retried batch")
@@ -45,7 +45,7 @@ def test_it_opens_on_the_decisive_moment_with_the_rule_beside_it(address: str) -
         assert page.evaluate("state.to - state.from") < 2e6
 
 
-def test_why_leads_from_an_event_to_the_fault(address: str) -> None:
+def test_why_traces_a_violation_back_to_the_fault(address: str) -> None:
     with opened(address) as page:
         page.locator("#story").get_by_role("button", name="why?").click()
         steps = page.locator("#why-list li")
@@ -55,7 +55,7 @@ def test_why_leads_from_an_event_to_the_fault(address: str) -> None:
         assert page.evaluate("state.cursor") == page.evaluate("film.faults[0][0]")
 
 
-def test_numbers_go_with_the_cursor(address: str) -> None:
+def test_metrics_follow_the_cursor(address: str) -> None:
     with opened(address) as page:
         page.evaluate("goTo(film.faults[0][1] - 1000)")
         expect(page.locator("#number-under")).not_to_have_text("0")
@@ -64,7 +64,7 @@ def test_numbers_go_with_the_cursor(address: str) -> None:
         expect(page.locator("#number-shrinks")).to_have_text("0")
 
 
-def test_what_differs_between_replicas_is_marked(address: str) -> None:
+def test_differences_between_replicas_are_marked(address: str) -> None:
     with opened(address) as page:
         page.evaluate("goTo(film.faults[0][1] - 1000)")
         told = page.evaluate(
@@ -76,7 +76,7 @@ def test_what_differs_between_replicas_is_marked(address: str) -> None:
         assert any(each.startswith("−") for each in told)
 
 
-def test_keys_do_what_the_help_says(address: str) -> None:
+def test_keyboard_shortcuts(address: str) -> None:
     with opened(address) as page:
         page.keyboard.press("Home")
         page.keyboard.press("ArrowRight")
@@ -97,7 +97,7 @@ def test_keys_do_what_the_help_says(address: str) -> None:
         expect(page.locator("#help")).to_be_visible()
 
 
-def test_korean_and_dark_on_a_telephone(address: str) -> None:
+def test_korean_with_dark_theme_on_a_phone(address: str) -> None:
     with opened(address, size=PHONE, locale="ko-KR", scheme="dark") as page:
         expect(page.locator("#story")).to_contain_text("무엇이 잘못되었나")
         expect(page.locator("#story")).to_contain_text("프로듀서의 같은 배치가 다시 오면 또 붙이지 않는다.")

@@ -30,13 +30,13 @@ def placeholders(text: str) -> set[str]:
     return set(re.findall(r"\{(\w+)\}", text))
 
 
-def test_both_languages_have_the_same_keys_and_values() -> None:
+def test_both_languages_have_the_same_keys_and_placeholders() -> None:
     english, korean = table("en.js"), table("ko.js")["words"]
     assert english.keys() == korean.keys()
     assert [key for key, text in english.items() if placeholders(text) != placeholders(korean[key])] == []
 
 
-def test_every_text_that_the_program_asks_for_is_there() -> None:
+def test_every_key_that_the_scripts_use_is_defined() -> None:
     package = resources.files("raftkafka")
     folders = (package / "trace" / "viewer", package / "teaching" / "site" / "pages")
     parts = [part for folder in folders for part in folder.iterdir() if part.name.endswith((".js", ".html"))]
@@ -45,17 +45,17 @@ def test_every_text_that_the_program_asks_for_is_there() -> None:
     assert {one or other for one, other in asked} - table("en.js").keys() == set()
 
 
-def test_a_translation_makes_up_no_values() -> None:
+def test_translations_use_only_placeholders_of_the_english_text() -> None:
     assert [phrase for phrase, other in table("ko.js")["told"].items() if placeholders(other) - placeholders(phrase)] == []
 
 
-def test_rules_invariants_and_faults_are_told_in_korean() -> None:
+def test_safety_rules_invariants_and_faults_are_translated() -> None:
     rules = {sentence for text in RULE_TEXTS.values() for sentence in (text.sentence, text.hazard)}
     invariants = {invariant.statement for invariant in INVARIANTS.values()}
     assert {*rules, *invariants, *(kind.value for kind in FaultKind)} - table("ko.js")["told"].keys() == set()
 
 
-def test_what_nodes_observe_is_told_in_korean() -> None:
+def test_node_events_are_translated() -> None:
     tables = [phrases._QUORUM_PHRASES, phrases._QUORUM_LOG_PHRASES, *(each for _, each in phrases._TABLES)]
     korean = table("ko.js")["told"].keys()
     assert {phrase for each in tables for phrase in each.values()} - korean == set()
@@ -67,14 +67,14 @@ def test_what_nodes_observe_is_told_in_korean() -> None:
 
 
 @needs_node
-def test_every_complaint_is_told_in_korean() -> None:
+def test_violation_messages_are_translated() -> None:
     said = sorted(complaints())
     assert len(said) > 100
     assert left_in_english(said) == []
 
 
 @needs_node
-def test_a_text_is_told_with_what_it_holds() -> None:
+def test_nested_texts_are_translated() -> None:
     assert told(["begins: 1500 ms +1200 kill n2", "epoch 1 → 2: node 3 asks for votes", "c1: unknown words", "n1"]) == [
         "시작: 1500ms부터 1200ms 동안 강제 종료 n2",
         "에포크 1 → 2: 노드 3이(가) 투표를 요청함",

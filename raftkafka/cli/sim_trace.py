@@ -9,35 +9,35 @@ from itertools import groupby
 import click
 
 from raftkafka.simulation.world import World
-from raftkafka.trace.narrator import Narrator, TraceLine
-from raftkafka.trace.phrases import What
+from raftkafka.trace.event_log import EventLog, TraceLine
+from raftkafka.trace.phrases import Category
 
 COLOURS = {
-    What.FAULT: "bright_red",
-    What.VIOLATION: "bright_red",
-    What.MACHINE: "red",
-    What.ELECTION: "yellow",
-    What.LEADER: "bright_yellow",
-    What.ISR: "magenta",
-    What.HIGH_WATERMARK: "green",
-    What.LOG: "bright_magenta",
-    What.BROKER: "cyan",
-    What.TOPIC: "cyan",
-    What.GROUP: "blue",
-    What.RAFT: "bright_black",
-    What.CONTROL: "bright_black",
-    What.MESSAGE: "bright_black",
+    Category.FAULT: "bright_red",
+    Category.VIOLATION: "bright_red",
+    Category.MACHINE: "red",
+    Category.ELECTION: "yellow",
+    Category.LEADER: "bright_yellow",
+    Category.ISR: "magenta",
+    Category.HIGH_WATERMARK: "green",
+    Category.LOG: "bright_magenta",
+    Category.BROKER: "cyan",
+    Category.TOPIC: "cyan",
+    Category.GROUP: "blue",
+    Category.RAFT: "bright_black",
+    Category.CONTROL: "bright_black",
+    Category.MESSAGE: "bright_black",
 }
-BOLD = (What.FAULT, What.VIOLATION)
+BOLD = (Category.FAULT, Category.VIOLATION)
 
 HEADING = f"       {'time':>5}  {'who':<7} {'what':<9} {'where':<20} "
 
 
-def print_trace(*, verbose: bool) -> Callable[[World], Narrator]:
+def print_trace(*, verbose: bool) -> Callable[[World], EventLog]:
     """Prints the heading, and returns a factory for a watcher that prints each trace line as it happens."""
     click.echo(HEADING.rstrip())
     in_colour = sys.stdout.isatty()
-    return lambda world: Narrator(world, lambda line: print(shown(line, in_colour=in_colour)), verbose=verbose)
+    return lambda world: EventLog(world, lambda line: print(shown(line, in_colour=in_colour)), verbose=verbose)
 
 
 def merged(lines: Sequence[TraceLine]) -> list[TraceLine]:

@@ -24,13 +24,22 @@ from raftkafka.simulation.shrink import Failure
 from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.watch import Watcher
 from raftkafka.simulation.world import World
-from raftkafka.trace.narrator import Narrator, TraceLine
-from raftkafka.trace.phrases import What
+from raftkafka.trace.event_log import EventLog, TraceLine
+from raftkafka.trace.phrases import Category
 
 SHOWN_LINES = 60
 """The number of trace lines that are printed before a failure when the user did not request the full trace."""
 KEY_EVENT_LINES = 8
-KEY_EVENTS = (What.FAULT, What.MACHINE, What.ELECTION, What.LEADER, What.ISR, What.LOG, What.BROKER, What.VIOLATION)
+KEY_EVENTS = (
+    Category.FAULT,
+    Category.MACHINE,
+    Category.ELECTION,
+    Category.LEADER,
+    Category.ISR,
+    Category.LOG,
+    Category.BROKER,
+    Category.VIOLATION,
+)
 """The kinds of trace line that help to explain a failure, even one that happens much later."""
 
 
@@ -85,7 +94,7 @@ def print_end_of_trace(given: RunInput) -> None:
     """Repeats the run and prints the end of its trace, preceded by earlier lines about changes of the cluster's state."""
     lines: list[TraceLine] = []
     with contextlib.suppress(Exception):  # This repeats a failed run, and the caller reports the exception.
-        run(given, lambda world: Narrator(world, lines.append))
+        run(given, lambda world: EventLog(world, lines.append))
     recent = len(lines) - SHOWN_LINES // 2
     relevant = [
         line for index, line in enumerate(lines) if index >= recent or (line.what in KEY_EVENTS and line.at_us > US_PER_SECOND // 10)
@@ -163,11 +172,13 @@ def _key_events(given: RunInput) -> list[str]:
         return []
     texts, lanes, subjects = content["texts"], content["lanes"], content["subjects"]
     lines = [
-        TraceLine(at_us=at, who=lanes[lane], what=What(texts[what]), where=subjects[subject], text=texts[text])
+        TraceLine(at_us=at, who=lanes[lane], what=Category(texts[what]), where=subjects[subject], text=texts[text])
         for at, lane, what, subject, text in content["events"]
         if at <= moment["at"]
     ]
-    relevant = [line for line in lines if line.what in KEY_EVENTS and line.what is not What.VIOLATION and not line.where.startswith("__")]
+    relevant = [
+        line for line in lines if line.what in KEY_EVENTS and line.what is not Category.VIOLATION and not line.where.startswith("__")
+    ]
     once: dict[tuple[str, str, str], TraceLine] = {}
     for line in relevant:  # An event that repeats, such as a retry, is shown only once.
         once.setdefault((line.who, line.where, line.text), line)

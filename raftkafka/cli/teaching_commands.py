@@ -48,16 +48,16 @@ def _teach(lesson: object, *, live: bool) -> None:
     from raftkafka.cluster.ports import free_range
     from raftkafka.teaching import live as real
     from raftkafka.teaching.lessons import Lesson
-    from raftkafka.teaching.telling import told
+    from raftkafka.teaching.terminal import lesson_lines
 
     assert isinstance(lesson, Lesson)
-    for line in told(lesson):
+    for line in lesson_lines(lesson):
         click.echo(line)
     if not (live and lesson.live):
         return
     click.secho(f"\n{lesson.live[0]}\n", bold=True)
     try:
-        real.do(lesson.live[1:], click.echo, port=free_range(NODES))
+        real.run_commands(lesson.live[1:], click.echo, port=free_range(NODES))
     finally:
         real.clean()
 

@@ -26,8 +26,8 @@ from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
 from raftkafka.protocol.framing import frames_of, read_request_header
 from raftkafka.server.sampling import Sampling
+from raftkafka.trace.event_log import EventLog, TraceLine
 from raftkafka.trace.messages import Kind, Message, MessageReader
-from raftkafka.trace.narrator import Narrator, TraceLine
 from raftkafka.trace.replica_states import ReplicaStates
 
 MOST_IDLE = 50
@@ -61,7 +61,7 @@ class Camera:
         self._sampling = Sampling()
         self._take_number = 0
         self._reader = MessageReader(self._states.topic_name)
-        self._narrator = Narrator(self, self._line)
+        self._event_log = EventLog(self, self._line)
         self._clients: dict[int, str] = {}
         self._messages: list[list[Any]] = []
         self._idle: list[list[Any]] = []
@@ -100,7 +100,7 @@ class Camera:
         if _is_node(peer):
             self._arrived.append([self.now_us, peer, key])
             if not between_nodes and self._sampling.has(key):
-                self._reader.expect_answer(number, frame)
+                self._reader.expect_response(number, frame)
         elif between_nodes or self._sampling.has(key):
             self._tell(peer, self.me, 0, self._reader.message(number, peer, frame))
         else:
@@ -109,7 +109,7 @@ class Camera:
     def answered(self, connection: Connection) -> None:
         """What is about to leave on a connection."""
         peer = self._clients.get(id(connection))
-        if peer is not None and self._reader.awaits_answers(id(connection)):
+        if peer is not None and self._reader.awaits_responses(id(connection)):
             for frame in self._frames(connection.out):
                 self._tell_sent(id(connection), peer, frame, key_of(frame) if _is_node(peer) else 0)
 
@@ -131,7 +131,7 @@ class Camera:
         self._arrived.append([self.now_us, _node_at(link_id), key_of(frame)])
 
     def observed(self, event: Observed) -> None:
-        self._narrator.observed(self.me, event)
+        self._event_log.observed(self.me, event)
 
     def take(self) -> dict[str, Any]:
         """Everything since the last take."""
@@ -145,7 +145,7 @@ class Camera:
         self._sampling.next_take(self.spent_s / max(0.001, began - self._taken_at))
         self.spent_s, self._taken_at = 0.0, began
         for change in self._states.changes(self.me, self._node, with_growth=with_growth):
-            self._narrator.changed(change)
+            self._event_log.changed(change)
             state = change.after
             ends = [state.log_start_offset, state.log_end_offset, state.high_watermark]
             row = [state.role, state.leader_epoch, *ends, state.isr, state.proposed_isr, state.epochs]
@@ -189,7 +189,7 @@ class Camera:
             self._left_out += 1
             return
         rows = self._idle if message.idle else self._messages
-        rows.append([self.now_us, source, target, key, message.kind.value, message.is_answer, message.idle, message.name, message.text])
+        rows.append([self.now_us, source, target, key, message.kind.value, message.is_response, message.idle, message.name, message.text])
 
     def _line(self, line: TraceLine) -> None:
         self._events.append([line.at_us, line.who, line.what.value, line.where, line.text])

@@ -20,9 +20,9 @@ from raftkafka.simulation.profiles import DEFAULT, Profile
 from raftkafka.simulation.run import Result
 from raftkafka.simulation.world import World
 from raftkafka.trace.buffer import TraceBuffer
+from raftkafka.trace.event_log import EventLog
 from raftkafka.trace.messages import MessageReader
-from raftkafka.trace.moment import decisive_moment
-from raftkafka.trace.narrator import Narrator
+from raftkafka.trace.moment import key_moment
 from raftkafka.trace.page import page
 from raftkafka.trace.replica_states import ReplicaStates
 
@@ -45,7 +45,7 @@ class RunRecorder:
         self._world = world
         self._buffer = TraceBuffer(list(world.machines))
         self._states = ReplicaStates(world)
-        self._narrator = Narrator(world, self._buffer.event)
+        self._event_log = EventLog(world, self._buffer.event)
         self._reader = MessageReader(self._states.topic_name)
         self._in_flight: dict[tuple[int, str], deque[tuple[bytes, list[list[int]]]]] = {}
 
@@ -54,10 +54,10 @@ class RunRecorder:
             for words, state in MACHINE_STATES.items():
                 if text.startswith(words):
                     self._buffer.machine(self._world.now_us, who, state)
-        self._narrator.line(who, text)
+        self._event_log.line(who, text)
 
     def observed(self, who: str, what: Observed) -> None:
-        self._narrator.observed(who, what)
+        self._event_log.observed(who, what)
 
     def sent(self, connection: int, source: str, target: str, data: bytes | None) -> None:
         if data is None:
@@ -78,7 +78,7 @@ class RunRecorder:
     def processed(self, who: str, node: NodePort) -> None:
         for change in self._states.changes(who, node):
             self._buffer.replica(self._world.now_us, change)
-            self._narrator.changed(change)
+            self._event_log.changed(change)
 
     def more(self) -> dict[str, Any]:
         """Returns the data recorded since the previous call, for a page that displays a run in progress."""
@@ -125,7 +125,7 @@ def outcome_of(recorded: dict[str, Any], result: Result, broken_rules: Sequence[
         ],
         "figures": {"acknowledged": result.acknowledged, "lost": result.allowed_losses, "seconds": round(result.virtual_ms / 1000, 1)},
         "rules": [describe_rule(rule) for rule in broken_rules],
-        "moment": decisive_moment(recorded, first.invariant if first else "", first.text if first else ""),
+        "moment": key_moment(recorded, first.invariant if first else "", first.text if first else ""),
     }
 
 

@@ -13,7 +13,7 @@
 
     end broken: Q1 election-safety
 
-A `see` line gives an event's actor, its category (`trace.phrases.Category`), and part of its text. A name in braces captures a value, which
+A `match_steps` line gives an event's actor, its category (`trace.phrases.Category`), and part of its text. A name in braces captures a value, which
 must be the same in later steps and can be used in the text. `end` gives the outcome of the run: `good`, `lost` (acknowledged records are
 lost, as acks=1 allows) or `broken: INVARIANT`. A translation changes only the titles, the question and the text.
 
@@ -74,7 +74,7 @@ class Step:
         values = dict(known)
         for pattern, text, is_whole in ((self.who, event.who, True), (self.words, f"{event.where} {event.text}", False)):
             names: list[str] = []
-            compiled = "".join(_part(part, names, values) for part in re.split(r"(\{\w+\}|\*)", pattern))
+            compiled = "".join(_token_regex(part, names, values) for part in re.split(r"(\{\w+\}|\*)", pattern))
             match = re.fullmatch(compiled, text) if is_whole else re.search(compiled, text)
             if match is None:
                 return None
@@ -82,7 +82,7 @@ class Step:
         return values
 
 
-def _part(part: str, names: list[str], values: Mapping[str, str]) -> str:
+def _token_regex(part: str, names: list[str], values: Mapping[str, str]) -> str:
     """Converts one token of a pattern to a regular expression. A new name becomes a capture group and is appended to `names`."""
     if part == "*":
         return ".*?"
@@ -129,7 +129,7 @@ class Lesson:
 
 
 @attrs.frozen
-class Seen:
+class MatchedStep:
     """A step that matched an event. `index` is the position of the event in the run."""
 
     index: int
@@ -198,7 +198,7 @@ def _script(lines: Sequence[str]) -> Script:
     return parse_script("\n".join(lines))
 
 
-def see(part: Part, events: Sequence[Event]) -> tuple[list[Seen], dict[str, str]]:
+def match_steps(part: Part, events: Sequence[Event]) -> tuple[list[MatchedStep], dict[str, str]]:
     """Matches the steps of a part to the events of its run, in order. Returns the matches and the captured values.
 
     The search backtracks if a later step does not match the values captured earlier. Raises `LessonError` with the first step that cannot
@@ -224,24 +224,24 @@ def see(part: Part, events: Sequence[Event]) -> tuple[list[Seen], dict[str, str]
         raise LessonError(f"{part.title}: nothing fits 'see {step.who} {step.what}: {step.words}'")
     places, values = found
     seen = [
-        Seen(index, events[index].at_us, events[index].who, events[index].where, filled(step.text, values))
+        MatchedStep(index, events[index].at_us, events[index].who, events[index].where, substitute(step.text, values))
         for index, step in zip(places, part.steps, strict=True)
     ]
     return seen, values
 
 
-def filled(text: str, values: Mapping[str, str]) -> str:
+def substitute(text: str, values: Mapping[str, str]) -> str:
     """Replaces the names in braces with their captured values."""
     return NAME.sub(lambda name: values.get(name[1], name[0]), text)
 
 
-def ends_as_said(part: Part, result: Result) -> str | None:
+def outcome_mismatch(part: Part, result: Result) -> str | None:
     """Returns an error message if the outcome of the run differs from the part's `end` line, and None otherwise."""
     first = f"{BROKEN}{result.violations[0].invariant}" if result.violations else LOST if result.allowed_losses else GOOD
     return None if first == part.end else f"{part.title}: it ends with {first!r}, and should with {part.end!r}"
 
 
-def events_of(film: Mapping[str, Any]) -> list[Event]:
+def events_of(trace: Mapping[str, Any]) -> list[Event]:
     """Returns the events of a trace (see `trace.buffer`)."""
-    texts, lanes, subjects = film["texts"], film["lanes"], film["subjects"]
-    return [Event(at, lanes[lane], texts[what], subjects[subject], texts[text]) for at, lane, what, subject, text in film["events"]]
+    texts, lanes, subjects = trace["texts"], trace["lanes"], trace["subjects"]
+    return [Event(at, lanes[lane], texts[what], subjects[subject], texts[text]) for at, lane, what, subject, text in trace["events"]]

@@ -16,26 +16,26 @@ import time
 from collections.abc import Callable, Sequence
 
 from raftkafka.base.program import program
-from raftkafka.teaching.lessons import NAME, LessonError, filled
+from raftkafka.teaching.lessons import NAME, LessonError, substitute
 
 EXPECTED = "> "
-PATIENCE_S = 30.0
-AGAIN_S = 0.5
+TIMEOUT_S = 30.0
+RETRY_INTERVAL_S = 0.5
 CLUSTER = "learn"
 NODES = 3
 
 
-def do(lines: Sequence[str], say: Callable[[str], None], *, port: int) -> None:
+def run_commands(lines: Sequence[str], report: Callable[[str], None], *, port: int) -> None:
     """Runs the commands and reports each one with its output. Raises `LessonError` if a command fails or its output does not match."""
     known = {"port": str(port), "bootstrap": ",".join(f"localhost:{port + node}" for node in range(NODES))}
     for index, line in enumerate(lines):
         if line.startswith(EXPECTED):
             continue
-        command = filled(line, known)
+        command = substitute(line, known)
         expected = next((each.removeprefix(EXPECTED) for each in lines[index + 1 : index + 2] if each.startswith(EXPECTED)), "")
-        say(f"$ raftkafka {command}")
-        said = _until_said(command, expected, known)
-        say("\n".join(f"  {each}" for each in said.strip().splitlines()))
+        report(f"$ raftkafka {command}")
+        output = _run_until_output_matches(command, expected, known)
+        report("\n".join(f"  {each}" for each in output.strip().splitlines()))
 
 
 def clean() -> None:
@@ -43,18 +43,18 @@ def clean() -> None:
     subprocess.run(program("cluster", "clean", "--name", CLUSTER), capture_output=True, check=False)
 
 
-def _until_said(command: str, expected: str, known: dict[str, str]) -> str:
+def _run_until_output_matches(command: str, expected: str, known: dict[str, str]) -> str:
     names = [name for name in NAME.findall(expected) if name not in known]
-    pieces = re.split(r"(\{\w+\}|\*)", filled(expected, known))
+    pieces = re.split(r"(\{\w+\}|\*)", substitute(expected, known))
     pattern = re.compile("".join(r"(\S+)" if NAME.fullmatch(piece) else ".*?" if piece == "*" else re.escape(piece) for piece in pieces))
-    deadline_s = time.monotonic() + PATIENCE_S
+    deadline_s = time.monotonic() + TIMEOUT_S
     while True:
         done = subprocess.run(program(*command.split()), capture_output=True, text=True, check=False)
-        said = done.stdout + done.stderr
-        found = pattern.search(said)
+        output = done.stdout + done.stderr
+        found = pattern.search(output)
         if found is not None and done.returncode == 0:
             known.update(zip(names, found.groups(), strict=True))
-            return said
+            return output
         if time.monotonic() > deadline_s or (done.returncode and not expected):
-            raise LessonError(f"`raftkafka {command}` does not say {expected!r}, but:\n{said.strip()}")
-        time.sleep(AGAIN_S)
+            raise LessonError(f"`raftkafka {command}` does not say {expected!r}, but:\n{output.strip()}")
+        time.sleep(RETRY_INTERVAL_S)

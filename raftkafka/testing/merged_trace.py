@@ -12,7 +12,7 @@ from typing import Any
 
 import attrs
 
-from raftkafka.trace.buffer import ANSWER, IDLE, KINDS, NEVER, Texts
+from raftkafka.trace.buffer import IDLE, KINDS, NEVER, RESPONSE, StringTable
 
 
 @attrs.frozen(kw_only=True)
@@ -31,7 +31,7 @@ class MergedTrace:
     def __init__(self, nodes: Sequence[str], *, since_us: int) -> None:
         self._since_us = since_us
         self._node_count = len(nodes)
-        self._lanes, self._texts, self._subjects = Texts(), Texts(), Texts()
+        self._lanes, self._texts, self._subjects = StringTable(), StringTable(), StringTable()
         self._messages: list[list[int]] = []
         self._events: list[list[int]] = []
         self._replicas: dict[tuple[str, str], list[list[Any]]] = {}
@@ -104,7 +104,7 @@ class MergedTrace:
     ) -> None:
         """Adds a message. One between a client and a node has no key, and is shown as arriving immediately."""
         sent_us = self._time(at_us)
-        flags = (ANSWER if is_answer else 0) + (IDLE if is_idle else 0)
+        flags = (RESPONSE if is_answer else 0) + (IDLE if is_idle else 0)
         lanes = [self._lanes.place(source), self._lanes.place(target)]
         row = [sent_us, NEVER if key else sent_us, *lanes, KINDS.index(kind), flags, self._texts.place(name), self._texts.place(text)]
         self._messages.append(row)

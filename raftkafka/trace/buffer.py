@@ -11,8 +11,8 @@ from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Any
 
+from raftkafka.trace.event_log import TraceLine
 from raftkafka.trace.messages import Kind, Message
-from raftkafka.trace.narrator import TraceLine
 from raftkafka.trace.replica_states import ReplicaChange
 
 NEVER = -1
@@ -20,22 +20,22 @@ NEVER = -1
 
 KINDS = tuple(kind.value for kind in Kind)
 
-ANSWER, IDLE = 1, 2
+RESPONSE, IDLE = 1, 2
 """The flag bits of a message row."""
 
 
-class Texts:
+class StringTable:
     """A table of distinct strings, which rows refer to by index."""
 
     def __init__(self) -> None:
         self.table: list[str] = []
-        self._places: dict[str, int] = {}
+        self._indexes: dict[str, int] = {}
 
-    def place(self, text: str) -> int:
+    def index(self, text: str) -> int:
         """Returns the index of a string, and adds the string if it is new."""
-        found = self._places.get(text)
+        found = self._indexes.get(text)
         if found is None:
-            found = self._places[text] = len(self.table)
+            found = self._indexes[text] = len(self.table)
             self.table.append(text)
         return found
 
@@ -45,47 +45,47 @@ class TraceBuffer:
 
     def __init__(self, nodes: Sequence[str]) -> None:
         self._node_count = len(nodes)
-        self._lanes = Texts()
-        self._texts = Texts()
-        self._subjects = Texts()
+        self._lanes = StringTable()
+        self._texts = StringTable()
+        self._subjects = StringTable()
         self._messages: list[list[int]] = []
         self._events: list[list[int]] = []
         self._replicas: dict[tuple[str, str], list[list[Any]]] = {}
         self._machines: dict[str, list[list[Any]]] = {}
         self._arrived: list[list[int]] = []
-        self._told: tuple[int, int, int, int, int, dict[tuple[str, str], int]] = (0, 0, 0, 0, 0, {})
-        self._told_until_us = 0
+        self._returned: tuple[int, int, int, int, int, dict[tuple[str, str], int]] = (0, 0, 0, 0, 0, {})
+        self._returned_until_us = 0
         for name in nodes:
-            self._lanes.place(name)
+            self._lanes.index(name)
 
     def message(self, at_us: int, source: str, target: str, message: Message) -> list[int]:
         """Records a sent message. Returns its row, which the caller passes to `arrived` when the message is delivered."""
         row = [
             at_us,
             NEVER,
-            self._lanes.place(source),
-            self._lanes.place(target),
+            self._lanes.index(source),
+            self._lanes.index(target),
             KINDS.index(message.kind.value),
-            (ANSWER if message.is_answer else 0) + (IDLE if message.idle else 0),
-            self._texts.place(message.name),
-            self._texts.place(message.text),
+            (RESPONSE if message.is_response else 0) + (IDLE if message.idle else 0),
+            self._texts.index(message.name),
+            self._texts.index(message.text),
         ]
         self._messages.append(row)
         return row
 
     def arrived(self, row: list[int], at_us: int) -> None:
         row[1] = at_us
-        if row[0] <= self._told_until_us:
+        if row[0] <= self._returned_until_us:
             self._arrived.append(row)
 
     def event(self, line: TraceLine) -> None:
         self._events.append(
             [
                 line.at_us,
-                self._lanes.place(line.who),
-                self._texts.place(line.what.value),
-                self._subjects.place(line.where),
-                self._texts.place(line.text),
+                self._lanes.index(line.who),
+                self._texts.index(line.what.value),
+                self._subjects.index(line.where),
+                self._texts.index(line.text),
             ]
         )
 
@@ -114,8 +114,8 @@ class TraceBuffer:
 
         `arrivals` lists the index and arrival time of each message that an earlier call returned and that has arrived since.
         """
-        texts, subjects, lanes, messages, events, states = self._told
-        late = [[self._place(row, messages), row[1]] for row in self._arrived if row[0] <= self._told_until_us]
+        texts, subjects, lanes, messages, events, states = self._returned
+        late = [[self._index_of(row, messages), row[1]] for row in self._arrived if row[0] <= self._returned_until_us]
         self._arrived.clear()
         found = {
             "lanes": self._lanes.table[lanes:],
@@ -126,12 +126,12 @@ class TraceBuffer:
             "events": self._events[events:],
             "machines": self._machines,
             "replicas": [
-                {"subject": subject, "who": who, "states": rows[told:]}
+                {"subject": subject, "who": who, "states": rows[returned:]}
                 for (subject, who), rows in self._replicas.items()
-                if len(rows) > (told := states.get((subject, who), 0))
+                if len(rows) > (returned := states.get((subject, who), 0))
             ],
         }
-        self._told = (
+        self._returned = (
             len(self._texts.table),
             len(self._subjects.table),
             len(self._lanes.table),
@@ -139,15 +139,15 @@ class TraceBuffer:
             len(self._events),
             {key: len(rows) for key, rows in self._replicas.items()},
         )
-        self._told_until_us = self._messages[-1][0] if self._messages else 0
+        self._returned_until_us = self._messages[-1][0] if self._messages else 0
         return found
 
-    def _place(self, row: list[int], end: int) -> int:
+    def _index_of(self, row: list[int], end: int) -> int:
         """Returns the index of a row among the first `end` messages, which are sorted by send time."""
-        place = bisect_left(self._messages, row[0], hi=end, key=lambda each: each[0])
-        while place < end and self._messages[place] is not row:
-            place += 1
-        return place
+        index = bisect_left(self._messages, row[0], hi=end, key=lambda each: each[0])
+        while index < end and self._messages[index] is not row:
+            index += 1
+        return index
 
     def content(self, *, end_us: int, faults: Sequence[Sequence[Any]]) -> dict[str, Any]:
         """Returns the whole trace as JSON-serializable data. A fault is [from, to, hosts, kind, text]."""

@@ -57,12 +57,12 @@ class Message:
 
     kind: Kind
     name: str
-    is_answer: bool
+    is_response: bool
     text: str
     idle: bool = False
 
     def __str__(self) -> str:
-        return f"{self.name}{' reply' if self.is_answer else ''} {self.text}".rstrip()
+        return f"{self.name}{' reply' if self.is_response else ''} {self.text}".rstrip()
 
 
 TopicName = Callable[[bytes], str]
@@ -80,7 +80,7 @@ class _Connection:
     dialer: str
     between_nodes: bool
     seen_from_the_start: bool = True
-    asked: dict[int, tuple[int, int, Kind]] = attrs.field(factory=dict)
+    in_flight: dict[int, tuple[int, int, Kind]] = attrs.field(factory=dict)
 
 
 class MessageReader:
@@ -106,7 +106,7 @@ class MessageReader:
             if message is not None:
                 yield message
 
-    def expect_answer(self, connection: int, frame: memoryview) -> None:
+    def expect_response(self, connection: int, frame: memoryview) -> None:
         """Reads only the header of a request from another node, so that the response can be decoded. The sending node traces
         the request.
         """
@@ -115,12 +115,12 @@ class MessageReader:
         except DecodeError:
             return
         kind = Kind.FETCH if header.api_key == FETCH_KEY else _kind_of(header.api_key)
-        self._connections[connection].asked[header.correlation_id] = (header.api_key, header.api_version, kind)
+        self._connections[connection].in_flight[header.correlation_id] = (header.api_key, header.api_version, kind)
 
-    def awaits_answers(self, connection: int) -> bool:
+    def awaits_responses(self, connection: int) -> bool:
         """Returns whether this reader may be able to decode the next frame from the server side of the connection."""
         known = self._connections.get(connection)
-        return known is not None and (known.between_nodes or bool(known.asked))
+        return known is not None and (known.between_nodes or bool(known.in_flight))
 
     def message(self, connection: int, source: str, frame: bytes | memoryview) -> Message | None:
         """Decodes one frame without its length prefix. Returns None for a response whose request was sent before tracing started."""
@@ -129,27 +129,27 @@ class MessageReader:
             known = self._connections[connection] = _Connection(source, _is_hello(frame))
         if known.between_nodes:
             return self._between_nodes(frame)
-        if source != known.dialer and not known.seen_from_the_start and int.from_bytes(frame[:4], "big") not in known.asked:
+        if source != known.dialer and not known.seen_from_the_start and int.from_bytes(frame[:4], "big") not in known.in_flight:
             return None
-        return self._of_kafka(known, source, frame)
+        return self._kafka_message(known, source, frame)
 
     def _between_nodes(self, frame: bytes | memoryview) -> Message:
         try:
             message, _ = decode_control(memoryview(frame))
         except PeerError as error:
-            return Message(kind=Kind.CONTROL, name="unreadable", is_answer=False, text=str(error))
+            return Message(kind=Kind.CONTROL, name="unreadable", is_response=False, text=str(error))
         if isinstance(message, RaftFrame):
             return _raft_message(message.message)
         return _control_message(message, self._topic_name)
 
-    def _of_kafka(self, connection: _Connection, source: str, frame: bytes | memoryview) -> Message:
+    def _kafka_message(self, connection: _Connection, source: str, frame: bytes | memoryview) -> Message:
         view = memoryview(frame)
         try:
             if source == connection.dialer:
                 return self._request(connection, view)
-            return self._answer(connection, view)
+            return self._response(connection, view)
         except (DecodeError, KeyError) as error:
-            return Message(kind=Kind.CLIENT, name="unreadable", is_answer=source != connection.dialer, text=str(error))
+            return Message(kind=Kind.CLIENT, name="unreadable", is_response=source != connection.dialer, text=str(error))
 
     def _request(self, connection: _Connection, frame: memoryview) -> Message:
         header, position = read_request_header(frame)
@@ -161,25 +161,29 @@ class MessageReader:
         else:
             body = read_request_body(header, frame, position)
             kind = _kind_of(key)
-        connection.asked[header.correlation_id] = (key, version, kind)
+        connection.in_flight[header.correlation_id] = (key, version, kind)
         text = _request_text(key, body, self._topic_name)
         idle = key == ApiKey.HEARTBEAT or (key == FETCH_KEY and not body.partitions)
-        return Message(kind=kind, name=APIS[key].name, is_answer=False, text=text, idle=idle)
+        return Message(kind=kind, name=APIS[key].name, is_response=False, text=text, idle=idle)
 
-    def _answer(self, connection: _Connection, frame: memoryview) -> Message:
+    def _response(self, connection: _Connection, frame: memoryview) -> Message:
         correlation_id = int.from_bytes(frame[:4], "big")
-        key, version, kind = connection.asked.pop(correlation_id)
+        key, version, kind = connection.in_flight.pop(correlation_id)
         _, position = read_response_header(frame, key, version)
         if key == FETCH_KEY:
             fetched = decode_fetch_response(frame, position, version)
             return Message(
-                kind=kind, name="Fetch", is_answer=True, text=_fetched_text(fetched, self._topic_name), idle=not _brings_something(fetched)
+                kind=kind,
+                name="Fetch",
+                is_response=True,
+                text=_fetched_text(fetched, self._topic_name),
+                idle=not _has_data_or_error(fetched),
             )
         response_class: type[Any] = APIS[key].response
         body: Any = read_message(response_class, version, frame, position)[0]
         idle = key == ApiKey.HEARTBEAT and body.error_code == ErrorCode.NONE
         text = _produced_text(body, self._topic_name) if key == PRODUCE_KEY else _body_text(body, self._topic_name)
-        return Message(kind=kind, name=APIS[key].name, is_answer=True, text=text, idle=idle)
+        return Message(kind=kind, name=APIS[key].name, is_response=True, text=text, idle=idle)
 
 
 def _is_hello(frame: bytes | memoryview) -> bool:
@@ -201,19 +205,19 @@ def _kind_of(key: int) -> Kind:
 
 def _raft_message(message: raft.RaftMessage) -> Message:
     """Summarizes a Raft message of the metadata quorum."""
-    name, text, is_answer, idle = type(message).__name__, f"epoch {message.epoch}", False, False
+    name, text, is_response, idle = type(message).__name__, f"epoch {message.epoch}", False, False
     match message:
         case raft.VoteRequest():
             name = "PreVote" if message.pre_vote else "Vote"
             text += f", log ends at {message.end_offset} in epoch {message.last_epoch}"
         case raft.VoteResponse():
-            name, is_answer = "PreVote" if message.pre_vote else "Vote", True
+            name, is_response = "PreVote" if message.pre_vote else "Vote", True
             text += ", granted" if message.granted else ", rejected"
         case raft.AppendRequest():
             name, idle = "Append", not message.entries
             text += f", {_range(message.base_offset, len(message.entries))}, hw {message.high_watermark}"
         case raft.AppendResponse():
-            name, is_answer, idle = "Append", True, message.accepted
+            name, is_response, idle = "Append", True, message.accepted
             diverging = f", diverges from epoch {message.diverging_epoch} at {message.diverging_end_offset}"
             text += (
                 f", accepted, log ends at {message.end_offset}"
@@ -224,11 +228,11 @@ def _raft_message(message: raft.RaftMessage) -> Message:
             name = name.removesuffix("Request")
             text += f", end {message.end_offset}"
         case raft.SnapshotResponse():
-            name, is_answer = "Snapshot", True
+            name, is_response = "Snapshot", True
             text += f", has {message.next_position} bytes"
         case raft.TimeoutNow() | raft.Resigned():
             pass
-    return Message(kind=Kind.RAFT, name=name, is_answer=is_answer, text=text, idle=idle)
+    return Message(kind=Kind.RAFT, name=name, is_response=is_response, text=text, idle=idle)
 
 
 # Messages between the brokers and the controller
@@ -236,7 +240,7 @@ def _raft_message(message: raft.RaftMessage) -> Message:
 
 def _control_message(message: Any, topic_name: TopicName) -> Message:
     name = type(message).__name__
-    is_answer, idle = name.endswith("Reply"), False
+    is_response, idle = name.endswith("Reply"), False
     match message:
         case Hello():
             text = f"from n{message.node_id}"
@@ -267,7 +271,7 @@ def _control_message(message: Any, topic_name: TopicName) -> Message:
     if error is not ErrorCode.NONE:
         text = f"{error.name} {text}"
     shown = "Forward" if isinstance(message, ForwardReply) else name.removesuffix("Reply")
-    return Message(kind=Kind.CONTROL, name=shown, is_answer=is_answer, text=text.strip(), idle=idle)
+    return Message(kind=Kind.CONTROL, name=shown, is_response=is_response, text=text.strip(), idle=idle)
 
 
 def _proposal_text(item: control.AlterPartitionItem, topic_name: TopicName) -> str:
@@ -318,7 +322,7 @@ def _fetch_text(request: FetchRequestData, topic_name: TopicName) -> str:
     parts = []
     for each in request.partitions:
         epoch = f" epoch {each.current_leader_epoch}" if each.current_leader_epoch >= 0 else ""
-        parts.append(f"{_slot(each, topic_name)} from {each.fetch_offset}{epoch}")
+        parts.append(f"{_partition_name(each, topic_name)} from {each.fetch_offset}{epoch}")
     who = f"broker epoch {request.replica_epoch}: " if request.replica_epoch >= 0 and parts else ""
     return who + "; ".join(parts)
 
@@ -326,7 +330,7 @@ def _fetch_text(request: FetchRequestData, topic_name: TopicName) -> str:
 def _fetched_text(response: FetchResponseData, topic_name: TopicName) -> str:
     parts = [ErrorCode(response.error_code).name] if response.error_code else []
     for each in response.partitions:
-        text = _slot(each, topic_name)
+        text = _partition_name(each, topic_name)
         if each.error_code:
             text += f" {ErrorCode(each.error_code).name}"
         if each.records_size:
@@ -337,7 +341,7 @@ def _fetched_text(response: FetchResponseData, topic_name: TopicName) -> str:
     return "; ".join(parts)
 
 
-def _brings_something(response: FetchResponseData) -> bool:
+def _has_data_or_error(response: FetchResponseData) -> bool:
     return bool(response.error_code) or any(
         each.records_size or each.error_code or each.diverging_epoch is not None for each in response.partitions
     )
@@ -350,7 +354,7 @@ def _records_text(records: bytes) -> str:
     return f"{found[0].base_offset}..{found[-1].last_offset} of epoch {found[-1].partition_leader_epoch}"
 
 
-def _slot(part: Any, topic_name: TopicName) -> str:
+def _partition_name(part: Any, topic_name: TopicName) -> str:
     return f"{part.topic if part.topic is not None else topic_name(part.topic_id or b'')}-{part.partition}"
 
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from importlib import resources
 from typing import Any
 
-PROGRAM = (
+SCRIPTS = (
     *("en.js", "ko.js", "texts.js", "model.js", "theme.js"),
     *("timeline.js", "overview.js", "strips.js", "numbers.js", "why.js", "page.js"),
 )
@@ -30,9 +30,9 @@ def page(title: str, content: Mapping[str, Any]) -> str:
 
 def empty_page(title: str) -> str:
     """The page without its trace. The caller puts JSON in place of `DATA`; `<` must be written as `\\u003c` there."""
-    program = "\n".join(map(viewer_file, PROGRAM))
-    film = f'<script id="film" type="application/json">{DATA}</script>'
-    return _page(title, style=f"<style>\n{viewer_file('page.css')}\n</style>", program=f"{film}\n<script>\n{program}\n</script>")
+    program = "\n".join(map(viewer_file, SCRIPTS))
+    data_element = f'<script id="film" type="application/json">{DATA}</script>'
+    return _page(title, style=f"<style>\n{viewer_file('page.css')}\n</style>", program=f"{data_element}\n<script>\n{program}\n</script>")
 
 
 def live_page(title: str) -> str:
@@ -45,7 +45,7 @@ def hosted_page(title: str, *, scripts: Sequence[str], styles: Sequence[str] = (
 
     `scripts` run after the viewer's scripts and must open the trace. The scripts in `first` run before anything else is loaded.
     """
-    program = "\n".join(f'<script src="{name}"></script>' for name in (*PROGRAM, *scripts))
+    program = "\n".join(f'<script src="{name}"></script>' for name in (*SCRIPTS, *scripts))
     sheets = "\n".join(f'<link rel="stylesheet" href="{name}">' for name in ("page.css", *styles))
     begins = "".join(f'<script src="{name}"></script>\n' for name in first)
     return _page(title, style=f'{begins}<link rel="icon" href="data:,">\n{sheets}', program=program)

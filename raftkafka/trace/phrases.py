@@ -16,7 +16,7 @@ from raftkafka.base.observed import Observed
 from raftkafka.trace.replica_states import QUORUM
 
 
-class What(enum.Enum):
+class Category(enum.Enum):
     """The category of an event, which is a column of the event log."""
 
     FAULT = "fault"
@@ -38,10 +38,10 @@ class What(enum.Enum):
 
 
 @attrs.frozen
-class Said:
+class Description:
     """The description of an event. `where` is a partition, the quorum, or empty."""
 
-    what: What
+    what: Category
     where: str
     text: str
 
@@ -128,41 +128,43 @@ _TOPIC_PHRASES: Mapping[str, str] = {
 _LOG_KINDS = ("log-", "stray-log", "torn-tail", "fetched-records", "files-", "checkpoint-", "directory-")
 _GROUP_KINDS = ("group-", "coordinator-")
 
-_TABLES: tuple[tuple[What, Mapping[str, str]], ...] = (
-    (What.LEADER, _LEADER_PHRASES),
-    (What.ISR, _ISR_PHRASES),
-    (What.TOPIC, _TOPIC_PHRASES),
-    (What.BROKER, _BROKER_PHRASES),
+_TABLES: tuple[tuple[Category, Mapping[str, str]], ...] = (
+    (Category.LEADER, _LEADER_PHRASES),
+    (Category.ISR, _ISR_PHRASES),
+    (Category.TOPIC, _TOPIC_PHRASES),
+    (Category.BROKER, _BROKER_PHRASES),
 )
 
 REPEATED = ("metadata-leader",)
 """Event kinds that are omitted because another line has the same information."""
 
 
-def phrase(observed: Observed) -> Said | None:
+def phrase(observed: Observed) -> Description | None:
     """Returns the description of an event, or None if another line has the same information."""
     kind, fields = observed.kind, observed.fields
     if kind in REPEATED:
         return None
     where = str(fields["partition"]) if "partition" in fields else ""
     if "partition" not in fields and kind in _QUORUM_PHRASES:
-        return Said(What.ELECTION, QUORUM, _fill(_QUORUM_PHRASES[kind], fields))
+        return Description(Category.ELECTION, QUORUM, _fill(_QUORUM_PHRASES[kind], fields))
     if not where and kind in _QUORUM_LOG_PHRASES:
-        return Said(What.LOG, QUORUM, _fill(_QUORUM_LOG_PHRASES[kind], fields))
+        return Description(Category.LOG, QUORUM, _fill(_QUORUM_LOG_PHRASES[kind], fields))
     for what, phrases in _TABLES:
         if kind in phrases:
-            return Said(what, where, _fill(phrases[kind], fields))
+            return Description(what, where, _fill(phrases[kind], fields))
     if kind.startswith(_GROUP_KINDS):
         return _group(kind, fields, where)
     rest = " ".join(f"{name} {_value(value)}" for name, value in fields.items() if name != "partition")
-    return Said(What.LOG if kind.startswith(_LOG_KINDS) else What.NODE, where, f"{kind.replace('-', ' ')}: {rest}")
+    return Description(Category.LOG if kind.startswith(_LOG_KINDS) else Category.NODE, where, f"{kind.replace('-', ' ')}: {rest}")
 
 
-def _group(kind: str, fields: Fields, where: str) -> Said:
+def _group(kind: str, fields: Fields, where: str) -> Description:
     """Describes a group or coordinator event. Coordinators identify a partition of `__consumer_offsets` by its number only."""
     rest = " ".join(f"{name} {_value(value)}" for name, value in fields.items() if name not in ("partition", "group"))
     name = f"{fields['group']} " if "group" in fields else ""
-    return Said(What.GROUP, f"__consumer_offsets-{where}" if where.isdigit() else where, f"{name}{kind.replace('-', ' ')}: {rest}")
+    return Description(
+        Category.GROUP, f"__consumer_offsets-{where}" if where.isdigit() else where, f"{name}{kind.replace('-', ' ')}: {rest}"
+    )
 
 
 def _fill(text: str, fields: Fields) -> str:

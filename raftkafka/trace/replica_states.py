@@ -15,7 +15,7 @@ from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
 from raftkafka.metadata.topics import TopicImage
 from raftkafka.replication.partition import Partition
-from raftkafka.trace.scene import Scene
+from raftkafka.trace.source import TraceSource
 
 QUORUM = "quorum"
 """The name under which the metadata log is listed among the partitions."""
@@ -61,17 +61,17 @@ class ReplicaChange:
 class ReplicaStates:
     """The last observed state of every traced replica."""
 
-    def __init__(self, scene: Scene, *, most: int | None = None) -> None:
+    def __init__(self, source: TraceSource, *, max_partitions: int | None = None) -> None:
         """`max_partitions` limits the number of partitions that are traced on each node. Internal topics are omitted first."""
-        self._scene = scene
-        self._most = most
+        self._source = source
+        self._max_partitions = max_partitions
         self._states: dict[tuple[str, str], ReplicaState] = {}
         self._topic_names: dict[bytes, str] = {}
 
     def topic_name(self, topic_id: bytes) -> str:
         """Returns the name of a topic from the metadata of any node, or `topic?` if no node has known the id."""
         if topic_id not in self._topic_names:
-            for node in self._scene.nodes():
+            for node in self._source.nodes():
                 if isinstance(node, BrokerNode):
                     for topic in node.components.services.image.topics.by_id.values():
                         self._topic_names[topic.topic_id] = topic.name
@@ -84,14 +84,14 @@ class ReplicaStates:
         """
         if not isinstance(node, BrokerNode):
             return
-        for subject, state in _states_of(node, self._most):
+        for subject, state in _states_of(node, self._max_partitions):
             before = self._states.get((who, subject))
             if before != state and (with_growth or before is None or not state.has_only_grown(before)):
                 self._states[who, subject] = state
                 yield ReplicaChange(who, subject, before, state)
 
 
-def _states_of(node: BrokerNode, most: int | None) -> Iterator[tuple[str, ReplicaState]]:
+def _states_of(node: BrokerNode, max_partitions: int | None) -> Iterator[tuple[str, ReplicaState]]:
     status = node.components.raft.status(0)
     yield (
         QUORUM,
@@ -103,7 +103,7 @@ def _states_of(node: BrokerNode, most: int | None) -> Iterator[tuple[str, Replic
             high_watermark=status.high_watermark,
         ),
     )
-    for partition in islice(_partitions_of(node, by_use=most is not None), most):
+    for partition in islice(_partitions_of(node, internal_last=max_partitions is not None), max_partitions):
         leader = partition.leader
         pending = leader.pending if leader is not None else None
         yield (
@@ -121,9 +121,9 @@ def _states_of(node: BrokerNode, most: int | None) -> Iterator[tuple[str, Replic
         )
 
 
-def _partitions_of(node: BrokerNode, *, by_use: bool) -> Iterator[Partition]:
+def _partitions_of(node: BrokerNode, *, internal_last: bool) -> Iterator[Partition]:
     topics: Iterable[TopicImage] = node.components.services.image.topics.by_id.values()
-    if by_use:
+    if internal_last:
         topics = sorted(topics, key=lambda topic: (topic.name.startswith("__"), topic.name))
     for topic in topics:
         for number in topic.partitions:

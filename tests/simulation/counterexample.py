@@ -36,8 +36,8 @@ from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.script import Script, parse_script
 from raftkafka.simulation.settings_paths import changed_settings, with_settings
 from raftkafka.simulation.shrink import Budget, Case, Failure, failure_of, shrink
-from raftkafka.trace.narrator import Narrator, TraceLine
-from raftkafka.trace.phrases import What
+from raftkafka.trace.event_log import EventLog, TraceLine
+from raftkafka.trace.phrases import Category
 
 SEEDS = 200
 MAX_TRIES = 30
@@ -48,7 +48,17 @@ WIDTH = 120
 BREAKS = "# Breaks: "
 HAPPENED = "# What happened:"
 HEALS = "heals"
-TELLING = (What.FAULT, What.MACHINE, What.ELECTION, What.LEADER, What.ISR, What.LOG, What.BROKER, What.GROUP, What.VIOLATION)
+TELLING = (
+    Category.FAULT,
+    Category.MACHINE,
+    Category.ELECTION,
+    Category.LEADER,
+    Category.ISR,
+    Category.LOG,
+    Category.BROKER,
+    Category.GROUP,
+    Category.VIOLATION,
+)
 
 PROFILES: dict[str, tuple[Rule, ...]] = {
     "duels": (Rule.VOTE_ONCE_PER_EPOCH,),
@@ -233,10 +243,10 @@ def make(rule: Rule, seed: int, case: Case, *, explanation: str) -> Counterexamp
 def telling_lines(rule: Rule, case: Case, seed: int) -> list[str]:
     """The last lines of the trace that tell how the cluster changed, and what it breaks."""
     lines: list[TraceLine] = []
-    run_seed(seed, profile=case.profile, plan=case.plan, broken_rules=(rule,), watch=lambda world: Narrator(world, lines.append))
-    first_fault = next((index for index, line in enumerate(lines) if line.what is What.FAULT), 0)
-    end_us = next((line.at_us + AFTERMATH_US for line in lines if line.what is What.FAULT and line.text == HEALS), lines[-1].at_us)
-    telling = [line for line in lines[first_fault:] if line.what in TELLING and (line.at_us <= end_us or line.what is What.VIOLATION)]
+    run_seed(seed, profile=case.profile, plan=case.plan, broken_rules=(rule,), watch=lambda world: EventLog(world, lines.append))
+    first_fault = next((index for index, line in enumerate(lines) if line.what is Category.FAULT), 0)
+    end_us = next((line.at_us + AFTERMATH_US for line in lines if line.what is Category.FAULT and line.text == HEALS), lines[-1].at_us)
+    telling = [line for line in lines[first_fault:] if line.what in TELLING and (line.at_us <= end_us or line.what is Category.VIOLATION)]
     return [str(line).splitlines()[0][: WIDTH + 20] for line in telling[-MAX_LINES:]]
 
 

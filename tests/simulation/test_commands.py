@@ -22,8 +22,8 @@ from raftkafka.simulation.faults import Fault, FaultKind, FaultPlan
 from raftkafka.simulation.profiles import Profile, profile_names
 from raftkafka.simulation.script import Script, parse_script
 from raftkafka.simulation.world import Violation
-from raftkafka.trace.narrator import TraceLine
-from raftkafka.trace.phrases import What
+from raftkafka.trace.event_log import TraceLine
+from raftkafka.trace.phrases import Category
 
 PLAN = FaultPlan(
     (
@@ -151,7 +151,7 @@ def test_a_history_and_a_page_are_written_where_they_are_wanted(tmp_path: Path) 
 
 
 def test_lines_that_say_the_same_of_many_logs_become_one() -> None:
-    line = TraceLine(at_us=5, who="n1", what=What.ISR, where="records-0", text="isr is now 1,2")
+    line = TraceLine(at_us=5, who="n1", what=Category.ISR, where="records-0", text="isr is now 1,2")
     others = [attrs.evolve(line, where="records-1"), attrs.evolve(line, where="records-2"), attrs.evolve(line, at_us=6)]
     assert [each.where for each in merged([line, *others])] == ["records-0 +2", "records-0"]
 

@@ -15,8 +15,8 @@ from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import Result, run_seed
 from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.world import World
-from raftkafka.trace.narrator import Narrator, TraceLine
-from raftkafka.trace.phrases import What
+from raftkafka.trace.event_log import EventLog, TraceLine
+from raftkafka.trace.phrases import Category
 
 SEED = 3
 PROFILE = Profile(duration_ms=900)
@@ -59,7 +59,7 @@ def content() -> Any:
 @cache
 def lines() -> tuple[TraceLine, ...]:
     told: list[TraceLine] = []
-    run(lambda world: Narrator(world, told.append))
+    run(lambda world: EventLog(world, told.append))
     return tuple(told)
 
 
@@ -84,7 +84,7 @@ def test_a_page_holds_messages_events_faults_and_states() -> None:
     texts = told["texts"]
     names = {texts[row[6]] for row in told["messages"]}
     assert {"PreVote", "Vote", "Append", "Produce", "Fetch", "RegisterBroker"} <= names
-    assert {What.ELECTION.value, What.LEADER.value, What.HIGH_WATERMARK.value, What.FAULT.value} <= {
+    assert {Category.ELECTION.value, Category.LEADER.value, Category.HIGH_WATERMARK.value, Category.FAULT.value} <= {
         texts[row[2]] for row in told["events"]
     }
     assert [row[3] for row in told["faults"]] == ["kill"]
@@ -136,7 +136,7 @@ def test_a_trace_says_who_did_what_where_in_which_epoch_and_at_which_offset(told
 
 
 def test_the_lines_of_a_trace_are_in_columns() -> None:
-    text = str(TraceLine(at_us=1_234_567, who="n1→n2", what=What.RAFT, where="quorum", text="Vote epoch 1"))
+    text = str(TraceLine(at_us=1_234_567, who="n1→n2", what=Category.RAFT, where="quorum", text="Vote epoch 1"))
     assert text == "    1.234567  n1→n2   raft      quorum               Vote epoch 1"
 
 
@@ -148,6 +148,6 @@ def test_faults_are_marked() -> None:
 @pytest.mark.slow
 def test_heartbeats_and_fetches_are_told_only_when_all_is_asked_for() -> None:
     told: list[TraceLine] = []
-    run(lambda world: Narrator(world, told.append, verbose=True))
+    run(lambda world: EventLog(world, told.append, verbose=True))
     assert any("Fetch" in line.text for line in told)
-    assert not any(line.what is What.MESSAGE for line in lines())
+    assert not any(line.what is Category.MESSAGE for line in lines())

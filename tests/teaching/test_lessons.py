@@ -9,8 +9,8 @@ import pytest
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.trace_recorder import RunRecorder
 from raftkafka.simulation.world import World
-from raftkafka.teaching.lessons import LANGUAGES, NAME, LessonError, Part, ends_as_said, events_of, lessons, parse_lesson, see
-from tests.trace.program import HAS_NODE, left_in_english, roots, told
+from raftkafka.teaching.lessons import LANGUAGES, NAME, LessonError, Part, events_of, lessons, match_steps, outcome_mismatch, parse_lesson
+from tests.trace.viewer_scripts import HAS_NODE, left_in_english, roots, translated
 
 READ = ("fault", "machine", "election", "leader", "isr", "log", "broker", "client", "VIOLATION")
 """The event categories that the viewer lists."""
@@ -23,11 +23,11 @@ PARTS = [pytest.param(part, id=f"{lesson.number}-{place}") for lesson in lessons
 @pytest.mark.slow
 @pytest.mark.parametrize("part", PARTS)
 def test_lesson_matches_its_run(part: Part) -> None:
-    films: list[RunRecorder] = []
+    recorders: list[RunRecorder] = []
 
     def watch(world: World) -> RunRecorder:
-        films.append(RunRecorder(world))
-        return films[0]
+        recorders.append(RunRecorder(world))
+        return recorders[0]
 
     script = part.script
     result = run_seed(
@@ -38,18 +38,18 @@ def test_lesson_matches_its_run(part: Part) -> None:
         overlooked=script.overlooked,
         watch=watch,
     )
-    assert ends_as_said(part, result) is None
-    film = films[0].content(result)
-    events = events_of(film)
-    seen, values = see(part, events)
+    assert outcome_mismatch(part, result) is None
+    trace = recorders[0].content(result)
+    events = events_of(trace)
+    seen, values = match_steps(part, events)
     assert len(seen) == len(part.steps)
     assert not any(NAME.search(step.text) for step in seen), "a name that nothing has found"
     assert set(NAME.findall(part.closing)) <= values.keys()
     if HAS_NODE:
         texts = sorted({event.text for event in events if event.what in READ})
         assert left_in_english(texts) == []
-        assert [text for text in told(texts) if ERROR.search(text)] == [], "an error that nobody explains"
-        ends = roots(film, [(found.at_us, found.who, step.what) for found, step in zip(seen, part.steps, strict=True)])
+        assert [text for text in translated(texts) if ERROR.search(text)] == [], "an error that nobody explains"
+        ends = roots(trace, [(found.at_us, found.who, step.what) for found, step in zip(seen, part.steps, strict=True)])
         assert [end for end in ends if not end.startswith(ROOTS)] == []
 
 
@@ -76,7 +76,7 @@ def test_a_translation_has_the_same_runs_and_steps(language: str) -> None:
 def test_error_names_the_step_that_does_not_match() -> None:
     lesson = parse_lesson(1, "title t\nask a\nrun r\n    seed 1\nsee {node} machine: explodes\nIt explodes.\n")
     with pytest.raises(LessonError, match=r"nothing fits 'see \{node\} machine: explodes'"):
-        see(lesson.parts[0], [])
+        match_steps(lesson.parts[0], [])
 
 
 @pytest.mark.parametrize(
@@ -87,6 +87,6 @@ def test_error_names_the_step_that_does_not_match() -> None:
         ("title t\nsee n1 log: x\n", "nobody knows what 'see' means there"),
     ],
 )
-def test_invalid_lesson_is_rejected(text: str, complaint: str) -> None:
-    with pytest.raises(LessonError, match=complaint):
+def test_invalid_lesson_is_rejected(text: str, message: str) -> None:
+    with pytest.raises(LessonError, match=message):
         parse_lesson(1, text)

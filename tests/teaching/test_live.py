@@ -18,14 +18,14 @@ LIVE = [pytest.param(lesson, id=str(lesson.number)) for lesson in lessons() if l
 @pytest.mark.parametrize("lesson", LIVE)
 def test_live_part_runs_on_real_brokers(lesson: Lesson, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
-    said: list[str] = []
+    output: list[str] = []
     try:
-        live.do(lesson.live[1:], said.append, port=free_range(3))
+        live.run_commands(lesson.live[1:], output.append, port=free_range(3))
     finally:
         live.clean()
-    assert sum(each.startswith("$ raftkafka ") for each in said) == sum(not line.startswith("> ") for line in lesson.live[1:])
+    assert sum(each.startswith("$ raftkafka ") for each in output) == sum(not line.startswith("> ") for line in lesson.live[1:])
 
 
 def test_failing_command_raises_an_error_with_its_output() -> None:
     with pytest.raises(LessonError, match="No such command"):
-        live.do(["dance"], lambda text: None, port=1)
+        live.run_commands(["dance"], lambda text: None, port=1)

@@ -25,7 +25,7 @@ pytestmark = [
 
 PARTS = Path(__file__).parents[2] / "build" / "site-parts"
 """The download cache of `make site`."""
-COMPUTES_MS = 240_000
+SIMULATION_TIMEOUT_MS = 240_000
 
 
 class Quiet(http.server.SimpleHTTPRequestHandler):
@@ -47,7 +47,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 def test_run_has_the_terminal_digest_and_continues_after_a_leader_kill(site: str) -> None:
     with opened(f"{site}#seed=7") as page:
-        page.wait_for_function("site.film && site.film.digest", timeout=COMPUTES_MS)
+        page.wait_for_function("site.film && site.film.digest", timeout=SIMULATION_TIMEOUT_MS)
         assert page.evaluate("site.film.digest") == run_seed(7).digest
         page.get_by_text("Share and repeat").click()
         expect(page.locator("#lab-digest")).to_contain_text("make sim SEED=7")
@@ -56,7 +56,7 @@ def test_run_has_the_terminal_digest_and_continues_after_a_leader_kill(site: str
         place = page.evaluate("who => { timeline.draw(); return timeline.rowY.get(who); }", leader)
         page.locator("#timeline").click(position={"x": 30, "y": place})
         page.get_by_role("button", name="Kill it").click()
-        page.wait_for_function("site.film.digest && !site.isComputing", timeout=COMPUTES_MS)
+        page.wait_for_function("site.film.digest && !site.isComputing", timeout=SIMULATION_TIMEOUT_MS)
         killed = page.evaluate("who => model.events.find((event) => event.who === who && event.text === 'is killed').at", leader)
         assert abs(killed - 6_000_000) < 2_000
         successor = page.evaluate("model.leaderAt('records-0', 7.5e6).who")
@@ -73,7 +73,7 @@ def test_link_disables_a_safety_rule_and_opens_at_the_violation(site: str) -> No
     settings = ",".join(f"{path}:{value}" for path, value in script.settings.items())
     plan = ";".join(map(str, script.plan.faults))  # not URL-encoded, as a user would type it
     with opened(f"{site}#seed={script.seed}&profile={script.profile}&break={example.rule.value}&set={settings}&plan={plan}") as page:
-        expect(page.locator("#verdict")).to_have_text("broken", timeout=COMPUTES_MS)
+        expect(page.locator("#verdict")).to_have_text("broken", timeout=SIMULATION_TIMEOUT_MS)
         expect(page.locator("#story")).to_contain_text("The leader uses sequence numbers to detect a retried batch")
         assert page.evaluate("film.moment.at > 0 && state.cursor === film.moment.at")
 
@@ -83,7 +83,7 @@ def test_lesson_in_korean_on_a_phone(site: str) -> None:
         asked = page.evaluate("() => { openLesson(5, 0); const asks = element('lesson').textContent; openLesson(3, 0); return asks; }")
         assert "레코드는 끝에만 붙습니다" in asked, "the question is there before anything runs"
         steps = page.locator("#lesson-steps button")
-        expect(steps).to_have_count(5, timeout=COMPUTES_MS)
+        expect(steps).to_have_count(5, timeout=SIMULATION_TIMEOUT_MS)
         expect(page.locator("#lesson")).to_contain_text("왜 투표는 먼저 디스크에 적어야 할까요?")
         at = page.evaluate("state.cursor")
         steps.last.click()
@@ -93,10 +93,10 @@ def test_lesson_in_korean_on_a_phone(site: str) -> None:
 
 def test_config_is_changed_from_the_cursor_onwards(site: str) -> None:
     with opened(f"{site}#seed=3&profile=lesson&plan=") as page:
-        page.wait_for_function("site.film && site.film.digest", timeout=COMPUTES_MS)
+        page.wait_for_function("site.film && site.film.digest", timeout=SIMULATION_TIMEOUT_MS)
         page.evaluate("goTo(2e6)")
         page.get_by_text("Settings and rules").click()
         page.locator("select[data-key='min.insync.replicas']").select_option("1")
         page.get_by_role("button", name="Run on from here").click()
-        page.wait_for_function("site.film.digest && !site.isComputing", timeout=COMPUTES_MS)
+        page.wait_for_function("site.film.digest && !site.isComputing", timeout=SIMULATION_TIMEOUT_MS)
         assert page.evaluate("model.events.some((event) => event.text.startsWith('set min.insync.replicas=1 for records: NONE'))")

@@ -11,17 +11,17 @@ import pytest
 from raftkafka.simulation.profiles import DEFAULT, load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.teaching.site.tab import run
-from tests.trace.program import left_in_english, needs_node
+from tests.trace.viewer_scripts import left_in_english, needs_node
 
 
-def heard(script: str, *, is_drawn: bool = False, lesson: str = "") -> list[Any]:
-    told: list[str] = []
-    run(script, is_drawn, lesson, told.append)
-    return [json.loads(each) for each in told]
+def messages_of(script: str, *, random_faults: bool = False, lesson: str = "") -> list[Any]:
+    sent: list[str] = []
+    run(script, random_faults, lesson, sent.append)
+    return [json.loads(each) for each in sent]
 
 
 def test_trace_is_streamed_in_pieces_with_late_arrivals() -> None:
-    begun, *pieces, end = heard("seed 3\nprofile lesson\nset duration_ms 800\n200 ms +300 kill n2\n")
+    begun, *pieces, end = messages_of("seed 3\nprofile lesson\nset duration_ms 800\n200 ms +300 kill n2\n")
     assert (begun["kind"], end["kind"], end["verdict"]) == ("begin", "end", "good")
     assert begun["plan"] == ["200 ms +300 kill n2"]
     messages = [row for piece in pieces for row in piece["messages"]]
@@ -32,14 +32,14 @@ def test_trace_is_streamed_in_pieces_with_late_arrivals() -> None:
 
 
 def test_random_faults_reproduce_the_run_of_the_seed() -> None:
-    begun, *_, end = heard("seed 5\nset duration_ms 3000\n", is_drawn=True)
+    begun, *_, end = messages_of("seed 5\nset duration_ms 3000\n", random_faults=True)
     result = run_seed(5, profile=attrs.evolve(load_profile(DEFAULT), duration_ms=3_000))
     assert end["digest"] == result.digest
     assert begun["plan"] == [str(fault) for fault in result.plan.faults] != []
 
 
 def test_lesson_returns_its_steps_in_order() -> None:
-    *_, end = heard("", lesson="3 0 ko")
+    *_, end = messages_of("", lesson="3 0 ko")
     places = [step["event"] for step in end["seen"]["steps"]]
     assert places == sorted(places)
     assert "{" not in json.dumps(end["seen"], ensure_ascii=False).replace('{"', "")
@@ -52,18 +52,18 @@ WRONG = (
 )
 
 
-def refusal(script: str) -> str:
-    (refused,) = heard(script)
+def error_of(script: str) -> str:
+    (refused,) = messages_of(script)
     assert refused["kind"] == "refused"
     return str(refused["text"])
 
 
 @pytest.mark.parametrize("script", WRONG)
 def test_invalid_script_is_rejected_with_a_message(script: str) -> None:
-    assert refusal(script)
+    assert error_of(script)
 
 
 @needs_node
 def test_error_messages_are_translated() -> None:
-    (no_lesson,) = heard("", lesson="13 0 ko")
-    assert left_in_english([*map(refusal, WRONG), no_lesson["text"]]) == []
+    (no_lesson,) = messages_of("", lesson="13 0 ko")
+    assert left_in_english([*map(error_of, WRONG), no_lesson["text"]]) == []

@@ -23,18 +23,18 @@ def opened(
     address: str, *, size: dict[str, int] = LAPTOP, locale: str = "en", scheme: str = "light", offline: bool = False
 ) -> Iterator[Any]:
     """Yields a page. Afterwards, asserts that it had no JavaScript errors and sent requests only to its own server."""
-    complaints: list[str] = []
-    asked: list[str] = []
+    errors: list[str] = []
+    requested: list[str] = []
     with playwright.sync_playwright() as starter:
         browser = starter.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
         context = browser.new_context(viewport=size, locale=locale, color_scheme=scheme, has_touch=size is PHONE, accept_downloads=True)
         page = context.new_page()
-        page.on("pageerror", lambda error: complaints.append(str(error)))
-        page.on("request", lambda request: asked.append(request.url))
+        page.on("pageerror", lambda error: errors.append(str(error)))
+        page.on("request", lambda request: requested.append(request.url))
         page.set_default_timeout(60_000)
         page.goto(address)
         yield page
         browser.close()
-    assert complaints == []
+    assert errors == []
     own = address.partition("#")[0].rpartition("/")[0]
-    assert [url for url in asked if not url.startswith((own, "data:", "blob:"))] == []
+    assert [url for url in requested if not url.startswith((own, "data:", "blob:"))] == []

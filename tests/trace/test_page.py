@@ -21,15 +21,15 @@ pytestmark = [pytest.mark.slow, needs_browser]
 def address(tmp_path_factory: pytest.TempPathFactory) -> str:
     """Returns the URL of the page of a run in which `deduplicate-by-producer-sequence` is disabled."""
     example = read(Rule.CHECK_SEQUENCE)
-    films: list[RunRecorder] = []
+    recorders: list[RunRecorder] = []
 
     def watch(world: World) -> RunRecorder:
-        films.append(RunRecorder(world))
-        return films[0]
+        recorders.append(RunRecorder(world))
+        return recorders[0]
 
     result = run_seed(example.seed, profile=example.case.profile, plan=example.case.plan, broken_rules=(example.rule,), watch=watch)
     path: Path = tmp_path_factory.mktemp("film") / "page.html"
-    path.write_text(page_of(films[0], result, broken_rules=[example.rule.value], command="make sim"), encoding="utf-8")
+    path.write_text(page_of(recorders[0], result, broken_rules=[example.rule.value], command="make sim"), encoding="utf-8")
     return path.as_uri()
 
 
@@ -67,13 +67,13 @@ def test_metrics_follow_the_cursor(address: str) -> None:
 def test_differences_between_replicas_are_marked(address: str) -> None:
     with opened(address) as page:
         page.evaluate("goTo(film.faults[0][1] - 1000)")
-        told = page.evaluate(
+        labels = page.evaluate(
             """() => {
                 const leading = model.stateAt("records-1", model.leaderAt("records-1", state.cursor).who, state.cursor);
                 return model.nodes.map((who) => strips.drawDifferences(model.stateAt("records-1", who, state.cursor), leading, 0, 5, 0));
             }"""
         )
-        assert any(each.startswith("−") for each in told)
+        assert any(each.startswith("−") for each in labels)
 
 
 def test_keyboard_shortcuts(address: str) -> None:

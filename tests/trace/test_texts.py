@@ -13,8 +13,8 @@ from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.simulation.faults import FaultKind
 from raftkafka.simulation.invariants.registry import INVARIANTS
 from raftkafka.trace import phrases
-from tests.trace.complaints import complaints
-from tests.trace.program import left_in_english, needs_node, told
+from tests.trace.viewer_scripts import left_in_english, needs_node, translated
+from tests.trace.violation_messages import violation_messages
 
 OBSERVED = re.compile(r"\bobserved?\(\s*\"([a-z-]+)\"")
 """Matches the calls with which nodes report events."""
@@ -41,8 +41,8 @@ def test_every_key_that_the_scripts_use_is_defined() -> None:
     folders = (package / "trace" / "viewer", package / "teaching" / "site" / "pages")
     parts = [part for folder in folders for part in folder.iterdir() if part.name.endswith((".js", ".html"))]
     program = "\n".join(part.read_text(encoding="utf-8") for part in parts)
-    asked = set(re.findall(r"""\bt\("([\w.]+)"|data-(?:text|title)="([\w.]+)\"""", program))
-    assert {one or other for one, other in asked} - table("en.js").keys() == set()
+    used = set(re.findall(r"""\bt\("([\w.]+)"|data-(?:text|title)="([\w.]+)\"""", program))
+    assert {one or other for one, other in used} - table("en.js").keys() == set()
 
 
 def test_translations_use_only_placeholders_of_the_english_text() -> None:
@@ -68,14 +68,14 @@ def test_node_events_are_translated() -> None:
 
 @needs_node
 def test_violation_messages_are_translated() -> None:
-    said = sorted(complaints())
-    assert len(said) > 100
-    assert left_in_english(said) == []
+    message = sorted(violation_messages())
+    assert len(message) > 100
+    assert left_in_english(message) == []
 
 
 @needs_node
 def test_nested_texts_are_translated() -> None:
-    assert told(["begins: 1500 ms +1200 kill n2", "epoch 1 → 2: node 3 asks for votes", "c1: unknown words", "n1"]) == [
+    assert translated(["begins: 1500 ms +1200 kill n2", "epoch 1 → 2: node 3 asks for votes", "c1: unknown words", "n1"]) == [
         "시작: 1500ms부터 1200ms 동안 강제 종료 n2",
         "에포크 1 → 2: 노드 3이(가) 투표를 요청함",
         "c1: unknown words",

@@ -20,7 +20,7 @@ from pathlib import Path
 import raftkafka
 from raftkafka.base.data_files import CONFIGS
 from raftkafka.teaching.site.texts import page_data
-from raftkafka.trace.page import PROGRAM, hosted_page, viewer_file
+from raftkafka.trace.page import SCRIPTS, hosted_page, viewer_file
 
 PYODIDE, HASH_WASM = "pyodide@314.0.8", "hash-wasm@4.13.0"
 PYTHON, PLATFORM = "3.14", "pyemscripten_2026_0_wasm32"
@@ -32,10 +32,10 @@ DATA = (("simulation", "counterexamples"), ("teaching", "lessons"))
 """The data directories that Python reads in the browser."""
 HISTORY = ("__init__.py", "history.py", "checker")
 """The parts of `jepsen_like` that check the history of a run."""
-OWN_PROGRAM = ("lesson.js", "lab.js", "site.js")
-OWN_PAGES = (*OWN_PROGRAM, "start.js", "worker.js", "unpack.js", "site.css")
+OWN_SCRIPTS = ("lesson.js", "lab.js", "site.js")
+OWN_PAGES = (*OWN_SCRIPTS, "start.js", "worker.js", "unpack.js", "site.css")
 LONGEST_LINE = 1_000
-OTHERS = """This folder contains, beside raftkafka (Apache License 2.0):
+LICENSES = """This folder contains, beside raftkafka (Apache License 2.0):
 
 Pyodide, Mozilla Public License 2.0, https://github.com/pyodide/pyodide
 CPython, Python Software Foundation License 2, https://github.com/python/cpython
@@ -65,14 +65,14 @@ def build(output: Path, cache: Path) -> int:
     program = cache / "program.zip"
     _write_program(program, fresh / "files.gz", _wheels(cache))
     _run(["node", str(resources.files(__package__) / "freeze.mjs"), str(fresh), str(program)], "The program could not be frozen")
-    for name in (*PROGRAM, "page.css"):
+    for name in (*SCRIPTS, "page.css"):
         (fresh / name).write_text(viewer_file(name), encoding="utf-8")
     for name in OWN_PAGES:
         shutil.copy(str(resources.files(__package__) / "pages" / name), fresh / name)
     (fresh / "data.js").write_text(f'"use strict";\nconst SITE = {json.dumps(page_data(), ensure_ascii=False)};\n', encoding="utf-8")
-    page = hosted_page(TITLE, scripts=("data.js", *OWN_PROGRAM), styles=("site.css",), first=("start.js",))
+    page = hosted_page(TITLE, scripts=("data.js", *OWN_SCRIPTS), styles=("site.css",), first=("start.js",))
     (fresh / "index.html").write_text(page, encoding="utf-8")
-    (fresh / "licenses.txt").write_text(OTHERS, encoding="utf-8")
+    (fresh / "licenses.txt").write_text(LICENSES, encoding="utf-8")
     (fresh / ".nojekyll").touch()  # Stops GitHub Pages from processing the files with Jekyll.
     if output.exists():
         shutil.rmtree(output)
@@ -159,16 +159,16 @@ def _own_files() -> Iterator[tuple[str, Path]]:
         yield path.relative_to(stand_ins).as_posix(), path
     import jepsen_like
 
-    judges = Path(jepsen_like.__file__).parent
-    for path in sorted(judges.rglob("*.py")):
-        if path.relative_to(judges).parts[0] in HISTORY:
-            yield f"jepsen_like/{path.relative_to(judges).as_posix()}", path
+    checker_root = Path(jepsen_like.__file__).parent
+    for path in sorted(checker_root.rglob("*.py")):
+        if path.relative_to(checker_root).parts[0] in HISTORY:
+            yield f"jepsen_like/{path.relative_to(checker_root).as_posix()}", path
 
 
-def _run(command: list[str], complaint: str) -> str:
+def _run(command: list[str], message: str) -> str:
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
         # Longer lines are minified source code.
-        said = [line for line in (done.stderr or done.stdout).splitlines() if len(line) < LONGEST_LINE]
-        raise BuildError(f"{complaint}:\n" + "\n".join(said[-30:]))
+        output = [line for line in (done.stderr or done.stdout).splitlines() if len(line) < LONGEST_LINE]
+        raise BuildError(f"{message}:\n" + "\n".join(output[-30:]))
     return done.stdout

@@ -52,7 +52,7 @@ async function load() {
   return python.runPython(`
 import js
 from pyodide.ffi import to_js
-from raftkafka.teaching.site.frozen import complete
+from raftkafka.teaching.site.snapshot import complete
 from raftkafka.teaching.site.tab import run
 
 def run_and_tell(script, is_drawn, lesson, tell):

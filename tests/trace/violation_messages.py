@@ -15,22 +15,22 @@ RAISED = {"Breach": "", "Anomaly": " (operations 1, 2)"}
 """The classes that take a violation message, and the suffix that a run appends to the message of each."""
 
 
-def complaints() -> set[str]:
+def violation_messages() -> set[str]:
     """Returns all violation messages whose text is in the source code."""
     found: set[str] = set()
     for package in (raftkafka.simulation, jepsen_like.checker):
         for path in Path(str(package.__file__)).parent.rglob("*.py"):
             for function in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
                 if isinstance(function, ast.FunctionDef):
-                    found.update(_said_in(function))
+                    found.update(_messages_in(function))
     return found
 
 
-def _said_in(function: ast.FunctionDef) -> Iterator[str]:
+def _messages_in(function: ast.FunctionDef) -> Iterator[str]:
     for call in ast.walk(function):
         if isinstance(call, ast.Call) and isinstance(call.func, ast.Name) and call.func.id in RAISED:
             text = call.args[0] if call.args else next(each.value for each in call.keywords if each.arg == "text")
-            yield from (f"{said}{RAISED[call.func.id]}" for said in _texts(text, function) if any(map(str.isalpha, said)))
+            yield from (f"{message}{RAISED[call.func.id]}" for message in _texts(text, function) if any(map(str.isalpha, message)))
 
 
 def _texts(expression: ast.expr, function: ast.FunctionDef) -> list[str]:

@@ -6,14 +6,14 @@ from collections.abc import Iterator
 from textwrap import fill
 
 from raftkafka.simulation.run import run_seed
-from raftkafka.teaching.lessons import Event, Lesson, LessonError, Part, ends_as_said, filled, see
-from raftkafka.trace.narrator import Narrator, TraceLine
+from raftkafka.teaching.lessons import Event, Lesson, LessonError, Part, match_steps, outcome_mismatch, substitute
+from raftkafka.trace.event_log import EventLog, TraceLine
 
 WIDTH = 100
 INDENT = " " * 12
 
 
-def told(lesson: Lesson) -> Iterator[str]:
+def lesson_lines(lesson: Lesson) -> Iterator[str]:
     """Yields the lines of a lesson. Each simulation starts only after its introduction has been yielded."""
     yield f"{lesson.number}. {lesson.title}"
     yield fill(lesson.ask, WIDTH)
@@ -32,13 +32,13 @@ def _run(part: Part) -> Iterator[str]:
         plan=script.plan,
         broken_rules=part.rules,
         overlooked=script.overlooked,
-        watch=lambda world: Narrator(world, lines.append),
+        watch=lambda world: EventLog(world, lines.append),
     )
-    wrong = ends_as_said(part, result)
+    wrong = outcome_mismatch(part, result)
     if wrong is not None:
         raise LessonError(wrong)
-    seen, values = see(part, [Event(line.at_us, line.who, line.what.value, line.where, line.text) for line in lines])
+    seen, values = match_steps(part, [Event(line.at_us, line.who, line.what.value, line.where, line.text) for line in lines])
     for step in seen:
         yield fill(step.text, WIDTH, initial_indent=f"{step.at_us / 1_000_000:9.3f} s ", subsequent_indent=INDENT)
     if part.closing:
-        yield fill(filled(part.closing, values), WIDTH)
+        yield fill(substitute(part.closing, values), WIDTH)

@@ -31,24 +31,24 @@ def evaluated(body: str, given: Any) -> Any:
     """Runs a JavaScript function body with the viewer's scripts loaded and the language set to Korean. Returns its result."""
     viewer = resources.files("raftkafka.trace") / "viewer"
     program = "\n".join((viewer / name).read_text(encoding="utf-8") for name in PARTS)
-    asked = f"{BROWSER}\n{program}\nconsole.log(JSON.stringify(((given) => {{ {body} }})({json.dumps(given)})));"
-    done = subprocess.run(["node", "-"], input=asked, capture_output=True, text=True, check=False)
+    script = f"{BROWSER}\n{program}\nconsole.log(JSON.stringify(((given) => {{ {body} }})({json.dumps(given)})));"
+    done = subprocess.run(["node", "-"], input=script, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr[-2_000:]
     return json.loads(done.stdout)
 
 
-def told(texts: Sequence[str]) -> list[str]:
+def translated(texts: Sequence[str]) -> list[str]:
     """Returns the texts in Korean. A text without a translation stays unchanged."""
-    answer: list[str] = evaluated("return given.map(told);", texts)
-    return answer
+    result: list[str] = evaluated("return given.map(told);", texts)
+    return result
 
 
 def left_in_english(texts: Sequence[str]) -> list[str]:
     """Returns the texts of which no part is translated into Korean."""
-    return [text for text, korean in zip(texts, told(texts), strict=True) if not HANGUL.search(korean)]
+    return [text for text, korean in zip(texts, translated(texts), strict=True) if not HANGUL.search(korean)]
 
 
-def roots(film: Mapping[str, Any], steps: Sequence[tuple[int, str, str]]) -> list[str]:
+def roots(trace: Mapping[str, Any], steps: Sequence[tuple[int, str, str]]) -> list[str]:
     """Returns the root cause that "Why?" finds for each event, which is given as (time, host, category)."""
-    answer: list[str] = evaluated(ROOTS, {"film": film, "steps": steps})
-    return answer
+    result: list[str] = evaluated(ROOTS, {"film": trace, "steps": steps})
+    return result

@@ -13,24 +13,24 @@ from collections.abc import Callable
 from importlib.machinery import SourceFileLoader
 from types import CodeType, ModuleType
 
-COMPILED = {"msgpack": "msgpack._cmsgpack", "xxhash": "xxhash._xxhash"}
+NATIVE_EXTENSIONS = {"msgpack": "msgpack._cmsgpack", "xxhash": "xxhash._xxhash"}
 """The name of the native extension of each package that has one."""
 PROGRAM = "raftkafka.teaching.site.tab"
 STAND_INS = ("crc32c",)
 
-_beginnings: dict[str, CodeType] = {}
+_init_code: dict[str, CodeType] = {}
 
 
 def freeze(program: str) -> None:
     """Imports every module that a run might need, because the snapshot keeps memory but no files."""
-    for name, part in COMPILED.items():
-        sys.modules[part] = hollow = ModuleType(part)
-        hollow.__dict__["__getattr__"] = lambda _: None
+    for name, part in NATIVE_EXTENSIONS.items():
+        sys.modules[part] = stub = ModuleType(part)
+        stub.__dict__["__getattr__"] = lambda _: None
         loader = importlib.import_module(name).__loader__
         assert isinstance(loader, SourceFileLoader)
-        beginning = loader.get_code(name)
-        assert beginning is not None
-        _beginnings[name] = beginning
+        init_code = loader.get_code(name)
+        assert init_code is not None
+        _init_code[name] = init_code
     for name in (PROGRAM, *STAND_INS):
         importlib.import_module(name)
     # Some modules are imported lazily, so import every module of each package that is in use. The exception is `teaching`, of which only
@@ -45,7 +45,7 @@ def freeze(program: str) -> None:
 
 def complete(checksum: Callable[[object], int]) -> None:
     """Loads the native extensions, whose files now exist, and installs `checksum` as the CRC-32C function."""
-    for name, part in COMPILED.items():
+    for name, part in NATIVE_EXTENSIONS.items():
         del sys.modules[part]
-        exec(_beginnings[name], vars(sys.modules[name]))
+        exec(_init_code[name], vars(sys.modules[name]))
     sys.modules["crc32c"].__dict__["checksum"] = checksum

@@ -18,19 +18,19 @@ import attrs
 from raftkafka.base.observed import Observed
 from raftkafka.broker.node_port import NodePort
 from raftkafka.trace.messages import Kind, MessageReader
-from raftkafka.trace.phrases import What, phrase
+from raftkafka.trace.phrases import Category, phrase
 from raftkafka.trace.replica_states import QUORUM, ReplicaChange, ReplicaStates
-from raftkafka.trace.scene import Scene
+from raftkafka.trace.source import TraceSource
 
 US_PER_SECOND = 1_000_000
 
 RARE_KINDS = (Kind.RAFT, Kind.CONTROL)
 """The kinds of message that are logged unless they are idle. Other messages only repeat the logged events of clients and replicas."""
 
-_WHAT_OF = {Kind.RAFT: What.RAFT, Kind.CONTROL: What.CONTROL}
+_CATEGORY_OF = {Kind.RAFT: Category.RAFT, Kind.CONTROL: Category.CONTROL}
 
 
-MARKED = (What.FAULT, What.VIOLATION)
+MARKED = (Category.FAULT, Category.VIOLATION)
 
 
 @attrs.frozen(kw_only=True)
@@ -39,7 +39,7 @@ class TraceLine:
 
     at_us: int
     who: str
-    what: What
+    what: Category
     where: str
     text: str
 
@@ -52,32 +52,32 @@ class TraceLine:
 Sink = Callable[[TraceLine], None]
 
 
-class Narrator:
+class EventLog:
     """A trace watcher that passes event log lines to a sink. With `verbose`, it includes routine traffic."""
 
-    def __init__(self, scene: Scene, sink: Sink, *, verbose: bool = False) -> None:
-        self._scene = scene
+    def __init__(self, source: TraceSource, sink: Sink, *, verbose: bool = False) -> None:
+        self._source = source
         self._sink = sink
         self._verbose = verbose
-        self._states = ReplicaStates(scene)
+        self._states = ReplicaStates(source)
         self._reader = MessageReader(self._states.topic_name)
 
     def line(self, who: str, text: str) -> None:
         if text.startswith("fault "):
-            self._tell(who, What.FAULT, "", text.removeprefix("fault "))
+            self._log(who, Category.FAULT, "", text.removeprefix("fault "))
         elif text.startswith("VIOLATION "):
-            self._tell(who, What.VIOLATION, "", text.removeprefix("VIOLATION "))
+            self._log(who, Category.VIOLATION, "", text.removeprefix("VIOLATION "))
         elif who == "world":
-            self._tell(who, What.FAULT, "", text)
+            self._log(who, Category.FAULT, "", text)
         elif who.startswith("c"):
-            self._tell(who, What.CLIENT, "", text)
+            self._log(who, Category.CLIENT, "", text)
         else:
-            self._tell(who, What.MACHINE, "", text)
+            self._log(who, Category.MACHINE, "", text)
 
     def observed(self, who: str, what: Observed) -> None:
-        said = phrase(what)
-        if said is not None:
-            self._tell(who, said.what, said.where, said.text)
+        description = phrase(what)
+        if description is not None:
+            self._log(who, description.what, description.where, description.text)
 
     def sent(self, connection: int, source: str, target: str, data: bytes | None) -> None:
         if data is None:
@@ -85,7 +85,7 @@ class Narrator:
         for message in self._reader.read(connection, source, data):
             if self._verbose or (message.kind in RARE_KINDS and not message.idle):
                 where = QUORUM if message.kind is Kind.RAFT else ""
-                self._tell(f"{source}→{target}", _WHAT_OF.get(message.kind, What.MESSAGE), where, str(message))
+                self._log(f"{source}→{target}", _CATEGORY_OF.get(message.kind, Category.MESSAGE), where, str(message))
 
     def arrived(self, connection: int, source: str, target: str, data: bytes) -> None:
         """Does nothing. A message is logged when it is sent, and its effects show that it arrived."""
@@ -97,13 +97,13 @@ class Narrator:
     def changed(self, change: ReplicaChange) -> None:
         """Logs a change in the state of a replica."""
         for what, text in _change_texts(change, verbose=self._verbose):
-            self._tell(change.who, what, change.subject, text)
+            self._log(change.who, what, change.subject, text)
 
-    def _tell(self, who: str, what: What, where: str, text: str) -> None:
-        self._sink(TraceLine(at_us=self._scene.now_us, who=who, what=what, where=where, text=text))
+    def _log(self, who: str, what: Category, where: str, text: str) -> None:
+        self._sink(TraceLine(at_us=self._source.now_us, who=who, what=what, where=where, text=text))
 
 
-def _change_texts(change: ReplicaChange, *, verbose: bool) -> Iterator[tuple[What, str]]:
+def _change_texts(change: ReplicaChange, *, verbose: bool) -> Iterator[tuple[Category, str]]:
     """Yields the lines for the parts of a replica change that no node event reports.
 
     Log growth and the advance of a follower's high watermark appear only in verbose mode.
@@ -114,10 +114,10 @@ def _change_texts(change: ReplicaChange, *, verbose: bool) -> Iterator[tuple[Wha
     epoch = f"epoch {after.leader_epoch}"
     leads = after.leads and before.leads
     if after.high_watermark < before.high_watermark:
-        yield What.HIGH_WATERMARK, f"hw {before.high_watermark} → {after.high_watermark}: DECREASED, {epoch}"
+        yield Category.HIGH_WATERMARK, f"hw {before.high_watermark} → {after.high_watermark}: DECREASED, {epoch}"
     elif after.high_watermark > before.high_watermark and (leads or verbose):
-        yield What.HIGH_WATERMARK, f"hw {before.high_watermark} → {after.high_watermark}, log ends at {after.log_end_offset}, {epoch}"
+        yield Category.HIGH_WATERMARK, f"hw {before.high_watermark} → {after.high_watermark}, log ends at {after.log_end_offset}, {epoch}"
     if after.log_end_offset < before.log_end_offset:
-        yield What.LOG, f"log truncated from {before.log_end_offset} → {after.log_end_offset}, {epoch}"
+        yield Category.LOG, f"log truncated from {before.log_end_offset} → {after.log_end_offset}, {epoch}"
     elif verbose and after.log_end_offset > before.log_end_offset:
-        yield What.LOG, f"log ends at {before.log_end_offset} → {after.log_end_offset}, {epoch}"
+        yield Category.LOG, f"log ends at {before.log_end_offset} → {after.log_end_offset}, {epoch}"

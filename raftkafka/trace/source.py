@@ -8,7 +8,7 @@ from typing import Protocol
 from raftkafka.broker.node_port import NodePort
 
 
-class Scene(Protocol):
+class TraceSource(Protocol):
     """The traced system: a simulated cluster or one real node."""
 
     @property

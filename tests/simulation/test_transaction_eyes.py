@@ -171,5 +171,5 @@ def test_t3_only_a_producer_that_keeps_its_epoch_begins_in_the_middle() -> None:
 
 def test_t8_readers_may_go_to_the_first_open_transaction() -> None:
     plain = build_batch([Record(0, 0, None, b"v")])
-    assert committed([plain, data()], [plain]).stable_end(KEY) == 1
-    assert committed([plain, data()], [plain], [marker(ControlType.ABORT)]).stable_end(KEY) == 4
+    assert committed([plain, data()], [plain]).last_stable_offset(KEY) == 1
+    assert committed([plain, data()], [plain], [marker(ControlType.ABORT)]).last_stable_offset(KEY) == 4

@@ -1,4 +1,4 @@
-"""The parts of a node, put together from its configuration."""
+"""Builds the components of a node from its config, and connects them to each other."""
 
 from __future__ import annotations
 
@@ -70,20 +70,23 @@ from raftkafka.transaction.coordinator import TransactionCoordinator
 from raftkafka.transaction.settings import TransactionSettings
 
 TRANSACTION_VERSION = "transaction.version"
-"""The feature that says how transactions work; see KIP-890."""
+"""The feature whose level selects the transaction protocol version (KIP-890)."""
 CORRELATION_ID_BYTES = 6
-"""So many of a process's random bytes are where its correlation ids begin; they fit into 63 bits for longer than it will run."""
+"""A process derives its first correlation id from this many bytes of its random incarnation id. The ids then fit into 63 bits for longer
+than the process will run.
+"""
 RACK_AWARE_SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 READ_FOLLOWER_LINGER_MS, UNREAD_FOLLOWER_LINGER_MS = 5, 100
-"""How long a high watermark waits for data that takes it to a follower: who sends consumers there (KIP-392) wants it soon. Otherwise the
-follower needs it at an election alone, where a lagging one costs a round trip; a message of its own after each batch would cost more than
-the batch does."""
+"""How long a leader waits for new records before it sends a follower the new high watermark alone. If consumers fetch from followers
+(KIP-392), the follower needs it soon. Otherwise the follower needs it only in a leader election, where a stale value costs one round trip,
+and an extra message after each batch would cost more than the batch itself.
+"""
 
 
 @attrs.define(eq=False, kw_only=True)
 class Components:
-    """Everything that one node is made of. `controller` and `own_vote` exist on controllers, `lifecycle` and `directories` on
-    brokers.
+    """The components of one node. The controller and its helpers are None on a node without the controller role. `lifecycle` and
+    `directories` are None on a node without the broker role.
     """
 
     services: Services
@@ -113,14 +116,14 @@ class Components:
 
 
 class MetadataLog:
-    """The controller's way to write: the Raft node of this process."""
+    """The log to which the controller writes metadata records, implemented on this node's Raft driver."""
 
     def __init__(self, raft: RaftDriver, times: CommitTimes) -> None:
         self._raft = raft
         self._times = times
 
     def append(self, records: Sequence[bytes], now_ms: int) -> int:
-        """Proposes entries; NOT_CONTROLLER when this node does not lead the quorum any more."""
+        """Proposes the records to the quorum and returns the last offset. Raises NOT_CONTROLLER if this node no longer leads the quorum."""
         try:
             last_offset = self._raft.propose(records, now_ms)
         except NotLeader as error:
@@ -130,7 +133,7 @@ class MetadataLog:
 
 
 class ImageTopicLookup:
-    """The topics of the current image, as the coordinators ask for them."""
+    """Looks up topics in the current metadata image for the coordinators."""
 
     def __init__(self, image: Callable[[], MetadataImage]) -> None:
         self._image = image
@@ -166,7 +169,7 @@ class ImageTopicLookup:
 
 @attrs.frozen(kw_only=True)
 class Ports:
-    """What the parts call in the node that holds them."""
+    """The callbacks through which the components reach the node that holds them."""
 
     emit: Callable[[NodeEffect], None]
     touch: Callable[[Connection], None]
@@ -188,7 +191,7 @@ def build_components(
     request_timer: Callable[[], int] | None = None,
     clock_ms: Callable[[], int] | None = None,
 ) -> Components:
-    """Builds the parts; nothing is read from disk and nothing is sent before the node starts."""
+    """Builds the components. They open no logs and send nothing until the node starts."""
     failures = Failures(ports.emit)
     counts = NodeCounts(clock=ports.clock)
     incarnation_id = random_id(rng)
@@ -355,7 +358,7 @@ def build_components(
 
 
 def _contacts(config: BrokerConfig) -> list[tuple[str, int]]:
-    """Whom to ask for the quorum; this node itself, which is often among them, knows nothing that it does not."""
+    """Returns the addresses at which this node looks for the quorum. The config often lists the node's own address, which is left out."""
     own = config.controller_endpoint
     return [(each.host, each.port) for each in config.quorum_contacts if own is None or (each.host, each.port) != (own.host, own.port)]
 
@@ -446,7 +449,7 @@ def _balance_settings(config: BrokerConfig) -> BalanceSettings:
 
 
 def _logins(config: BrokerConfig, services: Services, rng: random.Random, ports: Ports) -> Logins | None:
-    """The logins of the listeners with SASL; None where there is none."""
+    """Returns the authenticator for the SASL listeners, or None if no listener uses SASL."""
     names = [each.name for each in config.listeners if each.security_protocol.startswith("SASL")]
     if not names:
         return None
@@ -542,7 +545,7 @@ def _logs(config: BrokerConfig, disk: Disk, topic_configs: TopicConfigResolver, 
 
 
 def cleaner_settings(config: BrokerConfig) -> CleanerSettings:
-    """What the log.cleaner keys say, static or dynamic."""
+    """Returns the log cleaner's settings from the static or dynamic `log.cleaner.*` configs."""
     return CleanerSettings(
         enabled=config.log_cleaner_enable,
         backoff_ms=config.log_cleaner_backoff_ms,

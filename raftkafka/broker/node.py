@@ -72,16 +72,16 @@ REQUESTS = (RegisterBroker, BrokerHeartbeat, AlterPartition, AllocateProducerIds
 REPLIES = (RegisterBrokerReply, BrokerHeartbeatReply, AlterPartitionReply, AllocateProducerIdsReply, AssignReplicasReply, ForwardReply)
 
 SERVING, STOPPED = Step.SERVING, Step.STOPPED
-"""Asked for after every event; through its class a member of an enum is slow to get."""
+"""Module-level aliases, because the node checks the step after every event and looking up an enum member on its class is slow."""
 
 EARLY_WAIT_MS = 1_000
-"""So long a client waits for a broker that opens its logs."""
+"""How long after its start a broker that is still opening its logs keeps client requests waiting, before it disconnects the clients."""
 OPENING_LOGS = "the broker is still opening its logs: others serve meanwhile"
 
 
 @events_mark_dirty(fast_paths=("connection_opened", "frame_received", "link_frame", "tick"))
 class BrokerNode:
-    """One node with its roles. See `broker.node_port.NodePort` for the contract of each method."""
+    """A broker, a controller or both. `broker.node_port.NodePort` describes the contract of each method."""
 
     def __init__(
         self,
@@ -93,7 +93,9 @@ class BrokerNode:
         request_timer: Callable[[], int] | None = None,
         clock_ms: Callable[[], int] | None = None,
     ) -> None:
-        """`request_timer` and `clock_ms` (the clock of `now_ms`) measure what work takes; without them, in virtual time, it takes none."""
+        """`request_timer` and `clock_ms` (the clock behind `now_ms`) measure how long work takes. The simulator omits them, because work
+        takes no virtual time.
+        """
         self.wall_offset_ms = 0
         self.config = config
         self._effects: list[NodeEffect] = []
@@ -101,7 +103,7 @@ class BrokerNode:
         self._local: deque[tuple[int, ControlRequest]] = deque()
         self._replies: deque[tuple[NodeId, int, ControlReply]] = deque()
         self._tokens: dict[int, tuple[str, int, int]] = {}
-        """Whose `Persist`s are under way, by which name of its own, and since when."""
+        """The `Persist` effects in flight, by token: the owner ("raft" or "logs"), the owner's own token, and the start time."""
         self._next_token = 1
         self._now_ms = self._started_ms = 0
         self._clock_ms = clock_ms or (lambda: self._now_ms)
@@ -133,7 +135,7 @@ class BrokerNode:
         self._held = HeldRequests()
         self._session = self._components.lifecycle.session if self._components.lifecycle is not None else None
         self._session_state = SessionState.VALID
-        """The state that the other parts have been told."""
+        """The session state of which the other components were last notified."""
         self._stalls = self._components.stalls
         self._replication = ReplicaFlow(self._components, emit=self._effects.append)
         self._shutdown = Shutdown(self._components, self._effects.append)
@@ -194,18 +196,18 @@ class BrokerNode:
 
     @property
     def components(self) -> Components:
-        """The parts, for invariant checks and status; nobody outside changes them."""
+        """The node's components, for invariant checks and status pages. Callers must not modify them."""
         return self._components
 
     @property
     def stopped(self) -> bool:
-        """Whether a clean stop is complete."""
+        """Whether a graceful shutdown has completed."""
         return self._shutdown.step is STOPPED
 
     # Events
 
     def start(self, now_ms: int, wall_ms: int) -> None:
-        """Begins to take part in the quorum at once; the logs are opened in slices, and the broker is fenced until they are."""
+        """Joins the metadata quorum at once and opens the logs in a background task. The broker stays fenced until the logs are open."""
         self._now_ms = self._started_ms = self._components.counts.started_ms = now_ms
         self.wall_offset_ms = wall_ms - now_ms
         components = self._components
@@ -222,7 +224,7 @@ class BrokerNode:
             components.lifecycle.start(now_ms)
 
     def connection_opened(self, conn: Connection) -> None:
-        """Before it speaks, it is only counted."""
+        """Counts the connection and, on a SASL listener, creates its authentication state."""
         self._components.counts.open_connections[conn.listener] += 1
         self._components.counts.opened_connections[conn.listener] += 1
         if self._components.logins is not None:
@@ -253,14 +255,18 @@ class BrokerNode:
             self._early.hold(conn, frame)
 
     def _handle_authentication(self, conn: Connection, login: Login, frame: memoryview, now_ms: int) -> bool:
-        """Whether a frame is no request for the node. A broker that does not know its users yet keeps nothing but logins."""
+        """Passes a frame to the authenticator, and returns whether the authenticator consumed it.
+
+        If the frame has to wait (for example, because the broker has not loaded its users yet), this only checks that the connection may
+        send it.
+        """
         logins = self._components.logins
         assert logins is not None
         if conn.muted or conn.is_held or not (login.of_nodes or self._metadata.serving):
             logins.check(login, frame)
             return False
         if not login.principal or login.exchange is not None:
-            self.mark_dirty()  # a refusal is answered later
+            self.mark_dirty()  # A failed authentication sets a timer for its delayed response.
         try:
             return logins.take(conn, login, frame, now_ms, now_ms + self.wall_offset_ms)
         except (DecodeError, PeerError):
@@ -325,7 +331,9 @@ class BrokerNode:
             self._components.logs.persisted(own_token)
 
     def persist_failed(self, token: int, error: DiskError, now_ms: int) -> None:
-        """Logs that cannot be made stable go offline; a node that cannot keep its vote, its metadata log, or any log stops (`failure`)."""
+        """Takes the affected logs offline. The node halts if it cannot persist its vote or its metadata log, or if no usable log directory
+        is left.
+        """
         owner, own_token, _ = self._tokens.pop(token)
         if owner == "logs":
             self._log_lane.persisted(own_token)
@@ -352,7 +360,9 @@ class BrokerNode:
                 tick(now_ms)
 
     def _stalled(self, now_ms: int) -> None:
-        """The node was called late. Every part that measures the silence of other nodes leaves that time out."""
+        """Handles a call that came late because the process was paused. Components that time the silence of other nodes
+        exclude the pause.
+        """
         components = self._components
         self.mark_dirty()
         components.timeout.observe(self._stalls.overdue_ms(now_ms), now_ms)
@@ -364,9 +374,9 @@ class BrokerNode:
             components.lifecycle.stalled(duration_ms)
 
     def _apply_session_state(self, now_ms: int) -> bool:
-        """Serves the held requests when a lapse is over, and tells the parts of a new session state. Returns whether anything moved.
+        """Notifies the components of a new session state, and serves the held requests if a lapse is over. Returns whether it did either.
 
-        The coordinators' timers run last, so that a member whose heartbeat was held is not removed first.
+        The coordinators' timers run last, so that a group member whose heartbeat was held is not removed before that heartbeat is served.
         """
         components, session = self._components, self._session
         if session is None or components.lifecycle is None:
@@ -411,7 +421,7 @@ class BrokerNode:
         self._shutdown.begin(now_ms)
 
     def process_pending(self, now_ms: int) -> list[NodeEffect]:
-        """Moves outputs between the parts until nothing moves any more, and returns what the shell must do."""
+        """Moves outputs between the components until none is left, and returns the effects that the runtime must execute."""
         self._now_ms = now_ms
         if now_ms > self._stalls.watch_ms:
             self._stalled(now_ms)
@@ -434,7 +444,7 @@ class BrokerNode:
     # Processing pending work
 
     def mark_dirty(self) -> None:
-        """Something happens that may concern other parts than the replicas."""
+        """Makes the next `process_pending` run every component, and invalidates the cached deadlines."""
         self._dirty = True
         self._others_deadline_ms = self._listed_deadline_ms = None
 
@@ -525,8 +535,9 @@ class BrokerNode:
         return moved
 
     def _should_disconnect_clients(self, now_ms: int) -> bool:
-        """Whether the logs take so long that whoever waits here had better ask another broker, if there is one: with each closed connection
-        a client waits longer before it comes back."""
+        """Returns whether opening the logs takes so long that clients should try another broker. If there is no other broker, they stay
+        connected, because a client backs off longer after each closed connection.
+        """
         if self._components.logs.ready or now_ms < self._started_ms + EARLY_WAIT_MS:
             return False
         return any(broker.node_id != self.config.node_id for broker in self._components.services.alive_brokers())
@@ -536,7 +547,7 @@ class BrokerNode:
             self._serve_frames(connection, (frame,), now_ms)
 
     def _serve_frames(self, connection: Connection, frames: Iterable[bytes | bytearray], now_ms: int) -> None:
-        """Serves requests that have waited. A malformed one closes the connection."""
+        """Serves requests that have been waiting. A malformed request closes the connection."""
         try:
             for frame in frames:
                 self.frame_received(connection, memoryview(frame), now_ms)
@@ -544,7 +555,9 @@ class BrokerNode:
             self._close(connection, str(error))
 
     def _process_raft(self, now_ms: int) -> bool:
-        """Carries out what Raft has to say; whether that is more than messages, which leave the node and concern no other part."""
+        """Handles Raft's outputs. Returns whether they included anything but messages, which leave the node and affect no
+        other component.
+        """
         components = self._components
         self._raft_dirty = moved = False
         for output in components.raft.drain():
@@ -593,7 +606,9 @@ class BrokerNode:
             self._effects.append(output)
 
     def _announce_applied(self, now_ms: int) -> None:
-        """Tells the controller how far this broker is: it answers CreateTopics only when all live brokers know the topic."""
+        """Reports the applied metadata offset to the controller, which responds to CreateTopics only when all live brokers
+        know the topic.
+        """
         components = self._components
         if components.lifecycle is None or components.lifecycle.broker_epoch < 0:
             return
@@ -667,7 +682,9 @@ class BrokerNode:
             components.lifecycle.revoke_session(now_ms)
 
     def _may_be_fenced_early(self, disconnected: NodeId) -> bool:
-        """Whether a controller may take this node for crashed: the active one, or the one that the disconnected voters can elect."""
+        """Returns whether losing this connection may make a controller consider this node crashed. That controller is either the active
+        one, or one that the disconnected voters can elect.
+        """
         controller, state = self._components.channel.controller, self._components.raft.state
         if controller not in (self.config.node_id, NO_NODE):
             return disconnected == controller
@@ -675,13 +692,13 @@ class BrokerNode:
         return disconnected in unconnected and (controller == NO_NODE or len(unconnected) >= state.majority)
 
     def _peer_restarted(self, node_id: NodeId, incarnation_id: bytes) -> None:
-        """Another process has introduced itself as that node, so the one with this incarnation id has ended."""
+        """Handles a new process that has identified itself as `node_id`, which proves that the process with `incarnation_id` has exited."""
         self._components.raft.peer_lost(node_id, self._now_ms)
         if self._components.controller is not None:
             self._components.controller.broker_lost(node_id, incarnation_id, self._now_ms)
 
     def _peer_unreachable(self, node_id: NodeId) -> None:
-        """That node has probably crashed, so failover begins without waiting for timeouts. A wrong guess costs an election."""
+        """Starts a failover without waiting for timeouts, because the node has probably crashed. A wrong guess costs one election."""
         components = self._components
         components.raft.peer_lost(node_id, self._now_ms)
         components.replicas.unreachable.refused(node_id, self._now_ms)

@@ -1,4 +1,4 @@
-"""What the handlers work with: the parts of one node, handed over in one value so that no handler needs the node itself."""
+"""The components that request handlers use, bundled so that no handler depends on the node itself."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from raftkafka.transaction.coordinator import TransactionCoordinator
 
 @attrs.define(eq=False, kw_only=True)
 class Services:
-    """The parts of one broker. `image` is replaced whenever metadata is applied."""
+    """The components and shared state of one broker. `image` is replaced whenever metadata is applied."""
 
     node_id: NodeId
     config: BrokerConfig
@@ -55,32 +55,35 @@ class Services:
     quotas: ClientQuotas
     connections: ConnectionLimits
     muted: MutedConnections
-    """Listens to a connection again at this time only, in ms."""
+    """The connections that the broker does not read from until their throttle time has passed."""
     clock: Callable[[], int]
-    """The node's time, for answers that leave later than their request came."""
+    """Returns the node's current time in ms, for responses that are sent later than their request arrived."""
     request_timer: Callable[[], int] | None = None
-    """Nanoseconds of some scale, to measure how long requests take; None where nothing is measured (in virtual time)."""
+    """A monotonic clock in nanoseconds that measures how long requests take. It is None in the simulator."""
     requests: RequestCounts = attrs.field(factory=RequestCounts)
     log_levels: LogLevels = attrs.field(factory=LogLevels)
     applied_offset: int = -1
-    """Up to where (inclusive) the metadata is applied and all replicas are what it says; `image` may be ahead of them."""
+    """The last metadata offset that the broker, including all its replicas, has applied. `image` may be ahead of it."""
     has_assumed_roles: bool = False
-    """Whether the logs are open, and every replica has been what the metadata says: until then this broker wants to be fenced."""
+    """Whether the logs are open and every replica has assumed the role that the metadata gives it. Until then the broker asks to stay
+    fenced.
+    """
     close_connection: Callable[[Connection, str], None]
     failures: Failures
     authorizer: Authorizer | None = None
-    """Who may do what; None where everybody may do everything."""
+    """The authorizer, or None if every request is allowed."""
     has_current_acls: Callable[[int], bool]
-    """Whether a right that was taken away is known here, at this time in ms, when the controller says that it is gone."""
+    """Returns whether, at the given time in ms, this broker is sure to have applied every ACL removal that the controller has confirmed."""
     check_tls: Callable[[Mapping[str, str], Collection[str]], None] | None = None
-    """Raises `TlsError` when a listener could not have TLS with other dynamic settings of this broker, of which some were named; None where
-    no file can be read."""
+    """Validates new dynamic configs of this broker, given with the names of the changed keys. Raises `TlsError` if a listener could not use
+    TLS with them. It is None if the runtime cannot read files.
+    """
     peer_links: PeerLinks = attrs.field(factory=PeerLinks)
     share: ShareGroups = attrs.field(init=False)
-    """Set by the node as soon as it has its parts."""
+    """`build_components` sets this field right after construction, because share groups use these services themselves."""
 
     def count_partition_errors(self, api_key: int, results: Sequence[PartitionResult]) -> None:
-        """An answer to Produce or Fetch has these errors."""
+        """Counts the partition errors of a Produce or Fetch response in the metrics."""
         self.requests.refused(api_key, results)
         by_name, by_id = self.image.topics.by_name, self.image.topics.by_id
         for result in results:
@@ -88,14 +91,15 @@ class Services:
             self.replica_counts.refused(api_key, topic.name if topic is not None else None, result.error_code)
 
     def failed(self, connection: Connection, error: Exception, **request: object) -> None:
-        """A request has failed for a reason that nobody foresaw, and can have no answer: its connection ends."""
+        """Reports an unexpected exception in a request that cannot get an error response, and closes its connection."""
         self.failures.refusal(error, **request, peer=connection.peer)
         self.close_connection(connection, "a request failed that had to be answered")
 
     def disconnect_if_isolated(self, connection: Connection) -> bool:
-        """Disconnects a client whom only a broker that hears the controller can serve, if this one does not; whether it did.
+        """Disconnects a client if this broker is isolated from the controller and the request needs the controller. Returns whether it did.
 
-        librdkafka asks the same broker again and again as long as it has no connection to another one. Nobody goes who is owed more here.
+        librdkafka keeps retrying on the same broker as long as it has no connection to another one. A client that is waiting for other
+        responses on this connection stays connected.
         """
         if not self.channel.is_cut_off or len(connection.slots) > 1:
             return False
@@ -103,7 +107,7 @@ class Services:
         return True
 
     def apply_request_quota(self, connection: Connection, client_id: str | None, now_ms: int) -> int:
-        """Mutes a client's connection for what its earlier requests took of `request_percentage`; returns for how long, in ms."""
+        """Mutes a client's connection if its earlier requests exceeded `request_percentage`. Returns the throttle time in ms."""
         throttle_ms = self.quotas.request_wait_ms(client_id, now_ms)
         if throttle_ms:
             self.throttle(connection, REQUEST_PERCENTAGE, client_id, until_ms=now_ms + throttle_ms)
@@ -116,11 +120,11 @@ class Services:
             self.muted.throttle(connection, QuotaWait(key, client_id or "", limit, until_ms))
 
     def alive_brokers(self) -> list[BrokerRegistration]:
-        """The registered brokers that are not fenced, by id."""
+        """Returns the registered brokers that are not fenced, sorted by id."""
         return [broker for _, broker in sorted(self.image.brokers.items()) if not broker.fenced]
 
     def offline_replicas(self, partition: PartitionRegistration, reachable: Collection[int]) -> list[int]:
-        """The replicas whose broker is not among `reachable`, and those in a log directory that has failed (KIP-112)."""
+        """Returns the replicas whose broker is not in `reachable` or whose log directory has failed (KIP-112)."""
         brokers = self.image.brokers
         return [
             replica
@@ -129,7 +133,7 @@ class Services:
         ]
 
     def endpoint(self, node_id: NodeId, listener: str) -> Endpoint | None:
-        """Where clients of this listener reach a broker; None when it is unknown, fenced, or has no such listener."""
+        """Returns a broker's endpoint for a listener, or None if the broker is unknown, is fenced or has no such listener."""
         broker = self.image.brokers.get(node_id)
         if broker is None or broker.fenced:
             return None

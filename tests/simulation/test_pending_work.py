@@ -1,5 +1,6 @@
-"""A node asks only those of its parts that an event concerns. One that is passed over by mistake does nothing wrong, it only waits for the
-next heartbeat: no invariant sees that."""
+"""On its fast paths, a node runs only some of its components. A component that is skipped by mistake only waits for the next heartbeat,
+which no invariant detects, so these tests look for such delays directly.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +26,8 @@ def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest
             deadline_ms = node.next_deadline_ms()
             node.mark_dirty()
             assert process_pending(node, now_ms) == []
-            if node.components.logs.moves.next_deadline_ms() >= deadline_ms:  # a copy that has caught up need not wake for each append
+            # A future log that has caught up need not wake for each append.
+            if node.components.logs.moves.next_deadline_ms() >= deadline_ms:
                 assert max(now_ms, node.next_deadline_ms()) >= deadline_ms
         return effects
 
@@ -34,7 +36,7 @@ def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest
 
 
 def test_answers_of_share_coordinators_come_with_the_time_of_their_arrival(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Time-outs and the broker's session are judged by it."""
+    """Timeouts and the broker's session are checked against that time."""
     ask, process_pending, times, ages = ShareGroups.ask, BrokerNode.process_pending, [], []
 
     def timed_ask(share, api, group_id, questions, answered):

@@ -1,18 +1,18 @@
-"""The life of a broker in the cluster: register, be unfenced, send heartbeats, leave in an orderly way.
+"""The broker's lifecycle: registration, unfencing, heartbeats and controlled shutdown.
 
 Invariants
-- A process registers once (one incarnation) and keeps its broker epoch until it ends; only a restart changes it.
-- It asks to be unfenced only when its logs are open and it has applied the metadata up to its own registration (KIP-631): a fenced broker
-  leads nothing.
-- At a clean stop it asks for a controlled shutdown and leaves when the controller says that it leads nothing any more, or after a deadline.
+- A process (one incarnation) registers once and keeps its broker epoch until it exits. Only a restart changes the epoch.
+- The broker asks to be unfenced only when its logs are open and it has applied the metadata up to its own registration (KIP-631).
+  A fenced broker leads no partition.
+- In a graceful shutdown, the broker requests a controlled shutdown. It stops when the controller confirms that it leads no partition,
+  or after a deadline.
+- The broker registers before its logs are open, and may claim a clean shutdown then. If recovery finds that data was lost, the broker
+  retracts that claim before it is unfenced.
+- A process that is not registered within `initial.broker.registration.timeout.ms` exits, so that the operator notices.
+- `session` tells whether a controller may have moved this broker's leaderships. The node is woken whenever the session state changes.
+- Each heartbeat requests a session timeout that allows for recent delays (`broker.membership.adaptive_timeout`).
 
-- It registers before its logs are open. When they turn out to have lost something it takes back, before it is unfenced, that it has all of
-  what the process before it had.
-- A process that nobody registers within `initial.broker.registration.timeout.ms` ends: whoever started it should know.
-- `session` says whether a controller may have moved this broker's leaderships; the node is woken whenever its state changes.
-- Each heartbeat asks for the session timeout that recent delays call for (`broker.adaptive_timeout`).
-
-Sources: KIP-631 (registration, heartbeats), KIP-966 (previous broker epoch), KIP-841 (shutting down brokers stay out of the ISR).
+Sources: KIP-631 (registration, heartbeats), KIP-966 (previous broker epoch), KIP-841 (brokers that are shutting down stay out of the ISR).
 """
 
 from __future__ import annotations
@@ -44,12 +44,12 @@ from raftkafka.replication.traffic import CountedTraffic, TrafficMeter
 REGISTRATION_RETRY_MS = 50
 SHUTDOWN_HEARTBEAT_MS = 20
 LAPSED_HEARTBEAT_MS = 10
-"""How soon the next heartbeat follows a response that has not ended a lapse: client requests are waiting."""
+"""The delay before the next heartbeat when a response has not ended a session lapse. It is short because client requests are waiting."""
 LATE_SESSIONS = 3
 """Responses may fail to renew the session for this many session timeouts before the broker asks to be fenced. They are usually late
 because the nodes are busy with leader changes, and more leader changes would keep them busy."""
 MAX_RENEWALS = 8
-"""So many heartbeats may be under way beside the first one."""
+"""The maximum number of extra heartbeats that may be in flight in addition to the regular one."""
 
 _QUORUM_HEARTBEAT_MS = RaftConfig().heartbeat_interval_ms
 
@@ -57,7 +57,7 @@ _SESSION_EVENTS = {SessionState.VALID: "session-regained", SessionState.LAPSED: 
 
 
 class BrokerState(enum.Enum):
-    """Kafka's broker states as far as they can be told apart here."""
+    """The subset of Apache Kafka's broker states that this broker distinguishes."""
 
     STARTING = "starting"
     RECOVERY = "recovery"
@@ -68,7 +68,7 @@ class BrokerState(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class LifecycleSettings:
-    """Who registers, and how often it speaks (milliseconds)."""
+    """The identity with which the broker registers, and its intervals and timeouts."""
 
     node_id: NodeId
     cluster_id: str
@@ -84,7 +84,7 @@ class LifecycleSettings:
 
 
 class Traffic(Protocol):
-    """What the replicas have counted, as heartbeats tell it (`replication.traffic`)."""
+    """The source of the partition traffic that heartbeats report (`replication.traffic`)."""
 
     def take(self, now_ms: int) -> CountedTraffic: ...
 
@@ -92,7 +92,9 @@ class Traffic(Protocol):
 
 
 class BrokerLifecycle:
-    """Registers through the channel, then sends heartbeats with what it has applied. It wants to be fenced until the node is `ready`."""
+    """Registers the broker with the controller, then sends heartbeats with its applied metadata offset. The heartbeats ask the controller
+    to keep the broker fenced until `ready` returns true.
+    """
 
     def __init__(
         self,
@@ -113,20 +115,20 @@ class BrokerLifecycle:
         self.fenced = self._last_reply_said_fenced = True
         self.outputs: list[Observed] = []
         self.failure: str | None = None
-        """Why the process must end: no controller took its registration in time."""
+        """The reason why the process must exit. It is set when no controller accepts the registration in time."""
         self.session = session
         self._timeout = timeout
         self._sent_ms = 0
-        """When the request under way was sent."""
+        """The time at which the request in flight was sent."""
         self._requested_timeout_ms = 0
-        """The session timeout that it asked for."""
+        """The session timeout that the heartbeat in flight requested."""
         self._registration_deadline_ms = NEVER_MS
         self._read_settings = settings
         self._ready = ready
         self._lost = lost
         self._followed_epoch = followed_epoch
         self._claimed_clean_shutdown = False
-        """Whether the controller may believe that this broker still has all that the process before it had."""
+        """Whether the controller may believe that this broker still has all the data of its previous incarnation."""
         self._channel = channel
         self._applied_offset = applied_offset
         self._unreported_failures = unreported_failures
@@ -135,7 +137,7 @@ class BrokerLifecycle:
         self._heartbeat_in_flight = False
         self._renewals_in_flight = 0
         self._non_renewing_replies_ms: tuple[int, int] | None = None
-        """When the first and the last response arrived that did not end the current lapse."""
+        """The arrival times of the first and the last response that did not end the current lapse."""
         self._next_renewal_ms = NEVER_MS
         self._next_action_ms = NEVER_MS
         self._shutdown_deadline_ms = NEVER_MS
@@ -147,33 +149,35 @@ class BrokerLifecycle:
 
     @property
     def must_retract_clean_shutdown(self) -> bool:
-        """Whether the controller may believe that nothing is lost, though the logs say otherwise: it hears that next."""
+        """Whether the broker has claimed a clean shutdown although its logs lost data. It then registers again to correct the claim."""
         return self._claimed_clean_shutdown and self._lost()
 
     def start(self, now_ms: int) -> None:
-        """Begins to register; the settings are taken now, since the disk tells some of them."""
+        """Starts the registration. The settings are read only now because some of them come from the disk."""
         self._settings = self._read_settings()
         self._next_action_ms = now_ms
         self._registration_deadline_ms = now_ms + self._settings.registration_timeout_ms
 
     def metadata_applied(self, now_ms: int) -> None:
-        """New metadata was applied: a fenced broker asks at once whether it may serve, a leaving one whether it may go."""
+        """Handles newly applied metadata. A broker that is fenced or shutting down sends a heartbeat at once, because the controller may
+        now unfence it or let it stop.
+        """
         self.session.metadata_applied()
         if self.broker_epoch >= 0 and (self.fenced or self.shutting_down) and not self._heartbeat_in_flight:
             self._next_action_ms = min(self._next_action_ms, now_ms)
 
     def heartbeat_now(self, now_ms: int) -> None:
-        """There is something that the controller should hear of at once: a log directory has failed."""
+        """Sends the next heartbeat at once, for example to report a failed log directory."""
         if self.broker_epoch >= 0 and not self._heartbeat_in_flight:
             self._next_action_ms = min(self._next_action_ms, now_ms)
 
     def revoke_session(self, now_ms: int) -> None:
-        """A controller may be about to fence this broker without waiting for its session to time out."""
+        """Revokes the session, because a controller may be about to fence this broker without waiting for the session to time out."""
         self.session.revoke(now_ms)
         self.heartbeat_now(now_ms)
 
     def stalled(self, duration_ms: int) -> None:
-        """This process did not run for `duration_ms`. The controller is not blamed for that time."""
+        """Handles a pause of this process that lasted `duration_ms`. That time does not count as a delay of the controller."""
         self.session.stalled(duration_ms)
         self._registration_deadline_ms += duration_ms
         if self._non_renewing_replies_ms is not None:
@@ -181,7 +185,7 @@ class BrokerLifecycle:
             self._non_renewing_replies_ms = (first_ms + duration_ms, last_ms)
 
     def begin_shutdown(self, now_ms: int) -> None:
-        """Asks the controller to move leaders away; `state` becomes STOPPED when the process may end."""
+        """Asks the controller to move this broker's leaderships away. `state` becomes STOPPED when the process may exit."""
         if self.shutting_down:
             return
         if self.broker_epoch < 0 or not self._settings.controlled_shutdown:
@@ -219,22 +223,22 @@ class BrokerLifecycle:
 
     @property
     def is_awaited_by_controller(self) -> bool:
-        """Whether the controller waits for this broker before it confirms a change, as far as is known here.
+        """Whether, as far as this broker knows, the controller waits for it to apply a change before it confirms that change.
 
-        The controller stops waiting as soon as it reads a request to shut down, which is before this broker gets the response.
+        The controller stops waiting as soon as it reads a shutdown request, which is before this broker gets the response.
         """
         return not self._last_reply_said_fenced and not self.session.has_unapplied_fencing and not self.shutting_down
 
     def _wants_fence(self, timeout_ms: int) -> bool:
-        """Whether the logs are not open yet, or the controller's responses keep coming without renewing the session. The controller then
-        takes this broker for alive although it serves no client. A broker that gets no responses at all stops sending heartbeats by itself,
-        because it soon knows no controller.
+        """Returns whether the broker should ask to be fenced: its logs are not open yet, or the controller's responses keep arriving
+        without renewing the session. In the second case the controller considers the broker alive although it serves no client. A broker
+        that gets no responses at all needs no such request: it soon knows no controller and stops sending heartbeats.
         """
         first_ms, last_ms = self._non_renewing_replies_ms or (0, 0)
         return not self._ready() or last_ms - first_ms >= LATE_SESSIONS * timeout_ms
 
     def check_session(self, now_ms: int) -> None:
-        """Brings the state of the session up to date, and reports a change."""
+        """Updates the session state, and logs an event if the state changed."""
         self._now_ms = now_ms
         before = self.session.state
         self.session.advance(now_ms)
@@ -304,7 +308,9 @@ class BrokerLifecycle:
         self._channel.request(request, self._on_heartbeat_reply, deadline_ms=now_ms + timeout_ms, is_timed=not request.want_shutdown)
 
     def _renew(self, now_ms: int) -> None:
-        """Another heartbeat while one is under way, which only renews the session: on a slow network that would end before each answer."""
+        """Sends an extra heartbeat that only renews the session, while the regular one is in flight. On a slow network the session would
+        otherwise lapse before each response arrives.
+        """
         self._next_renewal_ms = NEVER_MS
         if not self._heartbeat_in_flight or self.state is not BrokerState.RUNNING:
             return
@@ -331,7 +337,9 @@ class BrokerLifecycle:
         self._channel.request(request, renewed, deadline_ms=now_ms + timeout_ms, is_timed=True)
 
     def _renewed(self, reply: BrokerHeartbeatReply, *, sent_ms: int, requested_ms: int) -> None:
-        """The lease is no longer than this broker asked for: the next controller may be configured with a shorter timeout than this one."""
+        """Renews the session from a heartbeat response. The lease is never longer than this broker requested, because the next controller
+        may be configured with a shorter timeout than the current one.
+        """
         self._last_reply_said_fenced = reply.is_fenced
         # A quorum that is slow to confirm the controller uses up the lease just as a slow response does.
         self._timeout.observe(reply.quorum_silence_ms - _QUORUM_HEARTBEAT_MS, self._now_ms)
@@ -377,7 +385,7 @@ class BrokerLifecycle:
             self.outputs.append(observed("fenced" if fenced else "unfenced", broker_epoch=self.broker_epoch))
         if not fenced and self.state is BrokerState.RECOVERY:
             self.state = BrokerState.RUNNING
-            self._claimed_clean_shutdown = False  # what is lost from now on is lost by this process
+            self._claimed_clean_shutdown = False  # Any later data loss belongs to this incarnation.
         if fenced and not self.shutting_down and self._ready():
             self._next_action_ms = min(self._next_action_ms, self._now_ms + REGISTRATION_RETRY_MS)
 

@@ -1,13 +1,14 @@
-"""From a frame on a client connection to its handler, and from the handler's answer to the connection's slot.
+"""Decodes a client request, calls its handler, and reserves the place of its response on the connection.
 
 Invariants
-- One frame is one request: it is answered once, in its place in the connection's order, or the connection is closed.
-- A frame that cannot be read, an unknown API or a version that is not served closes that connection only (as Kafka does), with the reason;
-  an unknown version of ApiVersions is answered, so that the client can ask again.
-- A request may wait for those before it on its connection (`request_order`), and one of a group's member for others (`crowds`).
-- A request that is worked through piece by piece is no larger than `MAX_REQUEST_BYTES`: nobody else is served meanwhile.
-- A refusal (`ApiError`) becomes an error code here and nowhere else.
-- A request that fails for a reason that nobody foresaw costs its answer (UNKNOWN_SERVER_ERROR) or its connection, and nobody else anything.
+- One frame is one request. It gets one response, in the order of the connection's requests, or the connection is closed.
+- A malformed frame, an unknown API or an unsupported version closes that connection only, as in Apache Kafka, and the reason is logged.
+  An unsupported version of ApiVersions gets a response, so that the client can retry with an older version.
+- A request may wait for earlier requests on its connection (`ordering.py`). A request of a group member may also wait for those of other
+  members (`group_request_throttle.py`).
+- The size of a request that is processed element by element is limited (`MAX_REQUEST_BYTES`), because it blocks all other clients.
+- An `ApiError` that a handler raises becomes an error response here and nowhere else.
+- An unexpected exception fails only that request (UNKNOWN_SERVER_ERROR) or its connection. Other clients are not affected.
 """
 
 from __future__ import annotations
@@ -39,9 +40,11 @@ SUPPORTED_VERSIONS = frozenset(
 )
 
 MAX_REQUEST_BYTES = 1 << 20
-"""Of a question. 50,000 partitions fit into it, and take most of a second."""
+"""The size limit of most requests. A request of this size can name 50,000 partitions, and takes almost a second to process."""
 MAX_CHANGE_BYTES = 8 << 20
-"""Of what the active controller decides: plans and settings for all topics of a cluster."""
+"""The size limit of the requests in `CHANGE_KEYS`, which the active controller decides. They may hold assignments or configs for all topics
+of a cluster.
+"""
 CHANGE_KEYS = frozenset(
     {
         ApiKey.CREATE_TOPICS,
@@ -54,7 +57,9 @@ CHANGE_KEYS = frozenset(
     }
 )
 OPAQUE_KEYS = frozenset({ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP})
-"""JoinGroup, SyncGroup: few fields, and bytes that are only passed on. `socket.request.max.bytes` holds for them, and for Produce."""
+"""These requests have few fields, and their large payloads are passed on without being parsed. Only `socket.request.max.bytes` limits them,
+and the same is true of Produce.
+"""
 
 Touch = Callable[[Connection], None]
 
@@ -65,12 +70,12 @@ def _check_size(api_key: int, size_bytes: int) -> None:
 
 
 def is_produce_or_fetch(frame: memoryview) -> bool:
-    """Whether a request is for the replicas (Produce, Fetch), and for no other part of the node."""
+    """Returns whether a frame is a Produce or Fetch request. These two involve only the replicas, so they take the node's fast path."""
     return len(frame) > 1 and not frame[0] and frame[1] <= FETCH_KEY
 
 
 class Router:
-    """Dispatches requests. `touch` is told each connection that has output."""
+    """Dispatches requests to their handlers, and calls `touch` with each connection that has output to flush."""
 
     def __init__(self, services: Services, touch: Touch, slices: Slices) -> None:
         self.order = RequestOrder()
@@ -79,7 +84,7 @@ class Router:
         self._touch = touch
 
     def handle(self, connection: Connection, frame: memoryview, now_ms: int, wall_ms: int) -> None:
-        """One request; raises `DecodeError` or `PeerError` when the connection must be closed."""
+        """Handles one request. Raises `DecodeError` or `PeerError` if the connection must be closed."""
         try:
             header, offset = read_request_header(frame)
             key, version, correlation_id, client_id = header
@@ -88,7 +93,7 @@ class Router:
                 return
             size_bytes = len(frame)
             self._services.requests.received[key, version, size_bytes & ROUNDED[size_bytes.bit_length()]] += 1
-            context = RequestContext(  # by position: keywords double what a named tuple costs
+            context = RequestContext(  # Positional, because keywords double the cost of a named tuple.
                 key, version, correlation_id, client_id, connection.client_host, connection.listener, now_ms, wall_ms, connection
             )
             if self._services.quotas.limits_requests:
@@ -110,7 +115,9 @@ class Router:
             self._handle_generic(header, frame, offset, context)
 
     def _dispatch_timed(self, header: RequestHeader, frame: memoryview, offset: int, context: RequestContext) -> None:
-        """Holds the client back for what its requests took so far of `request_percentage`, and counts what this one takes."""
+        """Throttles the client if its earlier requests exceeded `request_percentage`, dispatches this request, and records the time that it
+        took.
+        """
         services, connection = self._services, context.connection
         if header.api_key != FETCH_KEY and not connection.is_follower:
             throttle_ms = services.apply_request_quota(connection, header.client_id, context.now_ms)
@@ -134,7 +141,7 @@ class Router:
         waits_for_earlier = must_wait(context.connection)
         is_throttled = self._group_throttle.has_to_wait(header.api_key, context.now_ms)
         if waits_for_earlier or is_throttled:
-            frame = memoryview(bytes(frame))  # the request may hold parts of it
+            frame = memoryview(bytes(frame))  # The runtime reuses the buffer, and the request may refer into it.
         request = read_request_body(header, frame, offset)
         chosen = handler(header.api_key)
         services = self._services
@@ -175,7 +182,9 @@ class Router:
             begin(context.now_ms, context.wall_ms)
 
     def _note_peer_link(self, connection: Connection, client_id: str) -> None:
-        """Any client can send a broker's client id, and a newer link ends the older ones, so the id counts only after authorization."""
+        """Records that a connection comes from another broker. Any client can send a broker's client id, and a newer link closes the older
+        ones, so the id counts only if the principal is authorized.
+        """
         if may_act_for_cluster(self._services.authorizer, connection.principal, connection.client_host):
             self._services.peer_links.seen(connection, client_id)
 

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.parametrize("profile", ["transactions", "groups+mixed", "disks+mixed", "log-dirs+mixed", "swarm+mixed"])
 @pytest.mark.parametrize("seed", [8, 25])
-def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest.MonkeyPatch, profile: str, seed: int) -> None:
+def test_fast_paths_leave_no_pending_work(monkeypatch: pytest.MonkeyPatch, profile: str, seed: int) -> None:
     process_pending = BrokerNode.process_pending
 
     def process_twice(node, now_ms):
@@ -35,7 +35,7 @@ def test_asking_every_part_after_a_settle_brings_nothing_new(monkeypatch: pytest
     assert run_seed(seed, profile=attrs.evolve(load_profile(profile), duration_ms=5_000)).violations == ()
 
 
-def test_answers_of_share_coordinators_come_with_the_time_of_their_arrival(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_share_coordinator_responses_carry_their_arrival_time(monkeypatch: pytest.MonkeyPatch) -> None:
     """Timeouts and the broker's session are checked against that time."""
     ask, process_pending, times, ages = ShareGroups.ask, BrokerNode.process_pending, [], []
 

@@ -76,7 +76,7 @@ SERVING, STOPPED = Step.SERVING, Step.STOPPED
 
 EARLY_WAIT_MS = 1_000
 """How long after its start a broker that is still opening its logs keeps client requests waiting, before it disconnects the clients."""
-OPENING_LOGS = "the broker is still opening its logs: others serve meanwhile"
+OPENING_LOGS = "the broker is still opening its logs; the client should use another broker"
 
 
 @events_mark_dirty(fast_paths=("connection_opened", "frame_received", "link_frame", "tick"))
@@ -273,7 +273,7 @@ class BrokerNode:
             raise
         except Exception as error:
             self._components.services.failures.refusal(error, part="login", peer=conn.peer)
-            raise PeerError("its login failed for a reason of this node's own") from None
+            raise PeerError("authentication failed because of an internal error on this node") from None
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
         self._now_ms = now_ms
@@ -648,7 +648,7 @@ class BrokerNode:
     def _serve(self, source: NodeId, correlation_id: int, request: ControlRequest, now_ms: int) -> None:
         host = self._components.controller_host
         if host is None:
-            raise PeerError(f"node {source} takes this node for a controller")
+            raise PeerError(f"node {source} sent a controller request, but this node does not have the controller role")
         begun_ms = self._clock_ms()
         host.handle(
             request,

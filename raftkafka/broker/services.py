@@ -93,7 +93,7 @@ class Services:
     def failed(self, connection: Connection, error: Exception, **request: object) -> None:
         """Reports an unexpected exception in a request that cannot get an error response, and closes its connection."""
         self.failures.refusal(error, **request, peer=connection.peer)
-        self.close_connection(connection, "a request failed that had to be answered")
+        self.close_connection(connection, "a request failed with an internal error, and no error response could be sent")
 
     def disconnect_if_isolated(self, connection: Connection) -> bool:
         """Disconnects a client if this broker is isolated from the controller and the request needs the controller. Returns whether it did.
@@ -103,7 +103,7 @@ class Services:
         """
         if not self.channel.is_cut_off or len(connection.slots) > 1:
             return False
-        self.close_connection(connection, "this broker is cut off from the controller, and others are not")
+        self.close_connection(connection, "this broker is isolated from the controller; the client should use another broker")
         return True
 
     def apply_request_quota(self, connection: Connection, client_id: str | None, now_ms: int) -> int:

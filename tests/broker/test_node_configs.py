@@ -20,7 +20,7 @@ def test_broker_exits_if_it_cannot_register_in_time() -> None:
         initial_broker_registration_timeout_ms="7000",
     )
     node.run(6_900)
-    with pytest.raises(AssertionError, match="no controller took the registration within 7000 ms"):
+    with pytest.raises(AssertionError, match="no controller accepted the registration within 7000 ms"):
         node.run(1_000)
 
 

@@ -207,7 +207,7 @@ class BrokerLifecycle:
             return
         self.check_session(now_ms)
         if now_ms >= self._shutdown_deadline_ms:
-            self._stop("the controller did not let go in time")
+            self._stop("the controlled shutdown timed out")
             return
         if now_ms >= self._next_renewal_ms:
             self._renew(now_ms)
@@ -215,7 +215,7 @@ class BrokerLifecycle:
             return
         self._next_action_ms = NEVER_MS
         if self.broker_epoch < 0 and now_ms >= self._registration_deadline_ms:
-            self.failure = f"no controller took the registration within {self._settings.registration_timeout_ms} ms"
+            self.failure = f"no controller accepted the registration within {self._settings.registration_timeout_ms} ms"
         elif self.broker_epoch < 0 or self.must_retract_clean_shutdown:
             self._register(now_ms)
         elif not self._heartbeat_in_flight:
@@ -361,7 +361,7 @@ class BrokerLifecycle:
         if reply.error == ErrorCode.BROKER_ID_NOT_REGISTERED:
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
             if self.state is BrokerState.PENDING_CONTROLLED_SHUTDOWN:
-                self._stop("it was unregistered")
+                self._stop("the broker was unregistered")
             return
         if reply.error != ErrorCode.NONE:
             self.outputs.append(observed("heartbeat-refused", error=reply.error.name))
@@ -375,7 +375,7 @@ class BrokerLifecycle:
             self._next_action_ms = min(self._next_action_ms, self._now_ms + LAPSED_HEARTBEAT_MS)
         if self.state is BrokerState.PENDING_CONTROLLED_SHUTDOWN:
             if reply.should_shutdown:
-                self._stop("the controller let go")
+                self._stop("the controlled shutdown is complete")
             else:
                 self._next_action_ms = self._now_ms + SHUTDOWN_HEARTBEAT_MS
 

@@ -35,7 +35,7 @@ US_PER_REQUEST = 600
 """The estimated processing time of one request."""
 
 _SHARE_STATES = ("share.state_records", "share.coordinator", "broker.coordinators.share_state_messages")
-LAZY_MODULES = {
+LAZY_MODULES: dict[int, tuple[str, ...]] = {
     ApiKey.CONSUMER_GROUP_HEARTBEAT: (
         "group.modern.changes",
         "group.consumer.values",

@@ -23,7 +23,7 @@ class ClientChecker:
         self._acks_all = acks_all
         self._found: dict[str, PartitionMemory] = {}
 
-    def told(self, f: str, value: Any) -> None:
+    def check_operation(self, f: str, value: Any) -> None:
         """Checks a successful operation of the history. Raises `Violation`."""
         if not self._memory.images:
             return  # the nodes are test doubles
@@ -63,14 +63,14 @@ class ClientChecker:
         """Returns the number of offset commits so far. A request sent now must not return an offset that these have overwritten."""
         return self._groups.commit_count
 
-    def offsets_told(self, offsets: Mapping[str, int], commits_known: int) -> None:
+    def check_fetched_offsets(self, offsets: Mapping[str, int], commits_known: int) -> None:
         """Checks an OffsetFetch response. `commits_known` is the number of commits at the time when the request was sent."""
         for key, offset in offsets.items():
             committed = self._groups.ever_committed(key)
             if committed is not None:
                 groups.served_offset_is_current(key, offset, committed, commits_known)
 
-    def deletion_told(self, slot: tuple[str, int], offset: int) -> None:
+    def record_deletion(self, slot: tuple[str, int], offset: int) -> None:
         """Records that a client has sent a DeleteRecords request."""
         partition = self.partition(f"{slot[0]}-{slot[1]}")
         if partition is not None:
@@ -81,7 +81,7 @@ class ClientChecker:
         partition = self.partition(f"{slot[0]}-{slot[1]}")
         return {} if partition is None else dict(partition.returned_ends)
 
-    def end_told(self, slot: tuple[str, int], leader_epoch: int, end_offset: int, returned_before: Mapping[int, int]) -> None:
+    def check_end_offset(self, slot: tuple[str, int], leader_epoch: int, end_offset: int, returned_before: Mapping[int, int]) -> None:
         """Checks the end offset in a ListOffsets response. `returned_before` is the result of `ends_known` when the request was sent."""
         key = f"{slot[0]}-{slot[1]}"
         partition = self.partition(key)
@@ -89,7 +89,7 @@ class ClientChecker:
             replicas.latest_never_goes_back(key, leader_epoch, end_offset, returned_before)
             partition.returned_ends[leader_epoch] = max(partition.returned_ends.get(leader_epoch, 0), end_offset)
 
-    def commit_told(self, generation: int, newest: int, text: str) -> None:
+    def check_commit_generation(self, generation: int, newest: int, text: str) -> None:
         """Checks the generation of an accepted offset commit."""
         groups.stale_commits_rejected(generation, newest, text)
 

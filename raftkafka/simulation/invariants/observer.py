@@ -72,10 +72,14 @@ class Invariants:
         checker = ClientChecker(self.memory, self._groups, self._producers, acks_all=recording.options["acks"] == "all")
         self._transactions.listen(recording.transactions)
         recording.transactions.read = checker.committed_read
-        recording.told, recording.end_told, recording.commit_told = checker.told, checker.end_told, checker.commit_told
-        recording.ends_known, recording.deletion_told = checker.ends_known, checker.deletion_told
+        recording.told = checker.check_operation
+        recording.end_told = checker.check_end_offset
+        recording.commit_told = checker.check_commit_generation
+        recording.ends_known = checker.ends_known
+        recording.deletion_told = checker.record_deletion
         recording.commit_begins = checker.commit_begins
-        recording.commits_known, recording.offsets_told = checker.commits_known, checker.offsets_told
+        recording.commits_known = checker.commits_known
+        recording.offsets_told = checker.check_fetched_offsets
         if clients.shares is not None:
             clients.shares.book.listener = ShareMemberChecker(checker, self._shares)
 

@@ -15,7 +15,7 @@ from raftkafka.base.randomness import child_rng
 from raftkafka.base.slices import Slices
 from raftkafka.broker.bootstrap.initial_users import read_initial_users
 from raftkafka.broker.config.broker_config import BrokerConfig
-from raftkafka.broker.coordinators.coordinator_log import GroupLog
+from raftkafka.broker.coordinators.coordinator_log import ReplicaCoordinatorLog
 from raftkafka.broker.coordinators.group_configs import EffectiveGroupSettings, consumer_group_settings, share_group_settings
 from raftkafka.broker.coordinators.producer_ids import ProducerIds
 from raftkafka.broker.coordinators.share_groups import ShareGroups
@@ -30,15 +30,15 @@ from raftkafka.broker.metrics.commit_times import CommitTimes
 from raftkafka.broker.metrics.node_counts import NodeCounts
 from raftkafka.broker.metrics.replica_counts import ReplicaCounts
 from raftkafka.broker.metrics.request_counts import RequestCounts
-from raftkafka.broker.network.authentication import Logins
+from raftkafka.broker.network.authentication import Authenticator
 from raftkafka.broker.network.connection import Connection
-from raftkafka.broker.network.inter_broker_client import PeerRequests
+from raftkafka.broker.network.inter_broker_client import InterBrokerClient
 from raftkafka.broker.network.scram_users import ScramUsers
 from raftkafka.broker.quorum.control_frames import ControlRequest, Hello
 from raftkafka.broker.quorum.control_links import ControlLinks
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.broker.quorum.controller_host import ControllerHost
-from raftkafka.broker.quorum.voter_auto_join import OwnVote, OwnVoteSettings
+from raftkafka.broker.quorum.voter_auto_join import AutoJoinSettings, VoterAutoJoin
 from raftkafka.broker.quota.client_quotas import ClientQuotas
 from raftkafka.broker.quota.connection_limits import ConnectionLimits
 from raftkafka.broker.quota.mutation_quota import MutationQuota
@@ -96,10 +96,10 @@ class Components:
     replica_counts: ReplicaCounts
     counts: NodeCounts
     groups: GroupCoordinator
-    group_log: GroupLog
+    group_log: ReplicaCoordinatorLog
     transactions: TransactionCoordinator
-    transaction_log: GroupLog
-    peers: PeerRequests
+    transaction_log: ReplicaCoordinatorLog
+    peers: InterBrokerClient
     channel: ControllerChannel
     links: ControlLinks
     router: Router
@@ -107,8 +107,8 @@ class Components:
     controller_host: ControllerHost | None
     lifecycle: BrokerLifecycle | None
     directories: DirectoryReports | None
-    own_vote: OwnVote | None
-    logins: Logins | None
+    voter_auto_join: VoterAutoJoin | None
+    authenticator: Authenticator | None
     slices: Slices
     stalls: Stalls
     timeout: AdaptiveTimeout
@@ -230,7 +230,7 @@ def build_components(
     replica_counts = ReplicaCounts(config.node_id, replicas)
     logs.high_watermark_of = replicas.hosted_high_watermark
     logs.retention.on_log_start_moved = replicas.log_start_moved
-    group_log = GroupLog(replicas)
+    group_log = ReplicaCoordinatorLog(replicas)
     topics = ImageTopicLookup(lambda: services.image)
     groups = GroupCoordinator(
         log=group_log,
@@ -245,7 +245,7 @@ def build_components(
         failures=failures,
     )
     producer_ids = ProducerIds(channel, node_id=config.node_id, broker_epoch=broker_epoch)
-    transaction_log = GroupLog(replicas)
+    transaction_log = ReplicaCoordinatorLog(replicas)
     transactions = TransactionCoordinator(
         log=transaction_log,
         topics=topics,
@@ -282,7 +282,7 @@ def build_components(
         authorizer=authorizer_of(config.security_keys, lambda: services.image.acls),
         has_current_acls=has_current_acls,
     )
-    peers = PeerRequests(
+    peers = InterBrokerClient(
         node_id=config.node_id,
         incarnation_id=incarnation_id,
         endpoint_of=lambda node_id: services.endpoint(node_id, config.inter_broker_listener_name),
@@ -348,8 +348,8 @@ def build_components(
         controller_host=_controller_host(config, controller, raft, meta, failures, services.authorizer) if controller is not None else None,
         lifecycle=lifecycle,
         directories=directories,
-        own_vote=OwnVote(_auto_join_settings(config, meta), raft, channel, ports.emit) if config.is_controller else None,
-        logins=_logins(config, services, rng, ports),
+        voter_auto_join=VoterAutoJoin(_auto_join_settings(config, meta), raft, channel, ports.emit) if config.is_controller else None,
+        authenticator=_authenticator(config, services, rng, ports),
         slices=slices,
         stalls=stalls,
         timeout=timeout,
@@ -392,9 +392,9 @@ def _session(config: BrokerConfig, raft: RaftDriver, applied_offset: Callable[[]
     )
 
 
-def _auto_join_settings(config: BrokerConfig, meta: MetaProperties) -> OwnVoteSettings:
+def _auto_join_settings(config: BrokerConfig, meta: MetaProperties) -> AutoJoinSettings:
     endpoint = config.controller_endpoint
-    return OwnVoteSettings(
+    return AutoJoinSettings(
         node_id=config.node_id,
         directory_id=meta.directory_id,
         cluster_id=meta.cluster_id,
@@ -448,14 +448,14 @@ def _balance_settings(config: BrokerConfig) -> BalanceSettings:
     )
 
 
-def _logins(config: BrokerConfig, services: Services, rng: random.Random, ports: Ports) -> Logins | None:
+def _authenticator(config: BrokerConfig, services: Services, rng: random.Random, ports: Ports) -> Authenticator | None:
     """Returns the authenticator for the SASL listeners, or None if no listener uses SASL."""
     names = [each.name for each in config.listeners if each.security_protocol.startswith("SASL")]
     if not names:
         return None
     keys = config.security_keys
     users = ScramUsers(lambda: services.image)
-    return Logins(
+    return Authenticator(
         settings={name: sasl_settings(keys_of_listener(name, keys)) for name in names},
         controller_listener=config.controller_listener_name,
         credential_of=users.credential,

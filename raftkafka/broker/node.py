@@ -34,19 +34,19 @@ from raftkafka.base.observed import Observed, observed
 from raftkafka.broker.component_list import Component, ComponentList, Stage, Timers, events_mark_dirty, timers_of, wall_clock_timers_of
 from raftkafka.broker.components import Components, Ports, build_components
 from raftkafka.broker.config.broker_config import BrokerConfig
-from raftkafka.broker.coordinators.transaction_bridge import TransactionFlow
+from raftkafka.broker.coordinators.transaction_bridge import TransactionBridge
 from raftkafka.broker.effects import CloseConnection, Flush, Halt, LinkId, NodeEffect
 from raftkafka.broker.membership.session import SessionState
 from raftkafka.broker.membership.shutdown import Shutdown, Step
 from raftkafka.broker.metrics.request_counts import rounded
-from raftkafka.broker.network.authentication_state import Login
+from raftkafka.broker.network.authentication_state import SaslState
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.quorum.control_frames import ControlMessage, ControlReply, ControlRequest, Forward, ForwardReply, RaftFrame
 from raftkafka.broker.quorum.control_links import Received
-from raftkafka.broker.quorum.metadata_publisher import MetadataEffect, MetadataFlow
+from raftkafka.broker.quorum.metadata_publisher import MetadataEffect, MetadataPublisher
 from raftkafka.broker.quota.muted_connections import MutedConnections
 from raftkafka.broker.replicas.fetch_links import LINK_PREFIX as FETCH_LINK_PREFIX
-from raftkafka.broker.replicas.replica_bridge import ReplicaFlow
+from raftkafka.broker.replicas.replica_bridge import ReplicaBridge
 from raftkafka.broker.requests.early_requests import EarlyRequests
 from raftkafka.broker.requests.held_requests import HeldRequests
 from raftkafka.broker.requests.router import is_produce_or_fetch
@@ -108,7 +108,7 @@ class BrokerNode:
         self._now_ms = self._started_ms = 0
         self._clock_ms = clock_ms or (lambda: self._now_ms)
         self._muted = MutedConnections(
-            serve=self.frame_received, unmuted=self._schedule_flush, refused=self._close, another_deadline=self.mark_dirty
+            serve=self.frame_received, unmuted=self._schedule_flush, refused=self._close, deadline_changed=self.mark_dirty
         )
         self._components: Components = build_components(
             config=config,
@@ -129,15 +129,15 @@ class BrokerNode:
             clock_ms=clock_ms,
         )
         self._share = self._components.services.share
-        self._transactions = TransactionFlow(self._components)
-        self._metadata = MetadataFlow(self._components, self._transactions)
+        self._transactions = TransactionBridge(self._components)
+        self._metadata = MetadataPublisher(self._components, self._transactions)
         self._early = EarlyRequests()
         self._held = HeldRequests()
         self._session = self._components.lifecycle.session if self._components.lifecycle is not None else None
         self._session_state = SessionState.VALID
         """The session state of which the other components were last notified."""
         self._stalls = self._components.stalls
-        self._replication = ReplicaFlow(self._components, emit=self._effects.append)
+        self._replication = ReplicaBridge(self._components, emit=self._effects.append)
         self._shutdown = Shutdown(self._components, self._effects.append)
         self._log_lane: Lane[Observed] = Lane()
         self._list = ComponentList(self._list_components())
@@ -174,7 +174,7 @@ class BrokerNode:
             Component(timers_of(components.services.suspects)),
             Component(timers_of(controller), drain=None if controller is None else controller.drain, stage=Stage.MEMBERSHIP),
             Component(timers_of(None if host is None else host.voter_changes)),
-            Component(timers_of(components.own_vote)),
+            Component(timers_of(components.voter_auto_join)),
             Component(timers_of(lifecycle), None if lifecycle is None else self._process_lifecycle, stage=Stage.MEMBERSHIP),
             Component(timers_of(directories), None if directories is None else directories.process_pending),
             # The lifecycle's deadline includes the session's.
@@ -188,7 +188,7 @@ class BrokerNode:
             Component(timers_of(components.peers)),
             Component(timers_of(self._transactions.hanging)),
             Component(timers_of(self._muted)),
-            Component(wall_clock_timers_of(components.logins)),
+            Component(wall_clock_timers_of(components.authenticator)),
             Component(Timers(components.slices.run, components.slices.next_deadline_ms)),
             # `process_pending` advances the shutdown, so its deadline only has to wake the node.
             Component(Timers(tick=None, next_deadline_ms=self._shutdown.next_deadline_ms)),
@@ -227,12 +227,12 @@ class BrokerNode:
         """Counts the connection and, on a SASL listener, creates its authentication state."""
         self._components.counts.open_connections[conn.listener] += 1
         self._components.counts.opened_connections[conn.listener] += 1
-        if self._components.logins is not None:
-            self._components.logins.opened(conn)
+        if self._components.authenticator is not None:
+            self._components.authenticator.opened(conn)
 
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
         self._now_ms = now_ms
-        if conn.login is not None and self._handle_authentication(conn, conn.login, frame, now_ms):
+        if conn.sasl is not None and self._handle_authentication(conn, conn.sasl, frame, now_ms):
             return
         if conn.listener == self.config.controller_listener_name:
             self._received(self._components.links.connection_frame(conn, frame), now_ms)
@@ -254,21 +254,21 @@ class BrokerNode:
         else:
             self._early.hold(conn, frame)
 
-    def _handle_authentication(self, conn: Connection, login: Login, frame: memoryview, now_ms: int) -> bool:
+    def _handle_authentication(self, conn: Connection, sasl: SaslState, frame: memoryview, now_ms: int) -> bool:
         """Passes a frame to the authenticator, and returns whether the authenticator consumed it.
 
         If the frame has to wait (for example, because the broker has not loaded its users yet), this only checks that the connection may
         send it.
         """
-        logins = self._components.logins
-        assert logins is not None
-        if conn.muted or conn.is_held or not (login.of_nodes or self._metadata.serving):
-            logins.check(login, frame)
+        authenticator = self._components.authenticator
+        assert authenticator is not None
+        if conn.muted or conn.is_held or not (sasl.is_controller_listener or self._metadata.serving):
+            authenticator.check(sasl, frame)
             return False
-        if not login.principal or login.exchange is not None:
+        if not sasl.principal or sasl.exchange is not None:
             self.mark_dirty()  # A failed authentication sets a timer for its delayed response.
         try:
-            return logins.take(conn, login, frame, now_ms, now_ms + self.wall_offset_ms)
+            return authenticator.take(conn, sasl, frame, now_ms, now_ms + self.wall_offset_ms)
         except (DecodeError, PeerError):
             raise
         except Exception as error:
@@ -434,7 +434,7 @@ class BrokerNode:
         if self._components.logs.failure is not None:
             return [*(effect for effect in effects if isinstance(effect, Observed)), Halt(self._components.logs.failure)]
         if self._to_flush:
-            self._components.services.requests.leave(self._to_flush, now_ms)
+            self._components.services.requests.count_responses(self._to_flush, now_ms)
             for connection in self._to_flush:
                 connection.touched = False
                 effects.append(Flush(connection))
@@ -459,14 +459,14 @@ class BrokerNode:
     def _process_components(self, now_ms: int) -> None:
         wall_ms, order = now_ms + self.wall_offset_ms, self._components.router.order
         moved = self._replication.process_pending(now_ms, wall_ms)
-        if moved or self._components.logs.has_pending_work or order.can_go_on(self._to_flush) or self._transactions.has_questions:
+        if moved or self._components.logs.has_pending_work or order.can_resume(self._to_flush) or self._transactions.has_local_requests:
             self.mark_dirty()
         if self._raft_dirty and not self._dirty and self._process_raft(now_ms):
             self.mark_dirty()
         while self._dirty:
             moved = self._process_round(now_ms)
             moved = self._replication.process_pending(now_ms, wall_ms) or moved
-            self._dirty = moved or order.can_go_on(self._to_flush) or self._transactions.has_questions
+            self._dirty = moved or order.can_resume(self._to_flush) or self._transactions.has_local_requests
 
     def _process_round(self, now_ms: int) -> bool:
         """Runs every component but the replicas once. Returns whether another round is needed."""
@@ -503,8 +503,8 @@ class BrokerNode:
         # They do that between two rounds.
         moved = not self._round_made_progress and self._apply_session_state(now_ms)
         order = self._components.router.order
-        if order.can_go_on(self._to_flush):
-            order.go_on(now_ms, now_ms + self.wall_offset_ms)
+        if order.can_resume(self._to_flush):
+            order.resume(now_ms, now_ms + self.wall_offset_ms)
             moved = True
         if not self._early:
             return moved
@@ -588,8 +588,8 @@ class BrokerNode:
                 self._take_metadata(output, now_ms)
 
     def _quorum_changed(self, now_ms: int) -> None:
-        if self._components.own_vote is not None:
-            self._components.own_vote.news(now_ms)
+        if self._components.voter_auto_join is not None:
+            self._components.voter_auto_join.quorum_changed(now_ms)
 
     def _take_metadata(self, output: MetadataEffect, now_ms: int) -> None:
         self._metadata.take(output, now_ms)
@@ -656,8 +656,8 @@ class BrokerNode:
             now_ms,
             wall_offset_ms=self.wall_offset_ms,
         )
-        self._components.counts.waits_for_controller[rounded(begun_ms - now_ms)] += 1
-        self._components.counts.decisions[rounded(self._clock_ms() - begun_ms)] += 1
+        self._components.counts.controller_queue_times[rounded(begun_ms - now_ms)] += 1
+        self._components.counts.controller_processing_times[rounded(self._clock_ms() - begun_ms)] += 1
 
     def _deliver_reply(self, to: NodeId, correlation_id: int, reply: ControlReply, now_ms: int) -> None:
         if to == self.config.node_id:

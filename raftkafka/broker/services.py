@@ -21,7 +21,7 @@ from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.broker.quota.client_quotas import ClientQuotas
 from raftkafka.broker.quota.connection_limits import ConnectionLimits
 from raftkafka.broker.quota.muted_connections import MutedConnections, QuotaWait
-from raftkafka.broker.requests.topic_metadata_cache import DescribedTopics
+from raftkafka.broker.requests.topic_metadata_cache import TopicMetadataCache
 from raftkafka.group.coordinator import GroupCoordinator
 from raftkafka.metadata.brokers import BrokerRegistration, Endpoint
 from raftkafka.metadata.client_quotas import REQUEST_PERCENTAGE
@@ -51,7 +51,7 @@ class Services:
     channel: ControllerChannel
     producer_ids: ProducerIds
     suspects: Suspects
-    described_topics: DescribedTopics = attrs.field(factory=DescribedTopics)
+    topic_metadata_cache: TopicMetadataCache = attrs.field(factory=TopicMetadataCache)
     quotas: ClientQuotas
     connections: ConnectionLimits
     muted: MutedConnections
@@ -101,7 +101,7 @@ class Services:
         librdkafka keeps retrying on the same broker as long as it has no connection to another one. A client that is waiting for other
         responses on this connection stays connected.
         """
-        if not self.channel.is_cut_off or len(connection.slots) > 1:
+        if not self.channel.is_isolated or len(connection.slots) > 1:
             return False
         self.close_connection(connection, "this broker is isolated from the controller; the client should use another broker")
         return True

@@ -111,7 +111,11 @@ class InboundConnection:
             self._unsent_now += sum(map(len, out[self._counted :]))
             self._counted = len(out)
             return self._unsent_now < MAX_OUTPUT_PER_TURN and not connection.muted
-        return len(connection.slots) < self._max_unanswered and connection.owed_bytes <= self._max_unanswered_bytes and not connection.muted
+        return (
+            len(connection.slots) < self._max_unanswered
+            and connection.pending_request_bytes <= self._max_unanswered_bytes
+            and not connection.muted
+        )
 
     def turn_ended(self, now_ms: int) -> None:
         self._counted = self._unsent_now = 0
@@ -126,7 +130,7 @@ class InboundConnection:
             or connection.is_held
             or self.stream.unsent_bytes > self._pause_above_bytes
             or len(connection.slots) >= self._max_unanswered
-            or connection.owed_bytes > self._max_unanswered_bytes
+            or connection.pending_request_bytes > self._max_unanswered_bytes
         )
 
 
@@ -224,7 +228,7 @@ class Listeners:
     def _admit(self, sock: socket.socket, listener: str, host: str, port: int) -> int:
         """Lets a connection in, or closes it; returns how long no other is to be accepted, in ms."""
         admission = self._admission(listener, host)
-        if admission.refusal and not (admission.only_nodes and self._has_room_for_trial(admission)):
+        if admission.refusal and not (admission.allows_nodes and self._has_room_for_trial(admission)):
             self._log.peer_trouble("connection-refused", listener=listener, peer=f"{host}:{port}", reason=admission.refusal)
             sock.close()
             return admission.pause_ms
@@ -241,7 +245,11 @@ class Listeners:
             lane=self._slow_lane,
         )
         connection = Connection(
-            listener=listener, peer=f"{host}:{port}", handle=stream, room=partial(self._room, stream), let_in=partial(self._let_in, stream)
+            listener=listener,
+            peer=f"{host}:{port}",
+            handle=stream,
+            room=partial(self._room, stream),
+            on_authenticated=partial(self._let_in, stream),
         )
         inbound = InboundConnection(driver=self._driver, connection=connection, stream=stream, settings=self._settings, remote_host=host)
         self.connections[inbound] = None
@@ -306,7 +314,7 @@ class Listeners:
         """Whether one more connection from this host is let in: by what this process can bear, and then by the node."""
         if len(self.connections) >= self._settings.max_connections:
             reason = f"the process can have {self._settings.max_connections} connections, by its file descriptors"
-            return Admission(reason, only_nodes=self._door is not None)
+            return Admission(reason, allows_nodes=self._door is not None)
         if self._door is None:
             return ADMITTED
         return self._door.admit(

@@ -256,10 +256,12 @@ def _exchange_of(config: BrokerConfig) -> ExchangeOf | None:
 
 def _keep_token_keys(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable[None]] | None:
     """The task that refreshes the JWKS of every OAUTHBEARER listener; None if there is no such listener."""
-    logins = node.components.logins
-    if logins is None:
+    authenticator = node.components.authenticator
+    if authenticator is None:
         return None
-    listeners = [(logins.token_keys[name], each) for name, each in logins.settings.items() if "OAUTHBEARER" in each.mechanisms]
+    listeners = [
+        (authenticator.token_keys[name], each) for name, each in authenticator.settings.items() if "OAUTHBEARER" in each.mechanisms
+    ]
     if not listeners:
         return None
     from raftkafka.server.token_keys import keep_token_keys

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, DirectoryId, NodeId
-from raftkafka.broker.components import Ports, assemble
+from raftkafka.broker.components import Ports, build_components
 from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.broker.coordinators.producer_ids import ProducerIds
 from raftkafka.broker.quorum.control_frames import ControlReply, ControlRequest
@@ -141,7 +141,9 @@ def test_two_processes_of_a_node_do_not_use_the_same_correlation_ids() -> None:
             clock=lambda: 0,
         )
         meta = MetaProperties(node_id=NodeId(1), directory_id=DirectoryId(b"d" * 16), cluster_id=CLUSTER_ID)
-        components = assemble(config=config_from_properties(PROPERTIES), disk=SimDisk(), rng=random.Random(seed), meta=meta, ports=ports)
+        components = build_components(
+            config=config_from_properties(PROPERTIES), disk=SimDisk(), rng=random.Random(seed), meta=meta, ports=ports
+        )
         components.channel.controller_changed(NodeId(2))
         for _ in range(100):
             components.channel.request(REQUEST, lambda reply: None, deadline_ms=1000)

@@ -58,7 +58,7 @@ def test_address_above_its_creation_rate_is_throttled() -> None:
     of = limits(connection_quota(5))
     assert all(admit(of).refusal == "" for _ in range(50)), "the burst covers ten seconds of quota"
     rejected = admit(of)
-    assert rejected.refusal and rejected.only_nodes and 150 <= rejected.close_after_ms <= 250
+    assert rejected.refusal and rejected.allows_nodes and 150 <= rejected.close_after_ms <= 250
     assert admit(of, "10.0.0.2").refusal == ""
     assert admit(of, now_ms=11_000).refusal == "", "the first connections have left all windows"
 

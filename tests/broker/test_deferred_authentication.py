@@ -28,8 +28,8 @@ def oauth_node() -> tuple[OneNode, TokenKeys]:
         "sasl.oauthbearer.jwks.endpoint.url": "file:never-read",
     }
     node = OneNode(is_up=True, request_timer=None, **settings)
-    assert node.node.components.logins is not None
-    keys = node.node.components.logins.token_keys["SASL_PLAINTEXT"]
+    assert node.node.components.authenticator is not None
+    keys = node.node.components.authenticator.token_keys["SASL_PLAINTEXT"]
     keys.can_refresh = True
     return node, keys
 

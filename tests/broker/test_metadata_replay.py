@@ -97,17 +97,17 @@ def test_snapshot_may_interrupt_the_replay_and_the_writing_of_a_snapshot_at_any_
     monkeypatch.setattr(slices, "BUDGET_US", 1)
     for steps in itertools.count():
         node = OneNode(is_up=False, **{"metadata.log.max.record.bytes.between.snapshots": "1"}).node
-        flow, tasks = node._metadata, node.components.slices
-        flow.take(Committed(tuple(entries[:6])), 0)
-        flow.process_pending(0)
+        publisher, tasks = node._metadata, node.components.slices
+        publisher.take(Committed(tuple(entries[:6])), 0)
+        publisher.process_pending(0)
         for _ in range(steps):
             tasks.run(0)
-            flow.process_pending(0)
+            publisher.process_pending(0)
         was_running = bool(tasks)
         saved.clear()
-        flow.take(SnapshotLoaded(7, 1, to_snapshot(snapshot)), 0)
-        flow.take(Committed(tuple(entries[7:])), 0)
-        while flow.process_pending(0) or tasks:
+        publisher.take(SnapshotLoaded(7, 1, to_snapshot(snapshot)), 0)
+        publisher.take(Committed(tuple(entries[7:])), 0)
+        while publisher.process_pending(0) or tasks:
             tasks.run(0)
         assert node.components.services.image == expected
         assert saved == [8]

@@ -7,7 +7,7 @@ from typing import Any, cast
 import pytest
 
 from raftkafka.base.ids import NodeId
-from raftkafka.broker.network.authentication_state import Login
+from raftkafka.broker.network.authentication_state import SaslState
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.inter_broker_client import CLIENT_PREFIX
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID, NotAPeer, identify_peer
@@ -45,7 +45,9 @@ def identify(listener: str, frame: bytes, *, sasl_principal: str | None = None, 
     """`sasl_principal` is None on a listener without SASL, and empty before authentication."""
     connection = Connection(listener=listener, peer="127.0.0.1:5000")
     if sasl_principal is not None:
-        connection.login = Login(cast(Any, None), cast(Any, None), of_nodes=listener == "CONTROLLER", principal=sasl_principal)
+        connection.sasl = SaslState(
+            cast(Any, None), cast(Any, None), is_controller_listener=listener == "CONTROLLER", principal=sasl_principal
+        )
         connection.principal = sasl_principal or connection.principal
     return identify_peer(connection, memoryview(frame)[4:], controller_listener="CONTROLLER", authorizer=authorizer)
 

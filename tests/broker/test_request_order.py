@@ -64,8 +64,8 @@ class Client:
     def respond(self, slot: ResponseSlot) -> None:
         slot.complete([b""])
         self.connection.touched = True
-        if self.order.can_go_on([self.connection]):
-            self.order.go_on(0, 0)
+        if self.order.can_resume([self.connection]):
+            self.order.resume(0, 0)
 
 
 def test_requests_wait_only_for_writes() -> None:
@@ -87,7 +87,7 @@ def test_writes_wait_for_each_other() -> None:
     assert client.begun == ["first", "second"]
     client.respond(second)
     assert client.begun == ["first", "second", "read"]
-    assert not client.order.can_go_on([client.connection])
+    assert not client.order.can_resume([client.connection])
 
 
 def test_describe_and_list_apis_count_as_reads() -> None:

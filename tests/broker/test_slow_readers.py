@@ -58,13 +58,13 @@ def test_simultaneous_responses_share_one_limit(node: OneNode) -> None:
     for number in range(100):
         frame = memoryview(bytearray(encode_request(1, 4, number, "x", fetch_request(offset=20, max_wait_ms=60_000))[4:]))
         node.node.frame_received(connection, frame, node.now_ms)
-    assert connection.owed_bytes == 100 * len(frame)
+    assert connection.pending_request_bytes == 100 * len(frame)
     produce_values(node, "t", BATCH)
     sent = node.frames(connection)
     assert sum(map(len, sent)) < 2_000
     node.run(60_000)
     assert len(sent) + len(node.frames(connection)) == 100
-    assert connection.owed_bytes == 0
+    assert connection.pending_request_bytes == 0
 
 
 def test_oversized_request_closes_its_connection(node: OneNode) -> None:

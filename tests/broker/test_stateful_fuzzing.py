@@ -25,7 +25,7 @@ SUBJECTS = {
         WriteTxnMarkers DescribeProducers DescribeTransactions ListTransactions OffsetFetch DeleteRecords DeleteGroups""",
     "groups": """ConsumerGroupHeartbeat ConsumerGroupHeartbeat ConsumerGroupHeartbeat JoinGroup JoinGroup SyncGroup Heartbeat LeaveGroup
         OffsetCommit OffsetFetch OffsetDelete DescribeGroups ConsumerGroupDescribe ListGroups DeleteGroups CreatePartitions""",
-    "share groups": """ShareGroupHeartbeat ShareFetch ShareFetch ShareFetch ShareAcknowledge Produce Produce ShareGroupDescribe DeleteRecords
+    "share": """ShareGroupHeartbeat ShareFetch ShareFetch ShareFetch ShareAcknowledge Produce Produce ShareGroupDescribe DeleteRecords
         DescribeShareGroupOffsets AlterShareGroupOffsets DeleteShareGroupOffsets DeleteGroups IncrementalAlterConfigs""",
     "share state": """InitializeShareGroupState ReadShareGroupState WriteShareGroupState DeleteShareGroupState
         ReadShareGroupStateSummary ShareGroupHeartbeat ShareFetch ShareFetch Produce DescribeShareGroupOffsets""",

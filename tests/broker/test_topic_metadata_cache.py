@@ -21,9 +21,9 @@ def test_unchanged_topic_is_served_from_the_cache() -> None:
     first = described(node)
     assert [each.partition_index for each in first.partitions] == list(range(MIN_CACHED_PARTITIONS))
     assert described(node) == first
-    (kept,) = node.node.components.services.described_topics._cache.values()
+    (kept,) = node.node.components.services.topic_metadata_cache._cache.values()
     described(node)
-    assert [kept] == list(node.node.components.services.described_topics._cache.values())
+    assert [kept] == list(node.node.components.services.topic_metadata_cache._cache.values())
 
 
 def test_cached_description_is_encoded_for_each_version() -> None:

@@ -9,7 +9,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.broker.quorum.control_frames import ControlRequest, Forward, ForwardReply
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
-from raftkafka.broker.quorum.voter_auto_join import RETRY_MS, OwnVote, OwnVoteSettings
+from raftkafka.broker.quorum.voter_auto_join import RETRY_MS, AutoJoinSettings, VoterAutoJoin
 from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
@@ -49,8 +49,8 @@ class Controller:
         self.sent: list[tuple[int, Forward]] = []
         self.channel = ControllerChannel(send=self._send)
         self.channel.controller_changed(LEADER)
-        settings = OwnVoteSettings(node_id=OWN, directory_id=OWN_DIRECTORY, cluster_id="c", endpoints=HERE, joins=joins)
-        self.own_vote = OwnVote(settings, self.raft, self.channel, lambda event: None)
+        settings = AutoJoinSettings(node_id=OWN, directory_id=OWN_DIRECTORY, cluster_id="c", endpoints=HERE, joins=joins)
+        self.voter_auto_join = VoterAutoJoin(settings, self.raft, self.channel, lambda event: None)
 
     def _send(self, to: NodeId, correlation_id: int, request: ControlRequest) -> bool:
         assert isinstance(request, Forward)
@@ -75,8 +75,8 @@ class Controller:
 
     def sent_requests(self, now_ms: int = 0) -> list[Any]:
         """Notifies the component of a change, and returns the requests that it has sent."""
-        self.own_vote.news(now_ms)
-        self.own_vote.tick(now_ms)
+        self.voter_auto_join.quorum_changed(now_ms)
+        self.voter_auto_join.tick(now_ms)
         return [read_message(REQUESTS[each.api_key], each.api_version, each.body)[0] for _, each in self.sent]
 
     def respond(self, error_code: int = 0) -> None:
@@ -99,10 +99,10 @@ def test_one_request_is_in_flight_and_is_retried_after_an_error() -> None:
     controller = Controller()
     controller.replicate(LEADER_ALONE)
     assert len(controller.sent_requests(100)) == 1
-    controller.own_vote.tick(100 + RETRY_MS)
+    controller.voter_auto_join.tick(100 + RETRY_MS)
     assert len(controller.sent) == 1
     controller.respond(error_code=7)
-    controller.own_vote.tick(100 + RETRY_MS + RETRY_MS)
+    controller.voter_auto_join.tick(100 + RETRY_MS + RETRY_MS)
     assert len(controller.sent) == 1
 
 
@@ -126,14 +126,14 @@ def test_no_request_before_catching_up_or_during_a_voter_change() -> None:
     other = Controller()
     other.replicate(LEADER_ALONE, {**LEADER_ALONE, OWN: Voter(directory_id=OTHER_DIRECTORY)}, committed=1)
     assert other.sent_requests() == []
-    assert other.own_vote.next_deadline_ms() < NEVER_MS
+    assert other.voter_auto_join.next_deadline_ms() < NEVER_MS
 
 
 def test_no_request_without_auto_join() -> None:
     controller = Controller(joins=False)
     controller.replicate(LEADER_ALONE)
     assert controller.sent_requests() == []
-    assert controller.own_vote.next_deadline_ms() == NEVER_MS
+    assert controller.voter_auto_join.next_deadline_ms() == NEVER_MS
 
 
 def test_no_request_in_a_static_quorum() -> None:
@@ -144,7 +144,7 @@ def test_no_request_in_a_static_quorum() -> None:
         0,
     )
     assert controller.sent_requests() == []
-    assert controller.own_vote.next_deadline_ms() == NEVER_MS
+    assert controller.voter_auto_join.next_deadline_ms() == NEVER_MS
 
 
 def test_removed_voter_does_not_rejoin_until_it_restarts() -> None:
@@ -154,7 +154,7 @@ def test_removed_voter_does_not_rejoin_until_it_restarts() -> None:
     assert controller.sent_requests() == []
     controller.replicate(LEADER_ALONE)
     assert controller.sent_requests(200) == []
-    assert controller.own_vote.next_deadline_ms() == NEVER_MS
+    assert controller.voter_auto_join.next_deadline_ms() == NEVER_MS
 
 
 def test_voter_updates_its_endpoints_and_directory_id() -> None:

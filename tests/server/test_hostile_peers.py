@@ -201,7 +201,7 @@ def identify(connection: Connection, frame: memoryview) -> NodeId | NotAPeer:
 
 @pytest.mark.parametrize("by_descriptors", [True, False])
 async def test_clients_up_to_the_limit_do_not_keep_other_nodes_out(tmp_path: Path, by_descriptors: bool) -> None:
-    door = FakeDoor(Admission() if by_descriptors else Admission("max.connections reached", only_nodes=True))
+    door = FakeDoor(Admission() if by_descriptors else Admission("max.connections reached", allows_nodes=True))
     limits = {"max_connections": 1 if by_descriptors else 1_000, "trial_ms": 100}
     async with served(tmp_path, door=door, identify=identify, **limits) as server:
         first, silent, client, node = [await server.connect() for _ in range(4)]
@@ -244,7 +244,7 @@ async def test_an_unauthorized_claim_to_be_a_node_does_not_get_past_a_limit(tmp_
 
 
 async def test_nodes_do_not_use_up_the_connections_of_their_address(tmp_path: Path) -> None:
-    door = FakeDoor(Admission("max.connections.per.ip reached", only_nodes=True))
+    door = FakeDoor(Admission("max.connections.per.ip reached", allows_nodes=True))
     async with served(tmp_path, door=door, identify=identify) as server:
         node = await server.connect()
         assert await node.ask(b"e") == b"e"
@@ -258,7 +258,7 @@ async def test_nodes_do_not_use_up_the_connections_of_their_address(tmp_path: Pa
 
 
 async def test_beyond_the_connection_rate_a_client_is_closed_after_the_wait_and_a_node_is_served(tmp_path: Path) -> None:
-    door = FakeDoor(Admission("too fast", only_nodes=True, close_after_ms=200))
+    door = FakeDoor(Admission("too fast", allows_nodes=True, close_after_ms=200))
     async with served(tmp_path, door=door, identify=identify, trial_ms=60_000) as server:
         first = await server.connect()
         assert await first.ask(b"e client") == b"e client"

@@ -8,7 +8,7 @@ from raftkafka.coordinator.records import BatchProducer
 from raftkafka.replication.replica_manager import ReplicaManager
 
 
-class GroupLog:
+class ReplicaCoordinatorLog:
     """Implements `CoordinatorLog` on top of the replica manager. The node keeps `topic_id` and `wall_offset_ms` up to date."""
 
     def __init__(self, replicas: ReplicaManager) -> None:

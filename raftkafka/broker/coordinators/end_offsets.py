@@ -8,7 +8,7 @@ from typing import Protocol
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
-from raftkafka.broker.network.inter_broker_client import PeerRequests
+from raftkafka.broker.network.inter_broker_client import InterBrokerClient
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic
@@ -26,7 +26,7 @@ class EndOffsetServices(Protocol):
 
 def fetch_end_offsets(
     services: EndOffsetServices,
-    peers: PeerRequests,
+    peers: InterBrokerClient,
     keys: Sequence[PartitionKey],
     done: Callable[[Mapping[PartitionKey, int]], None],
     *,
@@ -66,4 +66,4 @@ def fetch_end_offsets(
             requested = ListOffsetsPartition(partition_index=number, timestamp=LATEST)
             topics.setdefault(services.image.topics.by_id[topic_id].name, []).append(requested)
         request = ListOffsetsRequest(topics=[ListOffsetsTopic(name=name, partitions=partitions) for name, partitions in topics.items()])
-        peers.ask(leader, ApiKey.LIST_OFFSETS, request, on_response, deadline_ms=deadline_ms)
+        peers.send(leader, ApiKey.LIST_OFFSETS, request, on_response, deadline_ms=deadline_ms)

@@ -156,7 +156,7 @@ class HangingTransactions:
         if node_id == self._components.services.node_id:
             self._components.transactions.find_owners(request, done, instant)
         else:
-            self._components.peers.ask(node_id, ApiKey.FIND_TRANSACTION_OWNERS, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._components.peers.send(node_id, ApiKey.FIND_TRANSACTION_OWNERS, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     def _on_response(self, check: _Check, node_id: NodeId, response: FindTransactionOwnersResponse | None, instant: Instant) -> None:
         check.outstanding -= 1

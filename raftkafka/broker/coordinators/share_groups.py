@@ -19,11 +19,11 @@ from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.slices import Slices
-from raftkafka.broker.coordinators.coordinator_log import GroupLog
+from raftkafka.broker.coordinators.coordinator_log import ReplicaCoordinatorLog
 from raftkafka.broker.coordinators.end_offsets import EndOffsetServices, fetch_end_offsets
 from raftkafka.broker.coordinators.group_configs import EffectiveGroupSettings, share_settings
 from raftkafka.broker.effects import NodeEffect
-from raftkafka.broker.network.inter_broker_client import PeerRequests
+from raftkafka.broker.network.inter_broker_client import InterBrokerClient
 from raftkafka.broker.requests.auto_topic_creation import TopicCreationServices, create_topics
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, ResultsCallback, ShareKey, ShareStateRequests, ShareStateResult, StateApi
@@ -51,7 +51,7 @@ class ShareGroups:
         self,
         services: ShareServices,
         *,
-        peers: PeerRequests,
+        peers: InterBrokerClient,
         scheduler: Slices,
         session_lost: Callable[[int], bool],
         session_expired: Callable[[int], bool],
@@ -63,7 +63,7 @@ class ShareGroups:
         self._session_lost = session_lost
         self._session_expired = session_expired
         self._emit = emit
-        self.log = GroupLog(services.replicas)
+        self.log = ReplicaCoordinatorLog(services.replicas)
         """The partitions of `__share_group_state` that this broker leads."""
         self._leader: ShareLeader | None = None
         self._coordinator: ShareCoordinator | None = None
@@ -73,12 +73,12 @@ class ShareGroups:
     def leader(self) -> ShareLeader:
         """The component that serves the fetches and acknowledgements of share consumers."""
         if self._leader is None:
-            from raftkafka.broker.coordinators.share_log_reader import ReplicasAsSharedLog
+            from raftkafka.broker.coordinators.share_log_reader import ShareLogReader
             from raftkafka.share.leader import ShareLeader
 
             services = self._services
             self._leader = ShareLeader(
-                log=ReplicasAsSharedLog(services.replicas),
+                log=ShareLogReader(services.replicas),
                 send_state_requests=self.ask,
                 settings=EffectiveGroupSettings(share_settings, lambda: services.config, lambda: services.image),
                 session_limit=lambda: services.config.group_share_max_share_sessions,
@@ -175,69 +175,69 @@ class ShareGroups:
 
     # --- share state requests
 
-    def ask(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: ResultsCallback) -> None:
+    def ask(self, api: StateApi, group_id: str, requests: ShareStateRequests, on_result: ResultsCallback) -> None:
         """Sends a share state request to the coordinators of the given partitions. See `coordinator.share_states`."""
-        self._local.append(lambda instant: self._ask_now(api, group_id, questions, answered, instant))
+        self._local.append(lambda instant: self._send_now(api, group_id, requests, on_result, instant))
 
-    def _ask_now(self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: ResultsCallback, instant: Instant) -> None:
+    def _send_now(self, api: StateApi, group_id: str, requests: ShareStateRequests, on_result: ResultsCallback, instant: Instant) -> None:
         if not self._partition_count():
-            self._create_topic(api, group_id, questions, answered, instant)
+            self._create_topic(api, group_id, requests, on_result, instant)
             return
         topic = self._services.image.topics.by_name[SHARE_STATE_TOPIC]
         by_leader: dict[NodeId, list[PartitionKey]] = {}
-        for key in questions:
+        for key in requests:
             number = partition_for(str(ShareKey(group_id, key)), len(topic.partitions))
             by_leader.setdefault(topic.partitions[number].leader, []).append(key)
-        answers: dict[PartitionKey, ShareStateResult] = {}
+        results: dict[PartitionKey, ShareStateResult] = {}
 
         def collect(some: Mapping[PartitionKey, ShareStateResult], later: Instant) -> None:
-            answers.update(some)
-            if len(answers) == len(questions):
-                answered(answers, later)
+            results.update(some)
+            if len(results) == len(requests):
+                on_result(results, later)
 
         for leader, keys in by_leader.items():
-            self._ask_node(leader, api, group_id, {key: questions[key] for key in keys}, collect, instant)
+            self._send_to_node(leader, api, group_id, {key: requests[key] for key in keys}, collect, instant)
 
     def _create_topic(
-        self, api: StateApi, group_id: str, questions: ShareStateRequests, answered: ResultsCallback, instant: Instant
+        self, api: StateApi, group_id: str, requests: ShareStateRequests, on_result: ResultsCallback, instant: Instant
     ) -> None:
         """Creates `__share_group_state` when the first share group of the cluster needs it, then retries the request."""
 
         def created(errors: dict[str, ApiError]) -> None:
             if self._partition_count():
-                self.ask(api, group_id, questions, answered)
+                self.ask(api, group_id, requests, on_result)
                 return
             failure = errors.get(SHARE_STATE_TOPIC)
             answer = _not_available(f"{SHARE_STATE_TOPIC} is being created" if failure is None else failure.message)
-            self._local.append(partial(answered, dict.fromkeys(questions, answer)))
+            self._local.append(partial(on_result, dict.fromkeys(requests, answer)))
 
         create_topics(self._services, [SHARE_STATE_TOPIC], created, now_ms=instant.now_ms)
 
-    def _ask_node(
+    def _send_to_node(
         self,
         leader: NodeId,
         api: StateApi,
         group_id: str,
-        questions: ShareStateRequests,
+        requests: ShareStateRequests,
         done: ResultsCallback,
         instant: Instant,
     ) -> None:
         if leader == NO_NODE:
-            done(dict.fromkeys(questions, _not_available("the share coordinator's partition has no leader now")), instant)
+            done(dict.fromkeys(requests, _not_available("the share coordinator's partition has no leader now")), instant)
         elif leader == self._services.node_id:
 
-            def told(answers: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
-                self._local.append(partial(done, answers))
+            def defer_result(results: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
+                self._local.append(partial(done, results))
 
-            self.coordinator.handle_request(api, group_id, questions, told, instant)
+            self.coordinator.handle_request(api, group_id, requests, defer_result, instant)
         else:
-            from raftkafka.broker.coordinators.share_state_messages import answers_in, request_of
+            from raftkafka.broker.coordinators.share_state_messages import request_of, results_in
 
-            def answered(response: object | None) -> None:
-                lost = dict.fromkeys(questions, _not_available("the share coordinator did not respond"))
-                self._local.append(partial(done, lost if response is None else {**lost, **answers_in(response)}))
+            def on_response(response: object | None) -> None:
+                lost = dict.fromkeys(requests, _not_available("the share coordinator did not respond"))
+                self._local.append(partial(done, lost if response is None else {**lost, **results_in(response)}))
 
-            self._peers.ask(leader, api, request_of(api, group_id, questions), answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._peers.send(leader, api, request_of(api, group_id, requests), on_response, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     # --- end offset requests
 

@@ -15,7 +15,7 @@ from raftkafka.share.log import ReadableRange
 from raftkafka.storage.index import AbortedTransaction
 
 
-class ReplicasAsSharedLog:
+class ShareLogReader:
     """Implements `share.log.SharedLog` on the replica manager."""
 
     def __init__(self, replicas: ReplicaManager) -> None:

@@ -40,38 +40,38 @@ _TOPICS: Mapping[StateApi, tuple[Any, type[Any], type[Any]]] = {
 }
 """The module of each API, and its topic classes for requests and for responses."""
 
-Answers = Mapping[PartitionKey, ShareStateResult]
+Results = Mapping[PartitionKey, ShareStateResult]
 
 
-def request_of(api: StateApi, group_id: str, questions: ShareStateRequests) -> Any:
+def request_of(api: StateApi, group_id: str, requests: ShareStateRequests) -> Any:
     """Builds the request message of an API."""
     module, topic_class, _ = _TOPICS[api]
-    return APIS[api].request(group_id=group_id, topics=_grouped(questions, topic_class, _writer(module.PartitionData, module)))
+    return APIS[api].request(group_id=group_id, topics=_grouped(requests, topic_class, _writer(module.PartitionData, module)))
 
 
-def response_of(api: StateApi, answers: Answers) -> Any:
+def response_of(api: StateApi, results: Results) -> Any:
     """Builds the response message of an API."""
     module, _, topic_class = _TOPICS[api]
-    return APIS[api].response(results=_grouped(answers, topic_class, _writer(module.PartitionResult, module)))
+    return APIS[api].response(results=_grouped(results, topic_class, _writer(module.PartitionResult, module)))
 
 
-def questions_in(request: Any) -> dict[PartitionKey, ShareStateRequest]:
+def requests_in(request: Any) -> dict[PartitionKey, ShareStateRequest]:
     """Extracts the per-partition requests from a request message."""
     return {key: ShareStateRequest(**_fields(partition, ShareStateRequest)) for key, partition in _partitions(request.topics)}
 
 
-def asked_for(request: Any) -> list[PartitionKey]:
+def requested_partitions(request: Any) -> list[PartitionKey]:
     """Returns the partitions of a request message without decoding their other fields."""
     return [key for key, _ in _partitions(request.topics)]
 
 
-def answers_in(response: Any) -> dict[PartitionKey, ShareStateResult]:
+def results_in(response: Any) -> dict[PartitionKey, ShareStateResult]:
     """Extracts the per-partition results from a response message."""
-    answers = {}
+    results = {}
     for key, partition in _partitions(response.results):
         fields = _fields(partition, ShareStateResult)
-        answers[key] = ShareStateResult(**{**fields, "error_code": ErrorCode(partition.error_code)})
-    return answers
+        results[key] = ShareStateResult(**{**fields, "error_code": ErrorCode(partition.error_code)})
+    return results
 
 
 def _writer(cls: type[Any], module: Any) -> Callable[[int, Any], Any]:

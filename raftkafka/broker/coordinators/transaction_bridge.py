@@ -37,18 +37,18 @@ TIMEOUT_MS = 5_000
 """The timeout of a request to another broker. A crashed broker is detected much sooner."""
 
 
-class TransactionFlow:
+class TransactionBridge:
     """Delivers the coordinator's markers to partition leaders, and their verification requests to the coordinator."""
 
     def __init__(self, components: Components) -> None:
         self._components = components
         self._local: deque[Callable[[Instant], None]] = deque()
         self._instant = Instant(0, 0)
-        components.replicas.transactional.ask = components.groups.send_verification = self._ask
+        components.replicas.transactional.ask = components.groups.send_verification = self._request_verification
         self.hanging = HangingTransactions(components, self._local.append)
 
     @property
-    def has_questions(self) -> bool:
+    def has_local_requests(self) -> bool:
         """Whether local requests are waiting for `process_pending`."""
         return bool(self._local)
 
@@ -78,86 +78,93 @@ class TransactionFlow:
     # Markers
 
     def _send(self, batch: MarkerBatch, instant: Instant) -> None:
-        answered = partial(self._components.transactions.on_markers_response, batch)
+        on_result = partial(self._components.transactions.on_markers_response, batch)
         request = batch.request()
         if batch.node_id == self._components.services.node_id:
 
             def written(response: WriteTxnMarkersResponse) -> None:
                 # deferred, because this runs during a follower's fetch, which does not wake the coordinator
-                self._local.append(lambda _: answered(response))
+                self._local.append(lambda _: on_result(response))
 
             self._local.append(lambda now: write_markers(self._components.services, request, written, instant=now))
         else:
-            self._components.peers.ask(batch.node_id, ApiKey.WRITE_TXN_MARKERS, request, answered, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._components.peers.send(
+                batch.node_id, ApiKey.WRITE_TXN_MARKERS, request, on_result, deadline_ms=instant.now_ms + TIMEOUT_MS
+            )
 
     # Verification requests
 
-    def _ask(self, question: VerificationRequest, answered: ResultsCallback) -> None:
+    def _request_verification(self, verification: VerificationRequest, on_result: ResultsCallback) -> None:
         """Sends a request to the coordinator of a transaction. See `coordinator.verification`."""
-        self._local.append(lambda instant: self._ask_now(question, answered, instant))
+        self._local.append(lambda instant: self._send_now(verification, on_result, instant))
 
-    def _ask_now(self, question: VerificationRequest, answered: ResultsCallback, instant: Instant) -> None:
+    def _send_now(self, verification: VerificationRequest, on_result: ResultsCallback, instant: Instant) -> None:
         services = self._components.services
         topic = services.image.topics.by_name.get(TRANSACTIONS_TOPIC)
         leader = NO_NODE
         if topic is not None:
-            leader = topic.partitions[partition_for(question.transactional_id, len(topic.partitions))].leader
+            leader = topic.partitions[partition_for(verification.transactional_id, len(topic.partitions))].leader
         if leader == NO_NODE:
-            answered(dict.fromkeys(question.partitions, ErrorCode.COORDINATOR_NOT_AVAILABLE), instant)
+            on_result(dict.fromkeys(verification.partitions, ErrorCode.COORDINATOR_NOT_AVAILABLE), instant)
         elif leader == services.node_id:
-            self._ask_here(question, answered, instant)
+            self._verify_locally(verification, on_result, instant)
         else:
-            request = AddPartitionsToTxnRequest(transactions=[_transaction(question)])
+            request = AddPartitionsToTxnRequest(transactions=[_transaction(verification)])
 
             def done(response: AddPartitionsToTxnResponse | None) -> None:
-                answered(_codes(question, response), self._instant)
+                on_result(_codes(verification, response), self._instant)
 
-            self._components.peers.ask(leader, ApiKey.ADD_PARTITIONS_TO_TXN, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            self._components.peers.send(leader, ApiKey.ADD_PARTITIONS_TO_TXN, request, done, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
-    def _ask_here(self, question: VerificationRequest, answered: ResultsCallback, instant: Instant) -> None:
+    def _verify_locally(self, verification: VerificationRequest, on_result: ResultsCallback, instant: Instant) -> None:
         """Passes a request to the transaction coordinator on this node."""
         transactions = self._components.transactions
-        producer = Producer(question.producer_id, question.producer_epoch)
+        producer = Producer(verification.producer_id, verification.producer_epoch)
 
-        def told(codes: Mapping[TopicPartition, ErrorCode]) -> None:
-            self._local.append(lambda now: answered(codes, now))
+        def defer_result(codes: Mapping[TopicPartition, ErrorCode]) -> None:
+            self._local.append(lambda now: on_result(codes, now))
 
-        if question.adds:
+        if verification.adds:
             transactions.add_partitions(
-                question.transactional_id,
+                verification.transactional_id,
                 producer,
-                question.partitions,
+                verification.partitions,
                 client_version=TRANSACTION_VERSION_2,
-                done=lambda code: told(dict.fromkeys(question.partitions, code)),
+                done=lambda code: defer_result(dict.fromkeys(verification.partitions, code)),
                 now_ms=instant.now_ms,
                 wall_ms=instant.wall_ms,
             )
         else:
             transactions.verify_partitions(
-                question.transactional_id, producer, question.partitions, done=told, now_ms=instant.now_ms, wall_ms=instant.wall_ms
+                verification.transactional_id,
+                producer,
+                verification.partitions,
+                done=defer_result,
+                now_ms=instant.now_ms,
+                wall_ms=instant.wall_ms,
             )
 
 
-def _transaction(question: VerificationRequest) -> AddPartitionsToTxnTransaction:
+def _transaction(verification: VerificationRequest) -> AddPartitionsToTxnTransaction:
     topics: dict[str, list[int]] = {}
-    for partition in question.partitions:
+    for partition in verification.partitions:
         topics.setdefault(partition.topic, []).append(partition.partition)
     return AddPartitionsToTxnTransaction(
-        transactional_id=question.transactional_id,
-        producer_id=question.producer_id,
-        producer_epoch=question.producer_epoch,
-        verify_only=not question.adds,
+        transactional_id=verification.transactional_id,
+        producer_id=verification.producer_id,
+        producer_epoch=verification.producer_epoch,
+        verify_only=not verification.adds,
         topics=[AddPartitionsToTxnTopic(name=name, partitions=partitions) for name, partitions in topics.items()],
     )
 
 
-def _codes(question: VerificationRequest, response: AddPartitionsToTxnResponse | None) -> dict[TopicPartition, ErrorCode]:
+def _codes(verification: VerificationRequest, response: AddPartitionsToTxnResponse | None) -> dict[TopicPartition, ErrorCode]:
     """Returns the error code of each requested partition."""
-    codes = dict.fromkeys(question.partitions, ErrorCode.NETWORK_EXCEPTION)
+    codes = dict.fromkeys(verification.partitions, ErrorCode.NETWORK_EXCEPTION)
     if response is None:
         return codes
     if response.error_code:
-        return dict.fromkeys(question.partitions, ErrorCode(response.error_code))
+        return dict.fromkeys(verification.partitions, ErrorCode(response.error_code))
     for transaction in response.results_by_transaction:
         for topic in transaction.topic_results:
             for partition in topic.results_by_partition:

@@ -66,7 +66,7 @@ def _locate(services: Services, topic_name: str, key: str, listener: str) -> Coo
     if topic is None:
         raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, f"{topic_name} is being created")
     leader = topic.partitions[partition_for(key, len(topic.partitions))].leader
-    if leader == services.node_id and services.channel.is_cut_off:
+    if leader == services.node_id and services.channel.is_isolated:
         raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "this broker is isolated from the controller and may be replaced")
     address = services.endpoint(leader, listener) if leader != NO_NODE else None
     if address is None:

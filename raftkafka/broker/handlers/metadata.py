@@ -185,7 +185,9 @@ def _topic(services: Services, topic: TopicImage, reachable: set[int], version: 
     if services.replicas.has_lost_session:  # not cached, because the result then depends on the time
         partitions = list(describe())
     else:
-        partitions = services.described_topics.partitions(topic, services.image.brokers, reachable, is_old=version < 6, describe=describe)
+        partitions = services.topic_metadata_cache.partitions(
+            topic, services.image.brokers, reachable, is_old=version < 6, describe=describe
+        )
     return MetadataResponseTopic(name=topic.name, topic_id=topic.topic_id, is_internal=is_internal(topic.name), partitions=partitions)
 
 

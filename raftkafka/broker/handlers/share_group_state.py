@@ -12,7 +12,7 @@ from typing import Any
 
 from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.broker.coordinators.share_state_messages import asked_for, questions_in, response_of
+from raftkafka.broker.coordinators.share_state_messages import requested_partitions, requests_in, response_of
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.handlers.share_group_heartbeat import require_share_groups
 from raftkafka.broker.requests.context import RequestContext
@@ -29,18 +29,18 @@ def handle(services: Services, request: Any, context: RequestContext, respond: R
     require_share_groups(services)
     api = StateApi(context.api_key)
     try:
-        questions = questions_in(request)
+        requests = requests_in(request)
     except DecodeError as error:
         raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
 
-    def on_response(answers: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
-        respond(response_of(api, answers))
+    def on_response(results: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
+        respond(response_of(api, results))
 
-    services.share.coordinator.handle_request(api, request.group_id, questions, respond.later(on_response), context.instant)
+    services.share.coordinator.handle_request(api, request.group_id, requests, respond.later(on_response), context.instant)
 
 
 def error_response(request: Any, error: ApiError, version: int) -> Any:
     """Builds a response with this error for every share-partition."""
     api = next(StateApi(key) for key in API_KEYS if APIS[key].request is type(request))
     failure = ShareStateResult(error_code=error.code, error_message=error.message or None)
-    return response_of(api, dict.fromkeys(asked_for(request), failure))
+    return response_of(api, dict.fromkeys(requested_partitions(request), failure))

@@ -23,9 +23,9 @@ class NodeCounts:
     commits: CommitTimes = attrs.field(factory=CommitTimes)
     flushes: Counter[int] = attrs.field(factory=Counter)
     """The fsyncs of log files, counted by duration in ms."""
-    waits_for_controller: Counter[int] = attrs.field(factory=Counter)
+    controller_queue_times: Counter[int] = attrs.field(factory=Counter)
     """The requests to this controller, counted by how many ms of the event loop turn passed before it started processing them."""
-    decisions: Counter[int] = attrs.field(factory=Counter)
+    controller_processing_times: Counter[int] = attrs.field(factory=Counter)
     """The requests to this controller, counted by processing time in ms."""
     open_connections: Counter[str] = attrs.field(factory=Counter)
     """The number of open connections on each listener."""

@@ -136,8 +136,12 @@ def controller_page(components: Components, now_ms: int) -> Chunks:
     text = "Leader elections from the eligible leader replicas (ELR)."
     yield from counter(f"{prefix}_electionfromeligibleleaderreplicas", text, [("", elections.from_eligible)])
     for name, text, times in (
-        ("eventqueuetimems", "Recent time in ms that a request waited for the controller.", components.counts.waits_for_controller),
-        ("eventqueueprocessingtimems", "Recent time in ms that the controller spent on a request.", components.counts.decisions),
+        ("eventqueuetimems", "Recent time in ms that a request waited for the controller.", components.counts.controller_queue_times),
+        (
+            "eventqueueprocessingtimems",
+            "Recent time in ms that the controller spent on a request.",
+            components.counts.controller_processing_times,
+        ),
     ):
         recent = components.counts.history.growth(name, times, started_ms=components.counts.started_ms, now_ms=now_ms).counts
         yield from histogram(f"controller_controllereventmanager_{name}", text, {"": recent}, {"": times.total()})

@@ -72,7 +72,7 @@ class RequestCounts:
         """The responses with at least one error code, by API key."""
         self._clock_ms = clock_ms
 
-    def leave(self, connections: Iterable[Connection], now_ms: int) -> None:
+    def count_responses(self, connections: Iterable[Connection], now_ms: int) -> None:
         """Counts the responses that these connections send at the end of the turn that began at `now_ms`."""
         worked_ms = 0 if self._clock_ms is None else self._clock_ms() - now_ms
         if worked_ms >> KEPT_BITS:

@@ -23,7 +23,7 @@ import attrs
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import Observed, observed
-from raftkafka.broker.network.authentication_state import MIN_REAUTH_MS, Login
+from raftkafka.broker.network.authentication_state import MIN_REAUTH_MS, SaslState
 from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
@@ -65,7 +65,7 @@ class _Deferral:
     expires_ms: int
 
 
-class Logins:
+class Authenticator:
     """Authenticates the connections of a node. `settings` holds the SASL config of each SASL listener, by name."""
 
     def __init__(
@@ -105,33 +105,33 @@ class Logins:
         settings = self.settings.get(connection.listener)
         if settings is not None:
             token_keys = self.token_keys[connection.listener]
-            connection.login = Login(settings, token_keys, of_nodes=connection.listener == self._controller_listener)
+            connection.sasl = SaslState(settings, token_keys, is_controller_listener=connection.listener == self._controller_listener)
 
-    def check(self, login: Login, frame: memoryview) -> None:
+    def check(self, sasl: SaslState, frame: memoryview) -> None:
         """Raises `PeerError` if a frame is not allowed before authentication. This runs before the frame is stored, copied or parsed."""
-        if login.principal or (login.raw and login.exchange is not None):
+        if sasl.principal or (sasl.raw and sasl.exchange is not None):
             return
         key = int.from_bytes(frame[:2], "big")
         if len(frame) > self.max_bytes:
             raise PeerError(f"{len(frame)} bytes before authentication; sasl.server.max.receive.size allows {self.max_bytes}")
-        allowed = _SASL_KEYS if login.of_nodes or login.exchange is not None else (*_SASL_KEYS, ApiKey.API_VERSIONS)
+        allowed = _SASL_KEYS if sasl.is_controller_listener or sasl.exchange is not None else (*_SASL_KEYS, ApiKey.API_VERSIONS)
         if key not in allowed:
             raise PeerError(f"the client sent API {key} before authenticating; set security.protocol=SASL_PLAINTEXT or SASL_SSL")
 
-    def take(self, connection: Connection, login: Login, frame: memoryview, now_ms: int, wall_ms: int) -> bool:
+    def take(self, connection: Connection, sasl: SaslState, frame: memoryview, now_ms: int, wall_ms: int) -> bool:
         """Processes a frame if it is part of the SASL exchange, and returns whether it was. Raises `DecodeError` or `PeerError`."""
-        self.check(login, frame)
+        self.check(sasl, frame)
         if connection in self._deferrals:
             raise PeerError("the client sent a request before the response to its SaslAuthenticate request")
-        if login.raw and login.exchange is not None:
-            self._token(connection, login, _RAW, bytes(frame), now_ms, wall_ms)
+        if sasl.raw and sasl.exchange is not None:
+            self._token(connection, sasl, _RAW, bytes(frame), now_ms, wall_ms)
             return True
         key = int.from_bytes(frame[:2], "big")
-        if login.principal:
-            if login.of_nodes:
+        if sasl.principal:
+            if sasl.is_controller_listener:
                 return False
             if key not in _SASL_KEYS:
-                if now_ms >= login.ends_ms:
+                if now_ms >= sasl.ends_ms:
                     raise PeerError("the client's SASL session has expired without re-authentication")
                 return False
         elif key == ApiKey.API_VERSIONS:
@@ -141,12 +141,12 @@ class Logins:
             raise DecodeError(f"version {header.api_version} of {APIS[key].name} is not supported")
         request = read_request_body(header, frame, offset)
         if key == ApiKey.SASL_HANDSHAKE:
-            self._handshake(connection, login, header, request.mechanism, now_ms)
-        elif login.exchange is None:
+            self._handshake(connection, sasl, header, request.mechanism, now_ms)
+        elif sasl.exchange is None:
             rejected = SaslAuthenticateResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, error_message="send SaslHandshake first")
             self._respond(connection, header, rejected, now_ms)
         else:
-            self._token(connection, login, header, bytes(request.auth_bytes), now_ms, wall_ms)
+            self._token(connection, sasl, header, bytes(request.auth_bytes), now_ms, wall_ms)
         return True
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
@@ -170,46 +170,46 @@ class Logins:
             if not (connection.closed or deferral.is_ready() or now_ms >= deferral.expires_ms):
                 continue
             del self._deferrals[connection]
-            if connection.closed or connection.login is None:
+            if connection.closed or connection.sasl is None:
                 continue
             try:
                 if not deferral.is_ready():
                     raise PeerError(f"the client's token could not be checked within {MAX_DEFERRAL_MS} ms: {deferral.reason}")
-                self._token(connection, connection.login, deferral.header, deferral.token, now_ms, wall_ms)
+                self._token(connection, connection.sasl, deferral.header, deferral.token, now_ms, wall_ms)
             except PeerError as error:
                 self._close(connection, str(error))
             except Exception as error:  # as in a request handler, a bug closes only this connection
                 self._close(connection, f"authentication failed unexpectedly: {error!r}")
         self._poll_ms = now_ms + DEFERRAL_POLL_MS if self._deferrals else NEVER_MS
 
-    def _handshake(self, connection: Connection, login: Login, header: RequestHeader, mechanism: str, now_ms: int) -> None:
-        enabled = list(login.settings.mechanisms)
-        if login.principal and now_ms < login.begun_ms + MIN_REAUTH_MS:
+    def _handshake(self, connection: Connection, sasl: SaslState, header: RequestHeader, mechanism: str, now_ms: int) -> None:
+        enabled = list(sasl.settings.mechanisms)
+        if sasl.principal and now_ms < sasl.begun_ms + MIN_REAUTH_MS:
             self._respond(connection, header, SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE, mechanisms=enabled), now_ms)
             return
-        if login.principal and mechanism != login.mechanism:
-            raise PeerError(f"the client authenticated with {login.mechanism} and cannot re-authenticate with {mechanism}")
+        if sasl.principal and mechanism != sasl.mechanism:
+            raise PeerError(f"the client authenticated with {sasl.mechanism} and cannot re-authenticate with {mechanism}")
         if mechanism not in enabled:
             rejected = SaslHandshakeResponse(error_code=ErrorCode.UNSUPPORTED_SASL_MECHANISM, mechanisms=enabled)
             self._reject(connection, header, rejected, f"the mechanism {mechanism!r} is not enabled", now_ms)
             return
-        login.mechanism, login.raw, login.begun_ms = mechanism, header.api_version == 0, now_ms
-        login.exchange = login.settings.server(
+        sasl.mechanism, sasl.raw, sasl.begun_ms = mechanism, header.api_version == 0, now_ms
+        sasl.exchange = sasl.settings.server(
             mechanism,
             credential_of=self._credential_of,
-            token_keys=login.token_keys,
+            token_keys=sasl.token_keys,
             nonce=b"%048x" % self._rng.getrandbits(192),
             decoys_of=self._decoys_of,
         )
         self._respond(connection, header, SaslHandshakeResponse(mechanisms=enabled), now_ms)
 
-    def _token(self, connection: Connection, login: Login, header: RequestHeader, token: bytes, now_ms: int, wall_ms: int) -> None:
-        assert login.exchange is not None
+    def _token(self, connection: Connection, sasl: SaslState, header: RequestHeader, token: bytes, now_ms: int, wall_ms: int) -> None:
+        assert sasl.exchange is not None
         try:
-            payload, known = login.exchange.step(token, wall_ms)
+            payload, known = sasl.exchange.step(token, wall_ms)
             principal = f"User:{known.name}" if known is not None else ""
-            if known is not None and login.principal not in ("", principal):
-                raise PeerError(f"the client authenticated as {login.principal} and cannot re-authenticate as {principal}")
+            if known is not None and sasl.principal not in ("", principal):
+                raise PeerError(f"the client authenticated as {sasl.principal} and cannot re-authenticate as {principal}")
         except LoginDeferred as deferred:
             self._deferrals[connection] = _Deferral(
                 header=header, token=token, reason=str(deferred), is_ready=deferred.is_ready, expires_ms=now_ms + MAX_DEFERRAL_MS
@@ -217,16 +217,16 @@ class Logins:
             self._poll_ms = min(self._poll_ms, now_ms + DEFERRAL_POLL_MS)
             return
         except LoginRefused as failure:
-            login.exchange = None
-            self._reject(connection, header, _failed(login.mechanism), str(failure), now_ms)
+            sasl.exchange = None
+            self._reject(connection, header, _failed(sasl.mechanism), str(failure), now_ms)
             return
         lifetime_ms = 0
         if known is not None:
-            lifetime_ms = _lifetime_ms(login.settings.max_reauth_ms[login.mechanism], known.expires_ms, wall_ms)
-            login.ends_ms = now_ms + lifetime_ms if lifetime_ms else NEVER_MS
-            login.exchange = None
-            login.principal = connection.principal = principal
-            connection.let_in()
+            lifetime_ms = _lifetime_ms(sasl.settings.max_reauth_ms[sasl.mechanism], known.expires_ms, wall_ms)
+            sasl.ends_ms = now_ms + lifetime_ms if lifetime_ms else NEVER_MS
+            sasl.exchange = None
+            sasl.principal = connection.principal = principal
+            connection.on_authenticated()
         self._respond(connection, header, SaslAuthenticateResponse(auth_bytes=payload, session_lifetime_ms=lifetime_ms), now_ms)
 
     def _respond(self, connection: Connection, header: RequestHeader, response: object, now_ms: int) -> None:

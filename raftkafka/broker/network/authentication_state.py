@@ -14,12 +14,12 @@ MIN_REAUTH_MS = 1_000
 
 
 @attrs.define(eq=False)
-class Login:
-    """The authentication state of one connection. `of_nodes` is true on the controller listener, which serves no other Kafka requests."""
+class SaslState:
+    """The authentication state of one connection. On the controller listener, SASL requests are the only Kafka requests."""
 
     settings: SaslSettings
     token_keys: TokenKeys
-    of_nodes: bool
+    is_controller_listener: bool
     mechanism: str = ""
     raw: bool = False
     exchange: ServerExchange | None = None

@@ -4,7 +4,7 @@ Invariants
 - Responses are sent in request order, even if they complete in another order, because each request reserves a slot when it arrives.
   Inter-broker requests (`is_peer`) are the exception: their responses are sent as they complete.
 - A request without a response (Produce with acks=0) reserves no slot.
-- `owed_bytes` is the total size of the requests that are waiting for a response. The runtime pauses reading when it grows too large.
+- `pending_request_bytes` is the total size of the requests without a response. The runtime pauses reading when it grows too large.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.ids import NO_NODE
-from raftkafka.broker.network.authentication_state import Login
+from raftkafka.broker.network.authentication_state import SaslState
 
 UNLIMITED_BYTES = 1 << 62
 ANONYMOUS = "User:ANONYMOUS"
@@ -60,16 +60,16 @@ class Connection:
         "is_follower",
         "is_held",
         "is_peer",
-        "let_in",
         "listener",
-        "login",
         "muted",
         "node_id",
+        "on_authenticated",
         "out",
-        "owed_bytes",
         "peer",
+        "pending_request_bytes",
         "principal",
         "room",
+        "sasl",
         "slots",
         "touched",
         "uses_librdkafka",
@@ -82,7 +82,7 @@ class Connection:
         peer: str,
         handle: object = None,
         room: Callable[[], int] = lambda: UNLIMITED_BYTES,
-        let_in: Callable[[], None] = lambda: None,
+        on_authenticated: Callable[[], None] = lambda: None,
     ) -> None:
         self.listener = listener
         self.peer = peer
@@ -95,14 +95,14 @@ class Connection:
         self.handle = handle
         self.room = room
         """Returns how many record bytes a response may hold now. The runtime lowers this for a client that does not read its responses."""
-        self.let_in = let_in
+        self.on_authenticated = on_authenticated
         """Tells the runtime that the client has authenticated and may now send larger requests."""
-        self.login: Login | None = None
+        self.sasl: SaslState | None = None
         """The SASL state, or None if the listener does not use SASL (`authentication.py`)."""
         self.out: list[Buffer] = []
         self.answered: list[ResponseSlot] = []
         """The slots whose responses are in `out` and have not been counted in the metrics yet."""
-        self.owed_bytes = 0
+        self.pending_request_bytes = 0
         self.slots: deque[ResponseSlot] = deque()
         self.closed = False
         self.touched = False
@@ -126,14 +126,14 @@ class Connection:
         slot.arrived_ms = now_ms
         slot.changes = changes
         slot.request_bytes = request_bytes
-        self.owed_bytes += request_bytes
+        self.pending_request_bytes += request_bytes
         self.slots.append(slot)
         return slot
 
     def move_out(self, slot: ResponseSlot) -> None:
         """Moves a response to `out` regardless of its position in the queue."""
         self.slots.remove(slot)
-        self.owed_bytes -= slot.request_bytes
+        self.pending_request_bytes -= slot.request_bytes
         if not self.closed and slot.buffers is not None:
             self.out.extend(slot.buffers)
             self.answered.append(slot)
@@ -143,7 +143,7 @@ class Connection:
         slots = self.slots
         while slots and slots[0].buffers is not None:
             slot = slots.popleft()
-            self.owed_bytes -= slot.request_bytes
+            self.pending_request_bytes -= slot.request_bytes
             buffers = slot.buffers
             assert buffers is not None
             if not self.closed:

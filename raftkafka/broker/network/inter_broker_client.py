@@ -50,7 +50,7 @@ class _Link:
     pending: dict[int, _Pending] = attrs.field(factory=dict)
 
 
-class PeerRequests:
+class InterBrokerClient:
     """The outbound links from this node to other brokers. `endpoint_of` returns a broker's address."""
 
     def __init__(
@@ -76,7 +76,7 @@ class PeerRequests:
         """Returns whether a link belongs to this component."""
         return link_id.startswith(LINK_PREFIX)
 
-    def ask(self, to: NodeId, api_key: int, message: object, done: Done, *, deadline_ms: int) -> None:
+    def send(self, to: NodeId, api_key: int, message: object, done: Done, *, deadline_ms: int) -> None:
         """Sends a request in the API's latest version."""
         link = self._links.get(to) or self._open(to)
         if link is None:

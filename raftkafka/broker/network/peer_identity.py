@@ -43,7 +43,7 @@ def identify_peer(
 ) -> NodeId | NotAPeer:
     """Returns the node that sent this request, or the reason why the request identifies none."""
     try:
-        if connection.login is not None and not connection.login.principal:
+        if connection.sasl is not None and not connection.sasl.principal:
             header, _ = read_request_header(frame)
             return NotAPeer.AUTHENTICATING if header.api_key in SASL_KEYS and header.client_id == NODE_CLIENT_ID else NotAPeer.CLIENT
         claimed = _id_in_hello(frame) if connection.listener == controller_listener else _id_in_request(frame)

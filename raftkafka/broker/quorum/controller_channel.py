@@ -61,7 +61,7 @@ class ControllerChannel:
         self._pending: dict[int, _Pending] = {}
         self._next_correlation_id = first_correlation_id
         self._controller: NodeId = NO_NODE
-        self.is_cut_off = False
+        self.is_isolated = False
         """Whether this broker's session with the controller has expired."""
 
     @property
@@ -82,7 +82,7 @@ class ControllerChannel:
         """Sends a request as soon as a controller is known. `for_client` means that it is made for a client that could use
         another broker.
         """
-        if for_client and self.is_cut_off:
+        if for_client and self.is_isolated:
             done(None)
             return
         correlation_id = self._next_correlation_id
@@ -106,7 +106,7 @@ class ControllerChannel:
 
     def session_changed(self, *, is_lost: bool) -> None:
         """Records whether the broker's session has expired. If so, fails the requests that clients are waiting for."""
-        self.is_cut_off = is_lost
+        self.is_isolated = is_lost
         if is_lost:
             for correlation_id in [number for number, pending in self._pending.items() if pending.for_client]:
                 self._finish(correlation_id, None)

@@ -23,7 +23,7 @@ from raftkafka.base.rules import Rule
 from raftkafka.base.slices import Work
 from raftkafka.broker.components import Components
 from raftkafka.broker.config.dynamic import DynamicSettings
-from raftkafka.broker.coordinators.transaction_bridge import TransactionFlow
+from raftkafka.broker.coordinators.transaction_bridge import TransactionBridge
 from raftkafka.broker.quorum.metadata_replay import load_snapshot, replay_entries, write_snapshot
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
@@ -41,10 +41,10 @@ MAX_ROLES_AT_ONCE, ROLES_PER_STEP, US_PER_ROLE = 100, 12, 60
 MetadataEffect = effects.Committed | effects.SnapshotLoaded | effects.LeadershipGained | effects.LeadershipLost
 
 
-class MetadataFlow:
+class MetadataPublisher:
     """Collects the effects of the Raft node (`take`) and applies them (`process_pending`)."""
 
-    def __init__(self, components: Components, transactions: TransactionFlow) -> None:
+    def __init__(self, components: Components, transactions: TransactionBridge) -> None:
         self._transactions = transactions
         self.serving = False
         """Whether the broker may serve clients. It becomes true when the image first shows this broker as registered and unfenced."""

@@ -52,7 +52,7 @@ _API: dict[type[_Request], tuple[int, int, type]] = {
 
 
 @attrs.frozen(kw_only=True)
-class OwnVoteSettings:
+class AutoJoinSettings:
     """The identity and endpoints of this controller, and whether it joins the quorum automatically."""
 
     node_id: NodeId
@@ -62,12 +62,12 @@ class OwnVoteSettings:
     joins: bool
 
 
-class OwnVote:
+class VoterAutoJoin:
     """Sends the voter changes that this controller needs. The node reports leader and voter changes, and calls `tick` at
     `next_deadline_ms`.
     """
 
-    def __init__(self, settings: OwnVoteSettings, raft: RaftDriver, channel: ControllerChannel, emit: Callable[[Observed], None]) -> None:
+    def __init__(self, settings: AutoJoinSettings, raft: RaftDriver, channel: ControllerChannel, emit: Callable[[Observed], None]) -> None:
         self._settings = settings
         self._raft = raft
         self._channel = channel
@@ -76,7 +76,7 @@ class OwnVote:
         self._has_been_voter = False
         self._due_ms = NEVER_MS
 
-    def news(self, now_ms: int) -> None:
+    def quorum_changed(self, now_ms: int) -> None:
         """Schedules a check because the leader or the voters have changed."""
         if self._may_need_change():
             self._due_ms = min(self._due_ms, now_ms)

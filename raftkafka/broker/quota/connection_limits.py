@@ -1,7 +1,7 @@
 """Limits the number of client connections and the rate at which they are created.
 
 - Above `max.connections`, `max.connections.per.ip` or its overrides, clients are rejected. Other nodes are exempt, so that clients cannot
-  block replication. Both use the same listener, so a connection above a limit is accepted provisionally (`only_nodes`) until its first
+  block replication. Both use the same listener, so a connection above a limit is accepted provisionally (`allows_nodes`) until its first
   request identifies it (`peer_identity.py`). Kafka instead exempts the inter-broker listener if it is a separate one.
 - Above `max.connection.creation.rate`, the runtime pauses accepting connections.
 - Above the `connection_creation_rate` quota of an address (KIP-612), the connection is closed after the throttle time, because a client
@@ -36,12 +36,12 @@ NO_RATE = 2**31 - 1
 class Admission:
     """The decision about a new connection.
 
-    `refusal` is the reason for rejecting it, or empty if it is accepted. `only_nodes` means that it is still accepted if it turns out to be
+    `refusal` is the reason for rejecting it, or empty if it is accepted. With `allows_nodes`, it is still accepted if it turns out to be
     another node's. The runtime closes a rejected connection after `close_after_ms`, and accepts no further connection for `pause_ms`.
     """
 
     refusal: str = ""
-    only_nodes: bool = False
+    allows_nodes: bool = False
     close_after_ms: int = 0
     pause_ms: int = 0
 
@@ -74,15 +74,15 @@ class ConnectionLimits:
         if listener == self._controller_listener:
             return ADMITTED
         if open_count >= self._max_connections:
-            return Admission(f"max.connections ({self._max_connections}) reached", only_nodes=True)
+            return Admission(f"max.connections ({self._max_connections}) reached", allows_nodes=True)
         max_per_ip = self._overrides.get(address, self._max_per_ip)
         if open_from_address >= max_per_ip:
-            return Admission(f"max.connections.per.ip ({max_per_ip}) reached", only_nodes=True)
+            return Admission(f"max.connections.per.ip ({max_per_ip}) reached", allows_nodes=True)
         if self._limits_addresses:
             wait_ms = self._from_address(address, now_ms)
             if wait_ms:
                 reason = "the address exceeded its connection_creation_rate"
-                return Admission(reason, only_nodes=True, close_after_ms=min(wait_ms, self._window_ms))
+                return Admission(reason, allows_nodes=True, close_after_ms=min(wait_ms, self._window_ms))
         if self._rate_limit < NO_RATE:
             self._opened.record(1, now_ms)
             return Admission(pause_ms=min(self._opened.wait_ms(max(self._rate_limit, 1), now_ms), self._window_ms))

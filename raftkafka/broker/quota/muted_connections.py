@@ -39,7 +39,7 @@ class MutedConnections:
     """The muted connections, their deadlines and their waiting frames.
 
     The callbacks: `serve` processes one frame, `unmuted` tells the runtime to resume reading, `refused` closes a connection that sent an
-    invalid frame, and `another_deadline` reports that the next deadline has changed.
+    invalid frame, and `deadline_changed` reports that the next deadline has changed.
     """
 
     def __init__(
@@ -48,12 +48,12 @@ class MutedConnections:
         serve: Serve,
         unmuted: Callable[[Connection], None],
         refused: Callable[[Connection, str], None],
-        another_deadline: Callable[[], None],
+        deadline_changed: Callable[[], None],
     ) -> None:
         self._serve = serve
         self._unmuted = unmuted
         self._refused = refused
-        self._another_deadline = another_deadline
+        self._deadline_changed = deadline_changed
         self._deadlines: Deadlines[Connection] = Deadlines(granularity_ms=1)
         self._held: dict[Connection, list[bytearray]] = {}
         self._held_bytes = 0
@@ -92,7 +92,7 @@ class MutedConnections:
         quota_ms = max((wait.until_ms for wait in self._quota_waits.get(connection, {}).values()), default=0)
         self._deadlines.set(connection, max(quota_ms, self._fixed_until_ms.get(connection, 0)))
         connection.muted = True
-        self._another_deadline()
+        self._deadline_changed()
 
     def _unmute(self, connection: Connection) -> None:
         connection.muted = False

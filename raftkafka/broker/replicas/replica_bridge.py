@@ -29,7 +29,7 @@ class Coordinator(Protocol):
     def high_watermark_advanced(self, partition: int, high_watermark: int, now_ms: int, wall_ms: int) -> None: ...
 
 
-class ReplicaFlow:
+class ReplicaBridge:
     """Executes the outputs of the replica manager, and delivers the responses back to it."""
 
     def __init__(self, components: Components, *, emit: Callable[[NodeEffect], None]) -> None:

@@ -30,7 +30,7 @@ class RequestOrder:
         self._waiting: dict[Connection, deque[tuple[ResponseSlot, Begin]]] = {}
 
     def wait(self, slot: ResponseSlot, begin: Begin) -> None:
-        """Queues a request. `go_on` calls `begin` when the earlier writes on the connection have completed."""
+        """Queues a request. `resume` calls `begin` when the earlier writes on the connection have completed."""
         self._waiting.setdefault(slot.connection, deque()).append((slot, begin))
 
     @property
@@ -38,12 +38,12 @@ class RequestOrder:
         """The number of waiting requests."""
         return sum(map(len, self._waiting.values()))
 
-    def can_go_on(self, answered: Iterable[Connection]) -> bool:
+    def can_resume(self, answered: Iterable[Connection]) -> bool:
         """Returns whether a waiting request can start on one of these connections, which have just completed responses."""
         waiting = self._waiting
         return bool(waiting) and any(each in waiting and may_begin(waiting[each][0][0]) for each in answered)
 
-    def go_on(self, now_ms: int, wall_ms: int) -> None:
+    def resume(self, now_ms: int, wall_ms: int) -> None:
         """Starts the requests that no longer have to wait, on the connections that completed a response in this turn."""
         for connection, waiting in [(each, waiting) for each, waiting in self._waiting.items() if each.touched]:
             while waiting and may_begin(waiting[0][0]):

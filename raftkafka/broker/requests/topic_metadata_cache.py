@@ -26,7 +26,7 @@ class _CacheEntry(NamedTuple):
     partitions: Kept[MetadataResponsePartition]
 
 
-class DescribedTopics:
+class TopicMetadataCache:
     """The cache of one broker."""
 
     def __init__(self) -> None:

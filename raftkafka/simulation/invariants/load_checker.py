@@ -12,7 +12,7 @@ from typing import Any
 
 from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.components import Components
-from raftkafka.broker.coordinators.coordinator_log import GroupLog
+from raftkafka.broker.coordinators.coordinator_log import ReplicaCoordinatorLog
 from raftkafka.coordinator.records import LogEntry, LogRecord, decode_batches
 from raftkafka.group.state import GroupState
 from raftkafka.replication.partition import Partition
@@ -53,7 +53,7 @@ class LoadChecker:
             if shares is not None and (share_shard := shares.active_shard(partition.key.partition, partition.leader_epoch)):
                 self._check(partition, share_shard.state)
 
-    def _led(self, log: GroupLog) -> list[Partition]:
+    def _led(self, log: ReplicaCoordinatorLog) -> list[Partition]:
         hosted = self._components.replicas.hosted
         return [partition for key, partition in hosted.items() if key.topic_id == log.topic_id and partition.leader is not None]
 

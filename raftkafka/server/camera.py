@@ -54,7 +54,7 @@ class Camera:
         self._node = node
         self._without = without
         self._controller_listener = node.config.controller_listener_name
-        self._states = ReplicaStates(self, most=MOST_PARTITIONS)
+        self._states = ReplicaStates(self, max_partitions=MOST_PARTITIONS)
         self.spent_s = 0.0
         """On filming, since the last take."""
         self._taken_at = time.perf_counter()

@@ -13,7 +13,7 @@
 
     end broken: Q1 election-safety
 
-A `match_steps` line gives an event's actor, its category (`trace.phrases.Category`), and part of its text. A name in braces captures a value, which
+A `see` line gives an event's actor, its category (`trace.phrases.Category`), and part of its text. A name in braces captures a value, which
 must be the same in later steps and can be used in the text. `end` gives the outcome of the run: `good`, `lost` (acknowledged records are
 lost, as acks=1 allows) or `broken: INVARIANT`. A translation changes only the titles, the question and the text.
 

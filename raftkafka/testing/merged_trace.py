@@ -39,7 +39,7 @@ class MergedTrace:
         self._early: dict[tuple[str, str, int], deque[int]] = {}
         self._end_us = 0
         for name in nodes:
-            self._lanes.place(name)
+            self._lanes.index(name)
 
     def take(self, take: Mapping[str, Any]) -> None:
         """Adds one chunk of a node's trace, which covers about a tenth of a second."""
@@ -57,7 +57,7 @@ class MergedTrace:
         for at_us, source, key in take["arrived"]:
             self._arrived((source, node, key), self._time(at_us))
         for at_us, who, what, where, text in take["events"]:
-            places = [self._lanes.place(who), self._texts.place(what), self._subjects.place(where), self._texts.place(text)]
+            places = [self._lanes.index(who), self._texts.index(what), self._subjects.index(where), self._texts.index(text)]
             self._events.append([self._time(at_us), *places])
 
     def content(self, *, title: str, faults: Iterable[Fault], machines: Iterable[tuple[int, str, str]]) -> dict[str, Any]:
@@ -105,8 +105,8 @@ class MergedTrace:
         """Adds a message. One between a client and a node has no key, and is shown as arriving immediately."""
         sent_us = self._time(at_us)
         flags = (RESPONSE if is_answer else 0) + (IDLE if is_idle else 0)
-        lanes = [self._lanes.place(source), self._lanes.place(target)]
-        row = [sent_us, NEVER if key else sent_us, *lanes, KINDS.index(kind), flags, self._texts.place(name), self._texts.place(text)]
+        lanes = [self._lanes.index(source), self._lanes.index(target)]
+        row = [sent_us, NEVER if key else sent_us, *lanes, KINDS.index(kind), flags, self._texts.index(name), self._texts.index(text)]
         self._messages.append(row)
         if key:
             early = self._early.get((source, target, key))

@@ -80,7 +80,7 @@ def test_error_names_the_step_that_does_not_match() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         ("title t\n", "needs a title, something to ask, and a run"),
         ("title t\nask a\nrun r\n    seed 1\nsee somebody do\n", "should be like"),

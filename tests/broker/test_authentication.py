@@ -142,7 +142,7 @@ def test_authentication_during_startup_completes_when_the_node_is_up() -> None:
 def test_exception_during_authentication_closes_only_its_connection(monkeypatch: pytest.MonkeyPatch) -> None:
     node = secured_node()
     monkeypatch.setattr("raftkafka.security.plain.PlainServer.step", lambda *_: 1 / 0)
-    with pytest.raises(PeerError, match="its login failed"):
+    with pytest.raises(PeerError, match="authentication failed because of an internal error"):
         authenticate(node, node.connect("CLOSED"), RIGHT)
     monkeypatch.undo()
     assert node.node.components.services.failures.count == 1

@@ -69,11 +69,11 @@ def expect_one_contained_failure(node: OneNode) -> Iterator[None]:
     before = len(logged_failures(node))
     yield
     failures = logged_failures(node)[before:]
-    assert [failure.fields["error"] for failure in failures] == ["Odd: injected by the test"]
-    assert "raise Odd" in failures[0].fields["traceback"]
+    assert [failure.fields["error"] for failure in failures] == ["InjectedError: injected by the test"]
+    assert "raise InjectedError" in failures[0].fields["traceback"]
     assert failures[0].fields["count"] == before + 1
     counted = node.request(DescribeFailuresRequest(), DescribeFailuresResponse, version=0)
-    assert (counted.count, counted.places[0].last_error) == (before + 1, "Odd: injected by the test")
+    assert (counted.count, counted.places[0].last_error) == (before + 1, "InjectedError: injected by the test")
     assert produce_values(node, "t", b"afterwards").error_code == ErrorCode.NONE
 
 

@@ -76,7 +76,7 @@ def test_every_acting_key_is_a_known_one() -> None:
 
 
 def test_key_without_effect_is_accepted_and_named() -> None:
-    notice = "accepted, but without effect here, since one event loop does all work: num.network.threads"
+    notice = "accepted but ignored, because the node runs on a single event loop: num.network.threads"
     assert made(num_network_threads="3").notices == (notice,)
 
 

@@ -292,7 +292,7 @@ def build_components(
     services.share = ShareGroups(
         services, peers=peers, scheduler=slices, session_lost=session_lost, session_expired=session_expired, emit=ports.emit
     )
-    groups.send_share_state_requests = services.share.ask
+    groups.send_share_state_requests = services.share.send_state_requests
     groups.fetch_end_offsets = services.share.fetch_end_offsets
     if config.is_broker:
         lifecycle = BrokerLifecycle(

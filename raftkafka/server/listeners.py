@@ -228,8 +228,8 @@ class Listeners:
     def _admit(self, sock: socket.socket, listener: str, host: str, port: int) -> int:
         """Lets a connection in, or closes it; returns how long no other is to be accepted, in ms."""
         admission = self._admission(listener, host)
-        if admission.refusal and not (admission.allows_nodes and self._has_room_for_trial(admission)):
-            self._log.peer_trouble("connection-refused", listener=listener, peer=f"{host}:{port}", reason=admission.refusal)
+        if admission.error and not (admission.allows_nodes and self._has_room_for_trial(admission)):
+            self._log.peer_trouble("connection-refused", listener=listener, peer=f"{host}:{port}", reason=admission.error)
             sock.close()
             return admission.pause_ms
         self._per_host[host] = self._per_host.get(host, 0) + 1
@@ -254,7 +254,7 @@ class Listeners:
         inbound = InboundConnection(driver=self._driver, connection=connection, stream=stream, settings=self._settings, remote_host=host)
         self.connections[inbound] = None
         inbound.screen = self._screen
-        if admission.refusal:
+        if admission.error:
             self._on_trial[inbound] = Trial(admission=admission, since_ms=self._driver.now_ms())
         self._nursery.start_soon(self._run, inbound, secured)
         return admission.pause_ms
@@ -269,7 +269,7 @@ class Listeners:
             self._peer_identified(inbound, identity)
         elif trial is not None and identity is not NotAPeer.AUTHENTICATING:
             if not trial.admission.close_after_ms:
-                raise PeerError(trial.admission.refusal)
+                raise PeerError(trial.admission.error)
             trial.failed = True
             self._nursery.start_soon(self._end_trial_later, inbound, trial)
             return False
@@ -306,7 +306,7 @@ class Listeners:
             self._end_trial(inbound)
 
     def _end_trial(self, inbound: InboundConnection) -> None:
-        reason = self._on_trial.pop(inbound).admission.refusal
+        reason = self._on_trial.pop(inbound).admission.error
         self._log.peer_trouble("connection-refused", listener=inbound.connection.listener, peer=inbound.connection.peer, reason=reason)
         inbound.stream.close(reason)
 

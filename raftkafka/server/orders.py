@@ -221,8 +221,8 @@ class Obedient:
 def _open(gate: ResponseSlot) -> None:
     """What was held back moves on. The gate itself answers no request, and is counted as none."""
     gate.complete([])
-    if gate in gate.connection.answered:
-        gate.connection.answered.remove(gate)
+    if gate in gate.connection.completed:
+        gate.connection.completed.remove(gate)
 
 
 def refusal(header: RequestHeader, request: Any, code: ErrorCode) -> bytes:

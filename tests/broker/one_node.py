@@ -73,7 +73,7 @@ class OneNode:
         """Advances the time by 1 ms, runs the node's timers and executes its effects."""
         self.now_ms += 1
         self.node.tick(self.now_ms)
-        self._settle()
+        self._process_effects()
 
     def connect(self, listener: str = "PLAINTEXT") -> Connection:
         """Opens a client connection."""
@@ -85,11 +85,11 @@ class OneNode:
     def run(self, duration_ms: int) -> None:
         """Advances virtual time."""
         end_ms = self.now_ms + duration_ms
-        self._settle()
+        self._process_effects()
         while self.node.next_deadline_ms() <= end_ms:
             self.now_ms = max(self.now_ms, self.node.next_deadline_ms())
             self.node.tick(self.now_ms)
-            self._settle()
+            self._process_effects()
         self.now_ms = end_ms
 
     def send(self, connection: Connection, frame: bytes) -> None:
@@ -97,7 +97,7 @@ class OneNode:
         buffer = bytearray(frame)
         self.node.frame_received(connection, memoryview(buffer), self.now_ms)
         buffer[:] = b"\xff" * len(buffer)
-        self._settle()
+        self._process_effects()
 
     def frames(self, connection: Connection) -> list[bytes]:
         """Returns the frames that the node has sent on the connection since the last call, without their length prefixes."""
@@ -146,7 +146,7 @@ class OneNode:
             self._sent[connection] += buffer
         connection.out.clear()
 
-    def _settle(self) -> None:
+    def _process_effects(self) -> None:
         effects = list(self.node.process_pending(self.now_ms))
         while effects:
             effect = effects.pop(0)

@@ -37,15 +37,15 @@ def connection_quota(rate: float, address: str | None = None) -> ClientQuotasIma
 
 
 def test_connection_counts_are_limited() -> None:
-    assert admit(limits(max_connections="3"), open_count=2).refusal == ""
-    assert admit(limits(max_connections="3"), open_count=3).refusal == "max.connections (3) reached"
-    assert admit(limits(max_connections_per_ip="2"), open_from_address=2).refusal == "max.connections.per.ip (2) reached"
+    assert admit(limits(max_connections="3"), open_count=2).error == ""
+    assert admit(limits(max_connections="3"), open_count=3).error == "max.connections (3) reached"
+    assert admit(limits(max_connections_per_ip="2"), open_from_address=2).error == "max.connections.per.ip (2) reached"
 
 
 def test_per_ip_override_replaces_the_default_limit() -> None:
     of = limits(max_connections_per_ip="2", max_connections_per_ip_overrides="10.0.0.9:5,10.0.0.8:0")
-    assert admit(of, "10.0.0.9", open_from_address=4).refusal == ""
-    assert admit(of, "10.0.0.8").refusal == "max.connections.per.ip (0) reached"
+    assert admit(of, "10.0.0.9", open_from_address=4).error == ""
+    assert admit(of, "10.0.0.8").error == "max.connections.per.ip (0) reached"
 
 
 def test_controller_listener_is_exempt() -> None:
@@ -56,11 +56,11 @@ def test_controller_listener_is_exempt() -> None:
 
 def test_address_above_its_creation_rate_is_throttled() -> None:
     of = limits(connection_quota(5))
-    assert all(admit(of).refusal == "" for _ in range(50)), "the burst covers ten seconds of quota"
+    assert all(admit(of).error == "" for _ in range(50)), "the burst covers ten seconds of quota"
     rejected = admit(of)
-    assert rejected.refusal and rejected.allows_nodes and 150 <= rejected.close_after_ms <= 250
-    assert admit(of, "10.0.0.2").refusal == ""
-    assert admit(of, now_ms=11_000).refusal == "", "the first connections have left all windows"
+    assert rejected.error and rejected.allows_nodes and 150 <= rejected.close_after_ms <= 250
+    assert admit(of, "10.0.0.2").error == ""
+    assert admit(of, now_ms=11_000).error == "", "the first connections have left all windows"
 
 
 def test_rejected_connections_do_not_count_towards_the_rate() -> None:
@@ -74,7 +74,7 @@ def test_rejected_connections_do_not_count_towards_the_rate() -> None:
 def test_ip_quota_does_not_affect_other_addresses() -> None:
     of = limits(connection_quota(1, "10.0.0.1"))
     for _ in range(100):
-        assert admit(of, "10.0.0.2").refusal == ""
+        assert admit(of, "10.0.0.2").error == ""
 
 
 def test_broker_wide_creation_rate_pauses_accepting() -> None:
@@ -86,10 +86,10 @@ def test_broker_wide_creation_rate_pauses_accepting() -> None:
 def test_changed_limits_apply_at_once() -> None:
     node = OneNode()
     connections = node.node.components.services.connections
-    assert admit(connections, open_count=7).refusal == ""
+    assert admit(connections, open_count=7).error == ""
     change = AlterableConfig(name="max.connections", config_operation=0, value="7")
     resource = AlterConfigsResource(resource_type=4, resource_name="1", configs=[change])
     response = node.request(IncrementalAlterConfigsRequest(resources=[resource]), IncrementalAlterConfigsResponse, version=1)
     assert response.responses[0].error_code == 0
-    assert admit(connections, open_count=7).refusal == "max.connections (7) reached"
+    assert admit(connections, open_count=7).error == "max.connections (7) reached"
     assert node.node.components.services.config.max_connections == 7

@@ -33,7 +33,7 @@ class Broker:
 
 def test_lease_counts_from_when_the_heartbeat_was_sent() -> None:
     broker = Broker()
-    broker.session.answered(1_000, timeout_ms=TIMEOUT_MS, fencing_offset=5)
+    broker.session.renew(1_000, timeout_ms=TIMEOUT_MS, fencing_offset=5)
     assert broker.session.deadline_ms == 1_000 + LEASE_MS
     assert not broker.session.is_lost(1_000 + LEASE_MS - 1)
     assert broker.session.is_lost(1_000 + LEASE_MS)
@@ -41,16 +41,16 @@ def test_lease_counts_from_when_the_heartbeat_was_sent() -> None:
 
 def test_lease_follows_the_granted_timeout() -> None:
     broker = Broker()
-    broker.session.answered(1_000, timeout_ms=2_000, fencing_offset=5)
+    broker.session.renew(1_000, timeout_ms=2_000, fencing_offset=5)
     assert broker.session.deadline_ms == 2_600
-    broker.session.answered(2_000, timeout_ms=10_000, fencing_offset=5)
+    broker.session.renew(2_000, timeout_ms=10_000, fencing_offset=5)
     assert broker.session.deadline_ms == 10_000
 
 
 def test_fenced_broker_regains_its_session_only_after_applying_the_fencing() -> None:
     """Its metadata image still names it as a leader when the first response arrives."""
     broker = Broker()
-    broker.session.answered(9_000, timeout_ms=TIMEOUT_MS, fencing_offset=12)
+    broker.session.renew(9_000, timeout_ms=TIMEOUT_MS, fencing_offset=12)
     assert broker.session.is_lost(9_010)
     broker.applied = 12
     broker.session.metadata_applied()
@@ -70,14 +70,14 @@ def test_lapse_becomes_an_expiry_after_half_a_session() -> None:
     assert broker.session.next_deadline_ms() == LEASE_MS + TIMEOUT_MS // 2
     assert broker.state_at(LEASE_MS + TIMEOUT_MS // 2 - 1) is SessionState.LAPSED
     assert broker.state_at(LEASE_MS + TIMEOUT_MS // 2) is SessionState.EXPIRED
-    broker.session.answered(6_000, timeout_ms=TIMEOUT_MS, fencing_offset=5)
+    broker.session.renew(6_000, timeout_ms=TIMEOUT_MS, fencing_offset=5)
     assert not broker.session.is_expired(6_001)
     assert broker.state_at(6_001) is SessionState.VALID
 
 
 def test_wait_is_bounded_however_long_the_session_is() -> None:
     broker = Broker()
-    broker.session.answered(0, timeout_ms=60_000, fencing_offset=5)
+    broker.session.renew(0, timeout_ms=60_000, fencing_offset=5)
     broker.state_at(48_000)
     assert broker.state_at(48_000 + MAX_WAIT_MS) is SessionState.EXPIRED
 
@@ -92,11 +92,11 @@ def test_time_for_which_the_broker_was_stalled_does_not_count_as_waiting() -> No
 
 def test_revoked_session_is_renewed_only_by_a_later_heartbeat() -> None:
     broker = Broker()
-    broker.session.answered(400, timeout_ms=TIMEOUT_MS, fencing_offset=12)
+    broker.session.renew(400, timeout_ms=TIMEOUT_MS, fencing_offset=12)
     broker.session.revoke(500)
     broker.applied = 12
     broker.session.metadata_applied()
-    broker.session.answered(499, timeout_ms=TIMEOUT_MS, fencing_offset=5)
+    broker.session.renew(499, timeout_ms=TIMEOUT_MS, fencing_offset=5)
     assert broker.session.is_lost(500)
-    broker.session.answered(501, timeout_ms=TIMEOUT_MS, fencing_offset=5)
+    broker.session.renew(501, timeout_ms=TIMEOUT_MS, fencing_offset=5)
     assert not broker.session.is_lost(502)

@@ -79,7 +79,7 @@ class ShareGroups:
             services = self._services
             self._leader = ShareLeader(
                 log=ShareLogReader(services.replicas),
-                send_state_requests=self.ask,
+                send_state_requests=self.send_state_requests,
                 settings=EffectiveGroupSettings(share_settings, lambda: services.config, lambda: services.image),
                 session_limit=lambda: services.config.group_share_max_share_sessions,
                 has_topic=lambda topic_id: topic_id in services.image.topics.by_id,
@@ -175,7 +175,7 @@ class ShareGroups:
 
     # --- share state requests
 
-    def ask(self, api: StateApi, group_id: str, requests: ShareStateRequests, on_result: ResultsCallback) -> None:
+    def send_state_requests(self, api: StateApi, group_id: str, requests: ShareStateRequests, on_result: ResultsCallback) -> None:
         """Sends a share state request to the coordinators of the given partitions. See `coordinator.share_states`."""
         self._local.append(lambda instant: self._send_now(api, group_id, requests, on_result, instant))
 
@@ -205,11 +205,11 @@ class ShareGroups:
 
         def created(errors: dict[str, ApiError]) -> None:
             if self._partition_count():
-                self.ask(api, group_id, requests, on_result)
+                self.send_state_requests(api, group_id, requests, on_result)
                 return
             failure = errors.get(SHARE_STATE_TOPIC)
-            answer = _not_available(f"{SHARE_STATE_TOPIC} is being created" if failure is None else failure.message)
-            self._local.append(partial(on_result, dict.fromkeys(requests, answer)))
+            unavailable = _not_available(f"{SHARE_STATE_TOPIC} is being created" if failure is None else failure.message)
+            self._local.append(partial(on_result, dict.fromkeys(requests, unavailable)))
 
         create_topics(self._services, [SHARE_STATE_TOPIC], created, now_ms=instant.now_ms)
 

@@ -97,14 +97,14 @@ class Respond:
     def failed(self, error: Exception) -> None:
         """Reports an unexpected error. Responds with UNKNOWN_SERVER_ERROR if possible, and closes the connection otherwise."""
         header, connection = self._header, self._connection
-        refusal = self._failures.refusal(
+        failure = self._failures.refusal(
             error, api=header.api_key, version=header.api_version, client=header.client_id, peer=connection.peer
         )
         if self.slot.buffers is not None:
             return  # the response was already sent
         with contextlib.suppress(Exception):  # most likely the same error again
-            response = self._error_response(self._request, refusal, header.api_version)
-            if _contains_error(response, refusal.code, header.api_version):
+            response = self._error_response(self._request, failure, header.api_version)
+            if _contains_error(response, failure.code, header.api_version):
                 self._send(response)
                 return
         self._close(connection, f"a request of API {header.api_key} failed, and its response cannot carry the error")

@@ -1,4 +1,4 @@
-"""Chooses the session timeout that this node needs, from the delays that it has seen lately: its stalls and its heartbeats' round trips.
+"""Chooses the session timeout that this node needs, from the delays that it has seen recently: its stalls and its heartbeats' round trips.
 
 `broker.session.timeout.ms` is the minimum. Two patterns lengthen the timeout:
 

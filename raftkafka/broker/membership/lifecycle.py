@@ -344,7 +344,7 @@ class BrokerLifecycle:
         # A quorum that is slow to confirm the controller uses up the lease just as a slow response does.
         self._timeout.observe(reply.quorum_silence_ms - _QUORUM_HEARTBEAT_MS, self._now_ms)
         timeout_ms = min(reply.session_timeout_ms or self._timeout.minimum_ms, requested_ms)
-        self.session.answered(sent_ms - reply.quorum_silence_ms, timeout_ms=timeout_ms, fencing_offset=reply.fencing_offset)
+        self.session.renew(sent_ms - reply.quorum_silence_ms, timeout_ms=timeout_ms, fencing_offset=reply.fencing_offset)
         if self.session.is_lost(self._now_ms):
             first_ms, _ = self._non_renewing_replies_ms or (self._now_ms, 0)
             self._non_renewing_replies_ms = (first_ms, self._now_ms)

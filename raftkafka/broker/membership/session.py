@@ -118,7 +118,7 @@ class ControllerSession:
         self._deadline_ms = sent_ms + _lease_ms(self.timeout_ms)
         self._unapplied = None
 
-    def answered(self, sent_ms: int, *, timeout_ms: int, fencing_offset: int) -> None:
+    def renew(self, sent_ms: int, *, timeout_ms: int, fencing_offset: int) -> None:
         """Renews the lease after a heartbeat response from a node that certainly was the active controller at `sent_ms`.
 
         `fencing_offset` is the offset of the metadata record that last fenced or unfenced this broker.

@@ -26,7 +26,7 @@ class Step(enum.Enum):
 
     SERVING = "serving"
     LEAVING = "leaving"
-    ANSWERING = "answering"
+    COMPLETING_ACKS = "answering"
     HANDING_OVER = "handing-over"
     CLOSING = "closing"
     STOPPED = "stopped"
@@ -54,9 +54,9 @@ class Shutdown:
     def advance(self, now_ms: int) -> None:
         """Runs as many steps as possible without waiting."""
         if self.step is Step.LEAVING and self._has_left():
-            self.step = Step.ANSWERING
+            self.step = Step.COMPLETING_ACKS
             self._deadline_ms = now_ms + PENDING_ACKS_TIMEOUT_MS
-        if self.step is Step.ANSWERING and (not self._components.replicas.has_pending_acks or now_ms >= self._deadline_ms):
+        if self.step is Step.COMPLETING_ACKS and (not self._components.replicas.has_pending_acks or now_ms >= self._deadline_ms):
             self._hand_over(now_ms)
         if self.step is Step.HANDING_OVER and (not self._leads_quorum(now_ms) or now_ms >= self._deadline_ms):
             self._close()

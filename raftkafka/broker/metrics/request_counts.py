@@ -60,7 +60,7 @@ class RequestCounts:
         """The received requests, by API key, version and size in bytes."""
         self.received_from_followers: Counter[Counted] = Counter()
         """The subset of `received` that are follower fetches."""
-        self.answered: Counter[Counted] = Counter()
+        self.completed: Counter[Counted] = Counter()
         """The completed requests, by API key (or `FOLLOWERS_FETCH`), waiting time and processing time in ms."""
         self.queued: Counter[Counted] = Counter()
         """The requests that were queued before they started, by API key and queue time in ms."""
@@ -77,14 +77,14 @@ class RequestCounts:
         worked_ms = 0 if self._clock_ms is None else self._clock_ms() - now_ms
         if worked_ms >> KEPT_BITS:
             worked_ms = rounded(worked_ms)
-        counts = self.answered
+        counts = self.completed
         for connection in connections:
-            for slot in connection.answered:
+            for slot in connection.completed:
                 waited_ms = now_ms - slot.arrived_ms
                 if waited_ms >> KEPT_BITS:
                     waited_ms = rounded(waited_ms)
                 counts[FOLLOWERS_FETCH if connection.is_follower else slot.api_key, waited_ms, worked_ms] += 1
-            connection.answered.clear()
+            connection.completed.clear()
 
     def refused(self, api_key: int, results: Iterable[HasErrorCode]) -> None:
         """Counts a Produce or Fetch response with these failed results."""

@@ -60,7 +60,7 @@ def _split(components: Components) -> Counter[Counted]:
 def _errors(components: Components) -> Iterator[Sample]:
     requests = components.services.requests
     samples: Counter[str] = Counter()
-    for (api_key, _, _), count in requests.answered.items():
+    for (api_key, _, _), count in requests.completed.items():
         for name in names_of(api_key):
             samples[f'{{request="{name}",error="NONE"}}'] += count
     for api_key, count in requests.responses_with_errors.items():
@@ -87,7 +87,7 @@ def request_times_page(components: Components, now_ms: int, wanted: Collection[s
     def recent_growth(name: str, counts: Mapping[Counted, int]) -> Mapping[Counted, int]:
         return history.growth(name, counts, started_ms=started_ms, now_ms=now_ms).counts
 
-    answered, totals = recent_growth("answered", requests.answered), _totals(requests.answered)
+    completed, totals = recent_growth("completed", requests.completed), _totals(requests.completed)
     yield ""
     for name, text, value in (
         ("totaltimems", "Recent time in ms from a request to its response.", lambda waited_ms, worked_ms: waited_ms + worked_ms),
@@ -97,13 +97,13 @@ def request_times_page(components: Components, now_ms: int, wanted: Collection[s
         ("responsesendtimems", "Always 0: timing ends when the response is handed to its socket.", lambda *_: 0),
     ):
         if is_wanted(name):
-            yield from _histogram(name, text, _by_api(answered, value), totals)
+            yield from _histogram(name, text, _by_api(completed, value), totals)
     for name, text, counts in (
         ("requestqueuetimems", "Recent time in ms that a request was queued behind earlier requests.", requests.queued),
         ("throttletimems", "Recent quota throttle time in ms.", requests.throttled),
     ):
         if is_wanted(name):
-            yield from _histogram(name, text, _with_zeros(recent_growth(name, counts), answered), totals)
+            yield from _histogram(name, text, _with_zeros(recent_growth(name, counts), completed), totals)
     if is_wanted("requestbytes"):
         received = _split(components)
         yield ""
@@ -126,9 +126,9 @@ def _totals(counts: Mapping[Counted, int]) -> Mapping[int, int]:
     return totals
 
 
-def _with_zeros(counts: Mapping[Counted, int], answered: Mapping[Counted, int]) -> Values:
+def _with_zeros(counts: Mapping[Counted, int], completed: Mapping[Counted, int]) -> Values:
     """Returns the wait times of all requests. Only actual waits are recorded, so the remaining requests are added with a time of 0."""
-    values: Values = defaultdict(Counter, {api_key: Counter({0: count}) for api_key, count in _totals(answered).items()})
+    values: Values = defaultdict(Counter, {api_key: Counter({0: count}) for api_key, count in _totals(completed).items()})
     for (api_key, time_ms), count in counts.items():
         of_api = values[api_key]
         of_api[0] = max(0, of_api[0] - count)

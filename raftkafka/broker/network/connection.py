@@ -53,9 +53,9 @@ class Connection:
     """One inbound connection. The runtime sends and clears `out` when it gets a `Flush` effect. `handle` is for the runtime's own use."""
 
     __slots__ = (
-        "answered",
         "client_host",
         "closed",
+        "completed",
         "handle",
         "is_follower",
         "is_held",
@@ -100,7 +100,7 @@ class Connection:
         self.sasl: SaslState | None = None
         """The SASL state, or None if the listener does not use SASL (`authentication.py`)."""
         self.out: list[Buffer] = []
-        self.answered: list[ResponseSlot] = []
+        self.completed: list[ResponseSlot] = []
         """The slots whose responses are in `out` and have not been counted in the metrics yet."""
         self.pending_request_bytes = 0
         self.slots: deque[ResponseSlot] = deque()
@@ -136,7 +136,7 @@ class Connection:
         self.pending_request_bytes -= slot.request_bytes
         if not self.closed and slot.buffers is not None:
             self.out.extend(slot.buffers)
-            self.answered.append(slot)
+            self.completed.append(slot)
 
     def move_ready(self) -> None:
         """Moves the completed responses at the head of the queue to `out`."""
@@ -148,4 +148,4 @@ class Connection:
             assert buffers is not None
             if not self.closed:
                 self.out.extend(buffers)
-                self.answered.append(slot)
+                self.completed.append(slot)

@@ -83,7 +83,7 @@ class ControllerHost:
         elif isinstance(request, BrokerHeartbeat):
             state = self._raft.state
             silence_ms = quorum_silence_ms(state, now_ms, requester=request.node_id if request.followed_epoch == state.epoch else None)
-            self.controller.handle(request, lambda answer: reply(attrs.evolve(answer, quorum_silence_ms=silence_ms)), now_ms)
+            self.controller.handle(request, lambda result: reply(attrs.evolve(result, quorum_silence_ms=silence_ms)), now_ms)
         else:
             self.controller.handle(request, reply, now_ms)
 
@@ -116,11 +116,11 @@ class ControllerHost:
 
         def decided(response: Any) -> None:
             try:
-                answer(response)
+                send_response(response)
             except Exception as error:
                 self._failed(forward, reply, error)
 
-        def answer(response: Any) -> None:
+        def send_response(response: Any) -> None:
             _add_quota_errors(response, admitted)
             if not self.controller.active:
                 # The controller has lost leadership. As in Kafka, the broker retries on the next controller, and the client does not

@@ -36,11 +36,11 @@ NO_RATE = 2**31 - 1
 class Admission:
     """The decision about a new connection.
 
-    `refusal` is the reason for rejecting it, or empty if it is accepted. With `allows_nodes`, it is still accepted if it turns out to be
+    `error` is the reason for rejecting it, or empty if it is accepted. With `allows_nodes`, it is still accepted if it turns out to be
     another node's. The runtime closes a rejected connection after `close_after_ms`, and accepts no further connection for `pause_ms`.
     """
 
-    refusal: str = ""
+    error: str = ""
     allows_nodes: bool = False
     close_after_ms: int = 0
     pause_ms: int = 0

@@ -120,5 +120,5 @@ class ReplicaBridge:
             self._links.open(output.leader_id, address.host, address.port)
 
     def _altered(self, reply: ControlReply | None) -> None:
-        answer = reply if isinstance(reply, AlterPartitionReply) else None
-        self._components.replicas.alter_partition_reply(answer, self._now_ms)
+        response = reply if isinstance(reply, AlterPartitionReply) else None
+        self._components.replicas.alter_partition_reply(response, self._now_ms)

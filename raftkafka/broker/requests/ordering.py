@@ -38,10 +38,10 @@ class RequestOrder:
         """The number of waiting requests."""
         return sum(map(len, self._waiting.values()))
 
-    def can_resume(self, answered: Iterable[Connection]) -> bool:
+    def can_resume(self, connections: Iterable[Connection]) -> bool:
         """Returns whether a waiting request can start on one of these connections, which have just completed responses."""
         waiting = self._waiting
-        return bool(waiting) and any(each in waiting and may_begin(waiting[each][0][0]) for each in answered)
+        return bool(waiting) and any(each in waiting and may_begin(waiting[each][0][0]) for each in connections)
 
     def resume(self, now_ms: int, wall_ms: int) -> None:
         """Starts the requests that no longer have to wait, on the connections that completed a response in this turn."""

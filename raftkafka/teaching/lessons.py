@@ -161,7 +161,7 @@ def parse_lesson(number: int, text: str) -> Lesson:
             case "see" if parts:
                 who_and_what, colon, words = rest.partition(": ")
                 if not colon or len(who_and_what.split()) != 2:
-                    raise LessonError(f"lesson {number}: 'see {rest}' should be like 'see {{node}} election: votes for'")
+                    raise LessonError(f"lesson {number}: 'see {rest}' is invalid; expected a line like 'see {{node}} election: votes for'")
                 who, what = who_and_what.split()
                 step = Step(who=who, what=what, words=words, text=body)
                 parts[-1] = attrs.evolve(parts[-1], steps=(*parts[-1].steps, step))
@@ -170,9 +170,9 @@ def parse_lesson(number: int, text: str) -> Lesson:
             case "live":
                 live = [rest, *indented]
             case _:
-                raise LessonError(f"lesson {number}: nobody knows what {word!r} means there")
+                raise LessonError(f"lesson {number}: {word!r} must come after a 'run' line")
     if set(head) != {"title", "ask"} or not parts:
-        raise LessonError(f"lesson {number} needs a title, something to ask, and a run")
+        raise LessonError(f"lesson {number} needs a 'title', an 'ask' and a 'run' line")
     return Lesson(number=number, title=head["title"], ask=head["ask"], parts=tuple(parts), live=tuple(live))
 
 
@@ -221,7 +221,7 @@ def match_steps(part: Part, events: Sequence[Event]) -> tuple[list[MatchedStep],
     found = search(0, 0, {})
     if found is None:
         step = part.steps[deepest[0]]
-        raise LessonError(f"{part.title}: nothing fits 'see {step.who} {step.what}: {step.words}'")
+        raise LessonError(f"{part.title}: no event matches 'see {step.who} {step.what}: {step.words}'")
     places, values = found
     seen = [
         MatchedStep(index, events[index].at_us, events[index].who, events[index].where, substitute(step.text, values))
@@ -238,7 +238,7 @@ def substitute(text: str, values: Mapping[str, str]) -> str:
 def outcome_mismatch(part: Part, result: Result) -> str | None:
     """Returns an error message if the outcome of the run differs from the part's `end` line, and None otherwise."""
     first = f"{BROKEN}{result.violations[0].invariant}" if result.violations else LOST if result.allowed_losses else GOOD
-    return None if first == part.end else f"{part.title}: it ends with {first!r}, and should with {part.end!r}"
+    return None if first == part.end else f"{part.title}: the outcome is {first!r}, but the lesson expects {part.end!r}"
 
 
 def events_of(trace: Mapping[str, Any]) -> list[Event]:

@@ -56,5 +56,5 @@ def _run_until_output_matches(command: str, expected: str, known: dict[str, str]
             known.update(zip(names, found.groups(), strict=True))
             return output
         if time.monotonic() > deadline_s or (done.returncode and not expected):
-            raise LessonError(f"`raftkafka {command}` does not say {expected!r}, but:\n{output.strip()}")
+            raise LessonError(f"`raftkafka {command}` failed or did not print {expected!r}. Its output was:\n{output.strip()}")
         time.sleep(RETRY_INTERVAL_S)

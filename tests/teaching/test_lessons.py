@@ -43,12 +43,12 @@ def test_lesson_matches_its_run(part: Part) -> None:
     events = events_of(trace)
     seen, values = match_steps(part, events)
     assert len(seen) == len(part.steps)
-    assert not any(NAME.search(step.text) for step in seen), "a name that nothing has found"
+    assert not any(NAME.search(step.text) for step in seen), "a name has no captured value"
     assert set(NAME.findall(part.closing)) <= values.keys()
     if HAS_NODE:
         texts = sorted({event.text for event in events if event.what in READ})
         assert left_in_english(texts) == []
-        assert [text for text in translated(texts) if ERROR.search(text)] == [], "an error that nobody explains"
+        assert [text for text in translated(texts) if ERROR.search(text)] == [], "an error code has no Korean explanation"
         ends = roots(trace, [(found.at_us, found.who, step.what) for found, step in zip(seen, part.steps, strict=True)])
         assert [end for end in ends if not end.startswith(ROOTS)] == []
 
@@ -75,16 +75,16 @@ def test_a_translation_has_the_same_runs_and_steps(language: str) -> None:
 
 def test_error_names_the_step_that_does_not_match() -> None:
     lesson = parse_lesson(1, "title t\nask a\nrun r\n    seed 1\nsee {node} machine: explodes\nIt explodes.\n")
-    with pytest.raises(LessonError, match=r"nothing fits 'see \{node\} machine: explodes'"):
+    with pytest.raises(LessonError, match=r"no event matches 'see \{node\} machine: explodes'"):
         match_steps(lesson.parts[0], [])
 
 
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("title t\n", "needs a title, something to ask, and a run"),
-        ("title t\nask a\nrun r\n    seed 1\nsee somebody do\n", "should be like"),
-        ("title t\nsee n1 log: x\n", "nobody knows what 'see' means there"),
+        ("title t\n", "needs a 'title', an 'ask' and a 'run' line"),
+        ("title t\nask a\nrun r\n    seed 1\nsee somebody do\n", "expected a line like"),
+        ("title t\nsee n1 log: x\n", "'see' must come after a 'run' line"),
     ],
 )
 def test_invalid_lesson_is_rejected(text: str, message: str) -> None:

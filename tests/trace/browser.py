@@ -11,7 +11,7 @@ import pytest
 
 playwright = pytest.importorskip("playwright.sync_api", reason="playwright is not installed")
 CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
-needs_browser = pytest.mark.skipif(CHROMIUM is None, reason="there is no Chromium: `apt install chromium`")
+needs_browser = pytest.mark.skipif(CHROMIUM is None, reason="Chromium is not installed: `apt install chromium`")
 expect: Any = playwright.expect
 
 PHONE = {"width": 400, "height": 860}

@@ -13,7 +13,7 @@ from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.simulation.faults import FaultKind
 from raftkafka.simulation.invariants.registry import INVARIANTS
 from raftkafka.trace import phrases
-from tests.trace.viewer_scripts import left_in_english, needs_node, translated
+from tests.trace.viewer_scripts import evaluated, left_in_english, needs_node, translated
 from tests.trace.violation_messages import violation_messages
 
 OBSERVED = re.compile(r"\bobserved?\(\s*\"([a-z-]+)\"")
@@ -46,18 +46,18 @@ def test_every_key_that_the_scripts_use_is_defined() -> None:
 
 
 def test_translations_use_only_placeholders_of_the_english_text() -> None:
-    assert [phrase for phrase, other in table("ko.js")["told"].items() if placeholders(other) - placeholders(phrase)] == []
+    assert [phrase for phrase, other in table("ko.js")["messages"].items() if placeholders(other) - placeholders(phrase)] == []
 
 
 def test_safety_rules_invariants_and_faults_are_translated() -> None:
     rules = {sentence for text in RULE_TEXTS.values() for sentence in (text.sentence, text.hazard)}
     invariants = {invariant.statement for invariant in INVARIANTS.values()}
-    assert {*rules, *invariants, *(kind.value for kind in FaultKind)} - table("ko.js")["told"].keys() == set()
+    assert {*rules, *invariants, *(kind.value for kind in FaultKind)} - table("ko.js")["messages"].keys() == set()
 
 
 def test_node_events_are_translated() -> None:
     tables = [phrases._QUORUM_PHRASES, phrases._QUORUM_LOG_PHRASES, *(each for _, each in phrases._TABLES)]
-    korean = table("ko.js")["told"].keys()
+    korean = table("ko.js")["messages"].keys()
     assert {phrase for each in tables for phrase in each.values()} - korean == set()
     source = "\n".join(path.read_text(encoding="utf-8") for path in Path(str(raftkafka.__file__)).parent.rglob("*.py"))
     others = set(OBSERVED.findall(source)) - {kind for each in tables for kind in each} - {*phrases.REPEATED}
@@ -76,8 +76,21 @@ def test_violation_messages_are_translated() -> None:
 @needs_node
 def test_nested_texts_are_translated() -> None:
     assert translated(["begins: 1500 ms +1200 kill n2", "epoch 1 → 2: node 3 asks for votes", "c1: unknown words", "n1"]) == [
-        "시작: 1500ms부터 1200ms 동안 강제 종료 n2",
-        "에포크 1 → 2: 노드 3이(가) 투표를 요청함",
+        "장애 시작: 1500ms부터 1200ms 동안 강제 종료 n2",
+        "에포크가 1에서 2로 바뀝니다: 노드 3이 투표를 요청합니다",
         "c1: unknown words",
         "n1",
     ]
+
+
+@needs_node
+def test_korean_particles_match_the_preceding_value() -> None:
+    values = ["n1", "n2", "n3", "10", "리더", "파티션", "파일", "[4, 8]", "records"]
+    filled = evaluated('return given.map((value) => fill("{x}{이/가} {x}{으로/로}", () => value).replaceAll(value, ""));', values)
+    assert filled == ["이 로", "가 로", "이 으로", "이 으로", "가 로", "이 으로", "이 로", "이 로", "가 로"]
+
+
+def test_korean_texts_leave_no_particle_undecided() -> None:
+    korean = table("ko.js")
+    texts = [*korean["words"].values(), *korean["messages"].values()]
+    assert [text for text in texts if re.search(r"이\(가\)|을\(를\)|은\(는\)|과\(와\)|\(으\)로|\(이\)|[^}]\{\w+/", text)] == []

@@ -13,14 +13,14 @@ from typing import Any
 import pytest
 
 HAS_NODE = shutil.which("node") is not None
-needs_node = pytest.mark.skipif(not HAS_NODE, reason="there is no node: `apt install nodejs`")
+needs_node = pytest.mark.skipif(not HAS_NODE, reason="node is not installed: `apt install nodejs`")
 HANGUL = re.compile("[가-힣]")
 PARTS = ("en.js", "ko.js", "texts.js", "model.js", "why.js")
 BROWSER = "const navigator = {}; const window = { location: { search: '?lang=ko', hash: '' } }; window.parent = window;"
 ROOTS = """
-showFilm(given.film);
+showTrace(given.trace);
 return given.steps.map(([at, who, what]) => {
-  const event = model.events.find((each) => each.at === at && each.who === who && film.texts[film.events[each.index][2]] === what);
+  const event = model.events.find((each) => each.at === at && each.who === who && trace.texts[trace.events[each.index][2]] === what);
   const last = causesOf(event).at(-1);
   return last?.event ? `${last.event.what}: ${last.event.text}` : last ? `message: ${last.message?.from}` : `${what}: ${event.text}`;
 });
@@ -39,7 +39,7 @@ def evaluated(body: str, given: Any) -> Any:
 
 def translated(texts: Sequence[str]) -> list[str]:
     """Returns the texts in Korean. A text without a translation stays unchanged."""
-    result: list[str] = evaluated("return given.map(told);", texts)
+    result: list[str] = evaluated("return given.map(localize);", texts)
     return result
 
 
@@ -50,5 +50,5 @@ def left_in_english(texts: Sequence[str]) -> list[str]:
 
 def roots(trace: Mapping[str, Any], steps: Sequence[tuple[int, str, str]]) -> list[str]:
     """Returns the root cause that "Why?" finds for each event, which is given as (time, host, category)."""
-    result: list[str] = evaluated(ROOTS, {"film": trace, "steps": steps})
+    result: list[str] = evaluated(ROOTS, {"trace": trace, "steps": steps})
     return result

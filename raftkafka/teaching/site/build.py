@@ -35,7 +35,7 @@ HISTORY = ("__init__.py", "history.py", "checker")
 OWN_SCRIPTS = ("lesson.js", "lab.js", "site.js")
 OWN_PAGES = (*OWN_SCRIPTS, "start.js", "worker.js", "unpack.js", "site.css")
 LONGEST_LINE = 1_000
-LICENSES = """This folder contains, beside raftkafka (Apache License 2.0):
+LICENSES = """In addition to raftkafka (Apache License 2.0), this directory contains:
 
 Pyodide, Mozilla Public License 2.0, https://github.com/pyodide/pyodide
 CPython, Python Software Foundation License 2, https://github.com/python/cpython
@@ -45,7 +45,7 @@ cramjam, MIT License, https://github.com/milesgranger/cramjam
 msgpack, Apache License 2.0, https://github.com/msgpack/msgpack-python
 xxhash, BSD 2-Clause License, https://github.com/ifduyue/python-xxhash
 """
-TITLE = "raftkafka: a replicated log to break"
+TITLE = "raftkafka: a Kafka-compatible cluster in your browser"
 
 
 class BuildError(Exception):
@@ -64,7 +64,10 @@ def build(output: Path, cache: Path) -> int:
     shutil.copy(hash_wasm / "dist" / "crc32.umd.min.js", fresh / "hash-wasm.js")
     program = cache / "program.zip"
     _write_program(program, fresh / "files.gz", _wheels(cache))
-    _run(["node", str(resources.files(__package__) / "freeze.mjs"), str(fresh), str(program)], "The program could not be frozen")
+    _run(
+        ["node", str(resources.files(__package__) / "freeze.mjs"), str(fresh), str(program)],
+        "Node.js could not create Python's memory snapshot",
+    )
     for name in (*SCRIPTS, "page.css"):
         (fresh / name).write_text(viewer_file(name), encoding="utf-8")
     for name in OWN_PAGES:
@@ -86,7 +89,7 @@ def _npm(package: str, cache: Path) -> Path:
     if not folder.exists():
         if shutil.which("npm") is None:
             raise BuildError("npm and node are needed to build the site. Install Node.js, which includes npm.")
-        name = _run(["npm", "pack", "--silent", "--pack-destination", str(cache), package], f"npm could not fetch {package}").split()[-1]
+        name = _run(["npm", "pack", "--silent", "--pack-destination", str(cache), package], f"npm could not download {package}").split()[-1]
         fresh = cache / f"{package}.new"
         shutil.rmtree(fresh, ignore_errors=True)
         with tarfile.open(cache / name) as archive:
@@ -116,7 +119,7 @@ def _wheels(cache: Path) -> list[Path]:
             str(folder),
             *WHEELS,
         ]
-        _run(command, "pip could not fetch what runs in a browser")
+        _run(command, "pip could not download the WebAssembly wheels")
     return sorted(folder.glob("*.whl"))
 
 

@@ -1,5 +1,5 @@
-// Starts Python with the program of the site, once everything is imported writes down its memory, and packs that: a browser goes on from
-// there, which takes a tenth of the time.
+// Starts Python, imports the site's modules, and saves a compressed snapshot of its memory. A browser resumes from the snapshot,
+// which takes a tenth of the time of a normal start.
 //   node freeze.mjs SITE PROGRAM.zip
 
 import fs from "node:fs";
@@ -12,13 +12,13 @@ const { loadPyodide } = await import(pathToFileURL(path.join(site, "pyodide", "p
 const python = await loadPyodide({
   indexURL: `${path.join(site, "pyodide")}/`,
   _makeSnapshot: true,
-  env: { PYTHONNODEBUGRANGES: "1" }, // In which columns code stands takes a tenth of the memory.
+  env: { PYTHONNODEBUGRANGES: "1" }, // Column positions for tracebacks would take a tenth of the memory.
 });
 python.unpackArchive(new Uint8Array(fs.readFileSync(program)), "zip", { extractDir: "/program" });
 python.runPython(`
 import sys
 sys.path.insert(0, "/program")
-from raftkafka.teaching.site.frozen import freeze
+from raftkafka.teaching.site.snapshot import freeze
 freeze("/program")
 `);
 fs.writeFileSync(path.join(site, "python.gz"), gzipSync(python.makeMemorySnapshot(), { level: 9 }));

@@ -1,16 +1,16 @@
 "use strict";
-// The film of a real cluster while it is made: takes of the nodes, as they come, joined to one film of the last minutes.
+// The live trace of a real cluster. Merges the updates that the nodes stream into one trace of the last few minutes.
 
 const KEPT_US = 300e6;
 const KEPT_MESSAGES = 60_000;
-const SETTLED_US = 500_000; // What is younger is not shown yet: another node may still have to tell of it.
+const DISPLAY_DELAY_US = 500_000; // Newer data is not shown yet, because another node may still report on it.
 const FIRST_SPAN_US = 3e6;
-const GROWS_MS = 250;
-const GROWS_BEHIND_MS = 1500; // While somebody looks at what was.
-const REST = 5; // A film that takes long to draw is drawn so many times more rarely than it could be: the page has other things to do.
+const UPDATE_MS = 250;
+const PAUSED_UPDATE_MS = 1500; // The update interval while the user looks at the past.
+const COST_FACTOR = 5; // The update interval is at least this multiple of the time that an update takes, which keeps the page responsive.
 
-/** A table of texts, each named by its place. */
-class Places {
+/** A table of distinct strings, which rows refer to by index. */
+class StringTable {
   constructor() {
     this.table = [];
     this.known = new Map();
@@ -22,11 +22,11 @@ class Places {
   }
 }
 
-class LiveFilm {
+class LiveTrace {
   constructor(nodes, kinds, title) {
-    this.lanes = new Places();
-    this.texts = new Places();
-    this.subjects = new Places();
+    this.lanes = new StringTable();
+    this.texts = new StringTable();
+    this.subjects = new StringTable();
     for (const node of nodes) this.lanes.of(node);
     this.nodeCount = nodes.length;
     this.kinds = kinds;
@@ -36,23 +36,23 @@ class LiveFilm {
     this.faults = [];
     this.machines = {};
     this.replicas = new Map();
-    this.sent = new Map(); // What is under way between nodes, by whom and its key.
-    this.early = new Map(); // What has arrived, before its sender has told of it.
+    this.sent = new Map(); // Messages between nodes that are in flight, by sender, receiver and key.
+    this.early = new Map(); // Arrivals that were reported before their sender reported the message.
     this.base = null;
     this.now = 0;
   }
 
-  /** Microseconds since the beginning of the film. */
+  /** Converts a timestamp to microseconds since the start of the trace. */
   time(us) {
     this.base ??= us;
     return Math.max(0, us - this.base);
   }
 
-  /** What a node saw in a tenth of a second. */
-  take({ node, now, messages, arrived, events, replicas }) {
+  /** Adds one update from a node, which covers about a tenth of a second. */
+  addUpdate({ node, now, messages, arrived, events, replicas }) {
     this.now = Math.max(this.now, this.time(now));
-    for (const [at, source, target, key, kind, isAnswer, isIdle, name, text] of messages) {
-      const row = [this.time(at), key ? -1 : this.time(at), this.lanes.of(source), this.lanes.of(target), this.kinds.indexOf(kind), (isAnswer ? 1 : 0) + (isIdle ? 2 : 0), this.texts.of(name), this.texts.of(text)];
+    for (const [at, source, target, key, kind, isResponse, isIdle, name, text] of messages) {
+      const row = [this.time(at), key ? -1 : this.time(at), this.lanes.of(source), this.lanes.of(target), this.kinds.indexOf(kind), (isResponse ? 1 : 0) + (isIdle ? 2 : 0), this.texts.of(name), this.texts.of(text)];
       this.messages.push(row);
       if (key) this.match(`${source} ${target} ${key}`, row, null);
     }
@@ -65,7 +65,7 @@ class LiveFilm {
     }
   }
 
-  /** Joins what was sent with its arrival, whichever is told first. Equal messages are taken in their order. */
+  /** Pairs a sent message with its arrival, whichever is reported first. Identical messages are paired in order. */
   match(name, row, at) {
     const [mine, others] = row ? [this.sent, this.early] : [this.early, this.sent];
     const waiting = others.get(name);
@@ -80,8 +80,8 @@ class LiveFilm {
     else found[1] = Math.max(found[0], at);
   }
 
-  /** How the machines are: {name: {state, cut: [node ids], text}}. */
-  see(machines, now) {
+  /** Records the states of the hosts: {name: {state, cut: [ids of unreachable nodes], text}}. */
+  addHostStates(machines, now) {
     const at = this.time(now);
     for (const [name, { state, cut, text }] of Object.entries(machines)) {
       const states = (this.machines[name] ??= []);
@@ -92,9 +92,9 @@ class LiveFilm {
     }
   }
 
-  /** Everything as the viewer reads it. */
+  /** Returns the whole trace in the viewer's format. */
   content() {
-    const end = Math.max(1, this.now - SETTLED_US);
+    const end = Math.max(1, this.now - DISPLAY_DELAY_US);
     const begin = Math.max(0, end - KEPT_US);
     this.forget(begin);
     for (const fault of this.faults) if (fault.open) fault[1] = end;
@@ -113,13 +113,13 @@ class LiveFilm {
     this.events.splice(0, lowerBound(this.events.length, (place) => this.events[place][0], begin));
     for (const { states } of this.replicas.values()) states.splice(0, Math.max(0, lowerBound(states.length, (place) => states[place][0], begin) - 1));
     this.faults = this.faults.filter((fault) => fault[1] >= begin);
-    const late = this.now - 5e6; // By now it is lost, or nobody will tell where it came from.
+    const late = this.now - 5e6; // An older message is lost, or its sender will never report it.
     for (const [name, rows] of this.sent) if (rows.every((row) => row[0] < late)) this.sent.delete(name);
     for (const [name, times] of this.early) if (times.every((at) => at < late)) this.early.delete(name);
   }
 }
 
-/** The film as a page of its own, which needs no cluster and no network. */
+/** Downloads the trace as a self-contained page that works without the cluster or a network. */
 async function save(live) {
   const page = await (await fetch("empty")).text();
   const data = JSON.stringify({ ...live.content(), live: false, verdict: "recorded", summary: new Date().toString() }).replaceAll("<", "\\u003c");
@@ -143,27 +143,27 @@ function openLive() {
   let isOpen = false;
   let dueAt = 0;
   new EventSource("../api/film").onmessage = (event) => {
-    const told = JSON.parse(event.data);
-    if (told.kinds) {
-      live = new LiveFilm(told.nodes, told.kinds, told.title);
+    const update = JSON.parse(event.data);
+    if (update.kinds) {
+      live = new LiveTrace(update.nodes, update.kinds, update.title);
       return;
     }
-    if (told.machines) live.see(told.machines, told.now);
-    else live.take(told);
+    if (update.machines) live.addHostStates(update.machines, update.now);
+    else live.addUpdate(update);
     const began = performance.now();
-    if (live.now < SETTLED_US * 2 || began < dueAt) return;
+    if (live.now < DISPLAY_DELAY_US * 2 || began < dueAt) return;
     if (isOpen) {
-      growFilm(live.content());
+      growTrace(live.content());
       const took = performance.now() - began;
-      dueAt = began + Math.max(state.following ? GROWS_MS : GROWS_BEHIND_MS, REST * took);
+      dueAt = began + Math.max(state.following ? UPDATE_MS : PAUSED_UPDATE_MS, COST_FACTOR * took);
       return;
     }
     isOpen = true;
-    openFilm(live.content());
+    openTrace(live.content());
     button("save", t("live.save"), () => save(live));
     button("now", t("live.now"), () => goTo(model.end));
     goTo(model.end);
-    look(model.end - FIRST_SPAN_US, model.end);
+    showRange(model.end - FIRST_SPAN_US, model.end);
   };
 }
 

@@ -1,20 +1,20 @@
 "use strict";
-// What the film holds, made ready for questions by time. Times are microseconds.
+// Indexes a trace for queries by time. Times are in microseconds.
 
-let film = null; // What was filmed, as `reel.py` has it.
+let trace = null; // The trace, in the format of `buffer.py`.
 let model = null;
 
-/** Shows another film, or the same when there is more of it. */
-function showFilm(next) {
-  film = next;
-  model = readFilm(film);
+/** Replaces the current trace with another one, or with a longer version of itself. */
+function showTrace(next) {
+  trace = next;
+  model = indexTrace(trace);
 }
 
 const FAILED = /^(send|poll|commit|txn)\b.* (fail|info)\b/;
-const ROLES = ["produce", "group", "consume", "client"]; // What a client does is what it does of these, the first that it does at all.
-const LONG_US = 20_000; // A message under way for longer is looked at on its own: it may cross the whole view.
+const ROLES = ["produce", "group", "consume", "client"]; // A client's role is the first of these kinds of request that it ever sends.
+const LONG_US = 20_000; // Messages that are in flight for longer are indexed separately, because they may cross the whole view.
 
-/** The first index whose value is not below `value`. */
+/** Returns the first index whose value is at least `value`. */
 function lowerBound(length, valueAt, value) {
   let low = 0;
   let high = length;
@@ -26,27 +26,27 @@ function lowerBound(length, valueAt, value) {
   return low;
 }
 
-function readFilm(film) {
-  const nodes = film.lanes.slice(0, film.nodes);
-  const speaking = new Set(film.messages.flatMap((row) => [row[2], row[3]]));
-  const clients = film.lanes.filter((_, lane) => lane >= film.nodes && speaking.has(lane));
+function indexTrace(trace) {
+  const nodes = trace.lanes.slice(0, trace.nodes);
+  const activeLanes = new Set(trace.messages.flatMap((row) => [row[2], row[3]]));
+  const clients = trace.lanes.filter((_, lane) => lane >= trace.nodes && activeLanes.has(lane));
   clients.sort((a, b) => a.localeCompare(b, "en", { numeric: true }));
   const nodeIndex = new Map(nodes.map((name, index) => [name, index]));
-  const begin = film.begin_us || 0;
-  const end = Math.max(begin + 1, film.end_us);
+  const begin = trace.begin_us || 0;
+  const end = Math.max(begin + 1, trace.end_us);
 
-  const count = film.messages.length;
+  const count = trace.messages.length;
   const sent = new Float64Array(count);
   const arrived = new Float64Array(count);
   const long = [];
-  film.messages.forEach((row, index) => {
+  trace.messages.forEach((row, index) => {
     sent[index] = row[0];
     arrived[index] = row[1];
     if (row[1] >= 0 && row[1] - row[0] > LONG_US) long.push(index);
   });
 
-  const replicas = new Map(); // subject -> machine -> states
-  for (const { subject, who, states } of film.replicas) {
+  const replicas = new Map(); // log name -> host -> states
+  for (const { subject, who, states } of trace.replicas) {
     if (!replicas.has(subject)) replicas.set(subject, new Map());
     replicas.get(subject).set(who, states);
   }
@@ -56,17 +56,17 @@ function readFilm(film) {
     return subject === "quorum" ? 0 : subject.startsWith("__") ? 2 : 1;
   }
 
-  /** Whether a period that ends at `to` still goes on: those that last to the end of the run do at its end. */
+  /** Returns whether `at` is before the end `to` of a period. A period that lasts to the end of the run includes that end. */
   function within(at, to) {
     return at < to || to === end;
   }
 
-  /** The periods of a machine in which it is not up: [from, to, state]. */
+  /** Returns the periods in which a host is down or paused, as [from, to, state]. */
   function outages(machine) {
     const periods = [];
     let state = "down";
     let since = begin;
-    for (const [at, next] of film.machines[machine] || []) {
+    for (const [at, next] of trace.machines[machine] || []) {
       if (next === state) continue;
       if (state !== "up" && at > since) periods.push([since, at, state]);
       state = next;
@@ -81,7 +81,7 @@ function readFilm(film) {
     return (outagesOf.get(machine) || []).find(([from, to]) => from <= at && within(at, to)) || null;
   }
 
-  /** Who believed when to lead a log: {from, to, who, epoch}. */
+  /** Returns the periods in which a node acted as the leader of a log: {from, to, who, epoch, staleFrom}. */
   function leaderships(subject) {
     const found = [];
     for (const [who, states] of replicas.get(subject)) {
@@ -105,7 +105,7 @@ function readFilm(film) {
   }
   const leadershipsOf = new Map(subjects.map((subject) => [subject, leaderships(subject)]));
 
-  /** Where a log ends at last. */
+  /** Returns the highest log end offset among the final states of a log's replicas. */
   function lastEnd(subject) {
     return Math.max(0, ...[...replicas.get(subject).values()].map((states) => states[states.length - 1][4]));
   }
@@ -119,44 +119,44 @@ function readFilm(film) {
     return { time, role, epoch, start, end: logEnd, highWatermark, isr, proposed, epochs };
   }
 
-  /** The leader of a log that has the highest epoch at a time, with its state. */
+  /** Returns the leadership with the highest epoch at a time, or null if the log has no leader. */
   function leaderAt(subject, at) {
     let best = null;
     for (const each of leadershipsOf.get(subject)) if (each.from <= at && within(at, each.to) && (!best || each.epoch > best.epoch)) best = each;
     return best;
   }
 
-  const events = film.events.map(([at, lane, what, subject, text], index) => ({
-    index, at, who: film.lanes[lane], what: film.texts[what], where: film.subjects[subject], text: film.texts[text],
+  const events = trace.events.map(([at, lane, what, subject, text], index) => ({
+    index, at, who: trace.lanes[lane], what: trace.texts[what], where: trace.subjects[subject], text: trace.texts[text],
   }));
   for (const event of events) if (event.what === "client" && FAILED.test(event.text)) event.what = "failed";
   const violations = events.filter((event) => event.what === "VIOLATION");
 
-  const asks = new Map(clients.map((name) => [name, new Set()]));
-  for (const row of film.messages) if (!(row[5] & 1)) asks.get(film.lanes[row[2]])?.add(film.kinds[row[4]]);
+  const requestKinds = new Map(clients.map((name) => [name, new Set()]));
+  for (const row of trace.messages) if (!(row[5] & 1)) requestKinds.get(trace.lanes[row[2]])?.add(trace.kinds[row[4]]);
 
-  /** What a client does, by what it asks for. */
+  /** Returns the role of a client, based on the requests that it sends. */
   function roleOf(client) {
-    return ROLES.find((role) => asks.get(client)?.has(role)) || "client";
+    return ROLES.find((role) => requestKinds.get(client)?.has(role)) || "client";
   }
 
   const removals = events.filter((event) => event.text === "removes its replica");
 
-  /** Whether a replica was taken away since its state was last seen. */
+  /** Returns whether a replica was removed after its last recorded state. */
   function isRemoved(subject, who, at) {
     const since = stateAt(subject, who, at)?.time ?? begin;
     return removals.some((event) => event.where === subject && event.who === who && event.at >= since && event.at <= at);
   }
 
   function message(index) {
-    const [at, arrives, from, to, kind, flags, name, text] = film.messages[index];
+    const [at, arrives, from, to, kind, flags, name, text] = trace.messages[index];
     return {
-      at, arrives, from: film.lanes[from], to: film.lanes[to], kind: film.kinds[kind],
-      isAnswer: (flags & 1) !== 0, idle: (flags & 2) !== 0, name: film.texts[name], text: film.texts[text],
+      at, arrives, from: trace.lanes[from], to: trace.lanes[to], kind: trace.kinds[kind],
+      isResponse: (flags & 1) !== 0, idle: (flags & 2) !== 0, name: trace.texts[name], text: trace.texts[text],
     };
   }
 
-  /** Calls with the index of each message that is under way somewhere in a period. */
+  /** Calls `call` with the index of each message that may be in flight during a period. */
   function eachMessage(from, to, call) {
     const first = lowerBound(count, (place) => sent[place], from - LONG_US);
     for (const index of long) {

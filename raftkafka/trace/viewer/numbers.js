@@ -1,20 +1,20 @@
 "use strict";
-// The numbers that operators know from their dashboards, at a moment: replicas that lack, ISR shrinks, refused writes, consumer lag.
+// The usual dashboard metrics at the cursor: under-replicated and offline partitions, ISR shrinks, failed produce requests and consumer lag.
 
 const NUMBERS = ["under", "offline", "shrinks", "failed", "lag"];
-const MAX_COMMITS = /name (\S+)|partition index (\d+) committed offset (\d+)/g;
+const COMMIT_FIELDS = /name (\S+)|partition index (\d+) committed offset (\d+)/g;
 
-/** What is counted once for each film. */
-function counted(model) {
+/** Collects the failed produce requests, offset commits and ISR shrinks. This runs once for each trace. */
+function collectCounts(model) {
   const failed = [];
   const commits = new Map(); // partition -> [[at, next offset]]
   for (let index = 0; index < model.messageCount; index++) {
-    const [at, , , , kind, flags] = film.messages[index];
-    if (film.kinds[kind] === "produce" && flags & 1) {
+    const [at, , , , kind, flags] = trace.messages[index];
+    if (trace.kinds[kind] === "produce" && flags & 1) {
       for (const part of model.message(index).text.split("; ")) if (/ [A-Z][A-Z_]+$/.test(part)) failed.push(at);
-    } else if (film.kinds[kind] === "group" && !(flags & 1) && model.message(index).name === "OffsetCommit") {
+    } else if (trace.kinds[kind] === "group" && !(flags & 1) && model.message(index).name === "OffsetCommit") {
       let topic = "";
-      for (const [, name, partition, offset] of model.message(index).text.matchAll(MAX_COMMITS)) {
+      for (const [, name, partition, offset] of model.message(index).text.matchAll(COMMIT_FIELDS)) {
         if (name) topic = name;
         else {
           const subject = `${topic}-${partition}`;
@@ -27,25 +27,25 @@ function counted(model) {
   return { failed, commits, shrinks: model.subjects.flatMap(shrinksOf).sort((a, b) => a - b) };
 }
 
-/** When the leaders of a partition came to wait for fewer replicas. */
+/** Returns the times at which the ISR of a partition shrank. */
 function shrinksOf(subject) {
   const leading = [...model.replicas.get(subject).values()].flat().filter((row) => row[1] === "leader" && row[6].length).sort((a, b) => a[0] - b[0]);
   return leading.filter((row, index) => index && row[6].length < leading[index - 1][6].length).map((row) => row[0]);
 }
 
 function numbersAt(at) {
-  model.counts ??= counted(model);
+  model.counts ??= collectCounts(model);
   const { failed, commits, shrinks } = model.counts;
   const before = (times) => lowerBound(times.length, (place) => times[place], at + 1);
   const found = { under: 0, offline: 0, shrinks: before(shrinks), failed: before(failed), lag: 0 };
   for (const subject of model.subjects) {
     if (subject === "quorum") continue;
-    const copies = [...model.replicas.get(subject).keys()].filter((who) => model.stateAt(subject, who, at) && !model.isRemoved(subject, who, at));
-    if (!copies.length) continue;
+    const replicas = [...model.replicas.get(subject).keys()].filter((who) => model.stateAt(subject, who, at) && !model.isRemoved(subject, who, at));
+    if (!replicas.length) continue;
     const leader = model.leaderAt(subject, at);
     const state = leader && model.stateAt(subject, leader.who, at);
     if (!state) found.offline += model.leadershipsOf.get(subject).some((each) => each.from < at) ? 1 : 0;
-    else if (state.isr.length && state.isr.length < copies.length) found.under += 1;
+    else if (state.isr.length && state.isr.length < replicas.length) found.under += 1;
     const committed = commits.get(subject);
     const place = committed ? lowerBound(committed.length, (index) => committed[index][0], at + 1) - 1 : -1;
     if (place >= 0 && state) found.lag += Math.max(0, state.highWatermark - committed[place][1]);
@@ -53,7 +53,7 @@ function numbersAt(at) {
   return found;
 }
 
-/** The numbers in their row; what should be 0 and is not stands out. */
+/** Shows the metrics, and highlights under-replicated and offline partitions. */
 function showNumbers(at) {
   const found = numbersAt(at);
   const box = element("numbers");

@@ -1,9 +1,9 @@
 "use strict";
-// The band above the diagram: the run as a whole.
+// The overview band above the timeline.
 
 const OVERVIEW_HEIGHT = 56;
 
-/** The whole run in one band: acknowledged sends, faults, who led the quorum, violations, and the window that the diagram shows. */
+/** Shows the whole run: acknowledged sends, faults, quorum leaders, violations, and the time range that the timeline shows. */
 class Overview {
   constructor(canvas, state) {
     this.canvas = canvas;
@@ -23,7 +23,7 @@ class Overview {
     const height = OVERVIEW_HEIGHT;
     const context = fit(this.canvas, this.width, height);
     context.clearRect(0, 0, this.width, height);
-    for (const [from, to] of film.faults) {
+    for (const [from, to] of trace.faults) {
       context.fillStyle = withAlpha(colours.red, 0.12);
       context.fillRect(this.x(from), 3, Math.max(1.5, this.x(to) - this.x(from)), OVERVIEW_HEIGHT - 18);
     }

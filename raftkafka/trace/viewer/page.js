@@ -1,15 +1,15 @@
 "use strict";
-// The controls: time, zoom, filters, the list of events.
+// The viewer's controls: cursor, zoom, filters, the event list and the summary.
 
-const SPEEDS = [["slow", 1 / 40], ["normal", 1 / 12], ["fast", 1 / 4]]; // Of the shown time, in a second.
+const SPEEDS = [["slow", 1 / 40], ["normal", 1 / 12], ["fast", 1 / 4]]; // The fraction of the visible time range that is played per second.
 const LIST_LINES = 80;
 const MAIN_LOGS = 6;
-const OFF = ["hw", "group", "node", "topic", "client"]; // Marks that are not shown at first.
-const AREAS = ["answer", "lost", "down", "paused", "fault", "stale"];
+const OFF = ["hw", "group", "node", "topic", "client"]; // Event markers that are hidden by default.
+const AREAS = ["response", "lost", "down", "paused", "fault", "stale"];
 
-/** The log that a violation is about, with the quorum; else the quorum, and the logs that hold most: of them there may be many. */
+/** Returns the logs to show by default: the quorum, plus the log named in the violation or else the longest logs. */
 function mainSubjects() {
-  const broken = film.violations.length && model.subjects.find((subject) => new RegExp(`\\b${subject}\\b`).test(film.violations[0].text));
+  const broken = trace.violations.length && model.subjects.find((subject) => new RegExp(`\\b${subject}\\b`).test(trace.violations[0].text));
   if (broken) return new Set([broken, "quorum"]);
   const logs = model.subjects.filter((subject) => subject !== "quorum" && !subject.startsWith("__") && model.lastEnd(subject) > 0);
   return new Set(["quorum", ...logs.sort((a, b) => model.lastEnd(b) - model.lastEnd(a)).slice(0, window.innerWidth > 900 ? MAIN_LOGS : 1)]);
@@ -21,15 +21,15 @@ const state = {
   from: 0, to: 1, cursor: 0, kinds: shownKinds, idle: false,
   marks: Object.fromEntries(Object.keys(MARKS).map((what) => [what, !OFF.includes(what)])),
   shown: {}, hovered: null, playing: false, search: "",
-  following: false, // Whether the page stays at the end of a film that grows.
+  following: false, // Whether the cursor follows the end of a live trace.
 };
 const timeline = new Timeline(element("timeline"), state);
 const overview = new Overview(element("overview"), state);
 const strips = new Strips(element("strips"), state);
-const viewer = { onNode: null }; // Called with a node's name, and where it was clicked, by who can do something to it.
+const viewer = { onNode: null }; // An embedding page can set this callback. It receives the name of a clicked node and the click position.
 let waiting = false;
 
-/** Draws everything soon: at once where that is quick, and else so seldom that most of the time is left to others. */
+/** Schedules a redraw. Slow redraws are spaced out so that drawing takes at most a third of the time. */
 function redraw() {
   if (waiting) return;
   waiting = true;
@@ -54,7 +54,7 @@ function draw() {
 
 // Time
 
-function look(from, to) {
+function showRange(from, to) {
   const span = Math.min(model.end - model.begin, Math.max(50, to - from));
   state.from = Math.max(model.begin, Math.min(model.end - span, from));
   state.to = state.from + span;
@@ -64,18 +64,18 @@ function look(from, to) {
 function zoom(factor, around = state.cursor) {
   const share = (around - state.from) / (state.to - state.from);
   const span = Math.min(model.end - model.begin, Math.max(50, (state.to - state.from) * factor));
-  look(around - share * span, around + (1 - share) * span);
+  showRange(around - share * span, around + (1 - share) * span);
 }
 
 function goTo(us) {
   state.cursor = Math.max(model.begin, Math.min(model.end, us));
-  state.following = film.live === true && us >= model.end;
+  state.following = trace.live === true && us >= model.end;
   const span = state.to - state.from;
-  if (state.cursor < state.from || state.cursor > state.to) look(state.cursor - span / 3, state.cursor + (span * 2) / 3);
+  if (state.cursor < state.from || state.cursor > state.to) showRange(state.cursor - span / 3, state.cursor + (span * 2) / 3);
   redraw();
 }
 
-/** The event that many places before or behind the cursor. */
+/** Moves the cursor by `count` events. A negative count moves it backwards. */
 function stepEvents(count) {
   const list = listed();
   const behind = lowerBound(list.length, (place) => list[place].at, state.cursor + (count > 0 ? 1 : 0));
@@ -106,7 +106,7 @@ function play(playing) {
       const share = Number(element("speed").value);
       const span = state.to - state.from;
       state.cursor = Math.min(model.end, state.cursor + ((now - last) / 1000) * span * share);
-      if (state.cursor > state.from + span * 0.7) look(state.cursor - span * 0.7, state.cursor + span * 0.3);
+      if (state.cursor > state.from + span * 0.7) showRange(state.cursor - span * 0.7, state.cursor + span * 0.3);
       if (state.cursor >= model.end) play(false);
       redraw();
     }
@@ -116,9 +116,9 @@ function play(playing) {
   if (playing) requestAnimationFrame(frame);
 }
 
-// The list of events
+// The event list
 
-/** Those whose marks are shown, or all that have the words that are looked for. */
+/** Returns the events that contain all search words or, without a search, the events whose markers are enabled. */
 function listed() {
   const key = `${state.search} ${Object.values(state.marks)}`;
   if (listed.key !== key || listed.model !== model) {
@@ -127,7 +127,7 @@ function listed() {
     const words = state.search.toLowerCase().split(/\s+/).filter(Boolean);
     listed.events = model.events.filter((event) => {
       if (!words.length) return state.marks[event.what] ?? true;
-      const text = `${event.who} ${event.what} ${event.where} ${event.text} ${told(event.text)}`.toLowerCase();
+      const text = `${event.who} ${event.what} ${event.where} ${event.text} ${localize(event.text)}`.toLowerCase();
       return words.every((word) => text.includes(word));
     });
   }
@@ -140,7 +140,7 @@ function showEvents() {
   const first = Math.max(0, next - LIST_LINES / 2);
   const shown = list.slice(first, first + LIST_LINES);
   const key = `${listed.key} ${next} ${state.cursor === list[next - 1]?.at} ${shown.length} ${shown[0]?.at} ${shown.at(-1)?.at}`;
-  if (showEvents.key === key) return; // A film that grows leaves alone what somebody points at.
+  if (showEvents.key === key) return; // Keep the elements under the pointer while a live trace grows.
   showEvents.key = key;
   const box = element("events");
   const lines = shown.map((event, index) => eventLine(event, first + index, next));
@@ -153,7 +153,7 @@ function eventLine(event, index, next) {
   const line = document.createElement("li");
   line.className = `${index < next ? "past" : "future"}${event.at === state.cursor ? " now" : ""} ${event.what.toLowerCase()}`;
   const where = event.where ? `${event.where} ` : "";
-  for (const [tag, text] of [["span", seconds(event.at, 6)], ["b", event.who], ["span", `${where}${told(event.text)}`]]) {
+  for (const [tag, text] of [["span", seconds(event.at, 6)], ["b", event.who], ["span", `${where}${localize(event.text)}`]]) {
     const cell = document.createElement(tag);
     cell.textContent = text;
     if (tag === "b") cell.style.color = nodeColour(event.who);
@@ -171,14 +171,14 @@ function eventLine(event, index, next) {
   return line;
 }
 
-/** Why the last event happened that is listed at the cursor, or before it. */
+/** Shows the causes of the last listed event at or before the cursor. */
 function whyHere() {
   const list = listed();
   const index = lowerBound(list.length, (place) => list[place].at, state.cursor + 1) - 1;
   if (index >= 0) showWhy(list[index]);
 }
 
-// Pointing
+// Pointer and keyboard input
 
 function tip(text, x, y) {
   const box = element("tip");
@@ -190,7 +190,7 @@ function tip(text, x, y) {
 }
 
 function textOf(mark) {
-  if (mark.event) return `${mark.event.who}  ${mark.event.where}\n${told(mark.event.text)}\n${t("tip.at", { at: seconds(mark.event.at, 6) })}`;
+  if (mark.event) return `${mark.event.who}  ${mark.event.where}\n${localize(mark.event.text)}\n${t("tip.at", { at: seconds(mark.event.at, 6) })}`;
   if (mark.leadership) {
     const { from, to } = mark.leadership;
     return `${t("tip.leads", { subject: mark.subject, ...mark.leadership })}\n${t("tip.span", { from: seconds(from, 3), to: seconds(to, 3) })}`;
@@ -202,7 +202,7 @@ function textOf(mark) {
 
 function listenToTimeline() {
   const canvas = element("timeline");
-  const touching = new Map(); // The pointers that are down, by their ids: two of them zoom.
+  const touching = new Map(); // The active pointers by id. Two pointers pinch to zoom.
   let dragged = null;
   const spread = () => {
     const [one, other] = [...touching.values()];
@@ -225,7 +225,7 @@ function listenToTimeline() {
       const span = state.to - state.from;
       const from = dragged.from - ((event.offsetX - dragged.x) / (timeline.width - GUTTER)) * span;
       state.following = false;
-      look(from, from + span);
+      showRange(from, from + span);
       return;
     }
     const mark = timeline.at(event.offsetX, event.offsetY);
@@ -259,7 +259,7 @@ function listenToTimeline() {
     } else {
       event.preventDefault();
       const shift = ((event.deltaX || event.deltaY) / timeline.width) * (state.to - state.from);
-      look(state.from + shift, state.to + shift);
+      showRange(state.from + shift, state.to + shift);
     }
   }, { passive: false });
 }
@@ -271,7 +271,7 @@ function listenToOverview() {
     const span = state.to - state.from;
     const at = overview.us(event.offsetX);
     goTo(at);
-    look(at - span / 2, at + span / 2);
+    showRange(at - span / 2, at + span / 2);
   };
   canvas.addEventListener("pointerdown", (event) => {
     held = true;
@@ -321,15 +321,15 @@ function listenToControls() {
   window.addEventListener("resize", redraw);
 }
 
-// What is chosen
+// Labels, legend and filters
 
-/** What somebody who points at it, or cannot see it, is told. */
+/** Sets the tooltip and the accessible name of an element. */
 function label(thing, text) {
   thing.title = text;
   thing.setAttribute("aria-label", text);
 }
 
-/** The words of the page itself. */
+/** Fills in the static texts of the page in the current language. */
 function writeTexts() {
   document.documentElement.lang = language;
   for (const each of document.querySelectorAll("[data-text]")) each.textContent = t(each.dataset.text);
@@ -337,7 +337,7 @@ function writeTexts() {
   element("search").placeholder = t("events.search");
 }
 
-/** A button with a small picture that switches something on and off; without `act` only the picture and its words. */
+/** Returns a legend entry with an icon. With `act`, the entry is a toggle button. */
 function sample(draw, text, isOn, act) {
   const made = document.createElement(act ? "button" : "i");
   const picture = document.createElement("canvas");
@@ -382,7 +382,7 @@ function drawArrow(context, colour, dash, isLost) {
 }
 
 const AREA_PICTURES = {
-  answer: (context) => drawArrow(context, colours.soft, [4, 2], false),
+  response: (context) => drawArrow(context, colours.soft, [4, 2], false),
   lost: (context) => drawArrow(context, colours.soft, [2, 2], true),
   down: (context) => {
     context.strokeStyle = colours.red;
@@ -410,9 +410,9 @@ const AREA_PICTURES = {
   },
 };
 
-/** The legend, which also says what is shown. */
+/** Builds the legend, whose entries are also the filters. */
 function buildFilters() {
-  const arrows = film.kinds.map((kind) => sample((context) => drawArrow(context, kindColour(kind), [], false), t(`kind.${kind}`), () => state.kinds[kind], () => (state.kinds[kind] = !state.kinds[kind])));
+  const arrows = trace.kinds.map((kind) => sample((context) => drawArrow(context, kindColour(kind), [], false), t(`kind.${kind}`), () => state.kinds[kind], () => (state.kinds[kind] = !state.kinds[kind])));
   const idle = sample((context) => drawArrow(context, colours.line, [], false), t("kind.idle"), () => state.idle, () => (state.idle = !state.idle));
   const marks = Object.entries(MARKS).map(([what, [colour, shape]]) => {
     const draw = (context) => {
@@ -425,11 +425,11 @@ function buildFilters() {
   const all = [...arrows, idle, ...marks];
   const isOff = (each) => each.getAttribute("aria-pressed") === "false";
   const rest = document.createElement("details");
-  rest.append(words("summary", t("legend.more")), ...all.filter(isOff));
+  rest.append(textElement("summary", t("legend.more")), ...all.filter(isOff));
   element("filters").replaceChildren(...all.filter((each) => !isOff(each)), ...areas, rest);
 }
 
-/** A button for each log; those that are new are shown when they are among the main ones. */
+/** Builds a toggle button for each log. A new log is shown if `mainSubjects` selects it. */
 function buildSubjects() {
   const main = mainSubjects();
   for (const subject of model.subjects) state.shown[subject] ??= main.has(subject);
@@ -447,110 +447,110 @@ function buildSubjects() {
   });
   const isRest = (button) => buttons.length > MAIN_LOGS && !main.has(button.textContent);
   const rest = document.createElement("details");
-  rest.append(words("summary", t("legend.more")), ...buttons.filter(isRest));
+  rest.append(textElement("summary", t("legend.more")), ...buttons.filter(isRest));
   element("subjects").replaceChildren(...buttons.filter((button) => !isRest(button)), ...(rest.children.length > 1 ? [rest] : []));
 }
 
 function buildHead() {
-  element("title").textContent = told(film.title);
-  element("command").textContent = element("command").title = film.command;
-  element("command").hidden = !film.command;
+  element("title").textContent = localize(trace.title);
+  element("command").textContent = element("command").title = trace.command;
+  element("command").hidden = !trace.command;
   const verdict = element("verdict");
-  const isBroken = film.violations.length > 0;
-  verdict.textContent = isBroken ? t("verdict.broken") : film.verdict === "good" ? t("verdict.good") : film.verdict;
-  verdict.title = told(film.summary);
+  const isBroken = trace.violations.length > 0;
+  verdict.textContent = isBroken ? t("verdict.broken") : trace.verdict === "good" ? t("verdict.good") : trace.verdict;
+  verdict.title = localize(trace.summary);
   verdict.className = isBroken ? "broken" : "";
-  verdict.hidden = !film.verdict;
+  verdict.hidden = !trace.verdict;
 }
 
-// The story
+// The summary
 
-function words(tag, text, className = "") {
+function textElement(tag, text, className = "") {
   const made = document.createElement(tag);
   made.textContent = text;
   made.className = className;
   return made;
 }
 
-/** A sentence that begins with a word in bold. */
+/** Returns a paragraph that starts with a bold label. */
 function sentence(head, text, className) {
-  const made = words("p", "", className);
-  made.append(words("b", `${head} `), text);
+  const made = textElement("p", "", className);
+  made.append(textElement("b", `${head} `), text);
   return made;
 }
 
-function pressed(text, act, className) {
-  const made = words("button", text, className);
+function actionButton(text, act, className) {
+  const made = textElement("button", text, className);
   made.addEventListener("click", act);
   return made;
 }
 
-/** A fault of a plan, `1200 ms +300 kill n2`, as a person would write it down. */
+/** Formats a fault of a plan, such as `1200 ms +300 kill n2`, for display. */
 function faultText(from, text) {
   const [, lasts, what] = /^\d+ ms \+(\d+) (.*)$/.exec(text) || [null, 0, text];
-  return `${seconds(from, 1)} s  ${told(what)}${Number(lasts) ? `, ${Number(lasts) / 1000} s` : ""}`;
+  return `${seconds(from, 1)} s  ${localize(what)}${Number(lasts) ? `, ${Number(lasts) / 1000} s` : ""}`;
 }
 
-/** What went wrong and which rule is missing, or what the cluster has borne. */
-function buildStory() {
-  const box = element("story");
-  box.hidden = !film.figures;
-  if (!film.figures) return;
-  const [first] = film.violations;
+/** Builds the summary: the violation and the disabled safety rules, or the totals of a passing run, followed by the injected faults. */
+function buildSummary() {
+  const box = element("summary");
+  box.hidden = !trace.figures;
+  if (!trace.figures) return;
+  const [first] = trace.violations;
   box.className = first ? "broken" : "";
-  const parts = [words("h2", t(first ? "story.broken" : "story.good"))];
-  for (const rule of film.rules) {
-    parts.push(sentence(t("story.rule"), told(rule.sentence)), sentence(t("story.hazard"), told(rule.hazard)));
+  const parts = [textElement("h2", t(first ? "summary.broken" : "summary.good"))];
+  for (const rule of trace.rules) {
+    parts.push(sentence(t("summary.rule"), localize(rule.sentence)), sentence(t("summary.hazard"), localize(rule.hazard)));
   }
   if (first) {
-    if (first.statement) parts.push(sentence(t("story.promise"), told(first.statement)));
-    parts.push(words("p", first.text.split("\n").slice(0, 2).map(told).join(" "), "what"));
-    if (first.before || first.after) parts.push(sentence(`${t("story.before")}:`, told(first.before)), sentence(`${t("story.after")}:`, told(first.after)));
+    if (first.statement) parts.push(sentence(t("summary.promise"), localize(first.statement)));
+    parts.push(textElement("p", first.text.split("\n").slice(0, 2).map(localize).join(" "), "what"));
+    if (first.before || first.after) parts.push(sentence(`${t("summary.before")}:`, localize(first.before)), sentence(`${t("summary.after")}:`, localize(first.after)));
     const violation = model.violations[0];
-    const buttons = words("div", "", "buttons");
-    buttons.append(pressed(t("story.moment"), showMoment, "primary"), pressed(t("why"), () => violation && showWhy(violation)));
+    const buttons = textElement("div", "", "buttons");
+    buttons.append(actionButton(t("summary.moment"), showMoment, "primary"), actionButton(t("why"), () => violation && showWhy(violation)));
     parts.push(buttons);
   } else {
-    parts.push(words("p", t(film.figures.lost ? "story.lost" : "story.figures", film.figures)));
+    parts.push(textElement("p", t(trace.figures.lost ? "summary.lost" : "summary.figures", trace.figures)));
   }
-  if (film.faults.length) {
+  if (trace.faults.length) {
     const list = document.createElement("ul");
-    for (const [from, , , , text] of film.faults.slice(0, 12)) {
+    for (const [from, , , , text] of trace.faults.slice(0, 12)) {
       const line = document.createElement("li");
-      line.append(pressed(faultText(from, text), () => goTo(from)));
+      line.append(actionButton(faultText(from, text), () => goTo(from)));
       list.append(line);
     }
-    parts.push(words("p", t("story.faults"), "done"), list);
+    parts.push(textElement("p", t("summary.faults"), "done"), list);
   } else if (!first) {
-    parts.push(words("p", t("story.nothing"), "done"));
+    parts.push(textElement("p", t("summary.nothing"), "done"));
   }
   box.replaceChildren(...parts);
 }
 
-/** The decisive moment, with what led to it. */
+/** Moves to the key moment, and zooms to include the events that led to it. */
 function showMoment() {
-  const moment = film.moment || (model.violations.length && { at: model.violations[0].at, from: model.violations[0].at - 4e5, to: model.violations[0].at + 1e5 });
+  const moment = trace.moment || (model.violations.length && { at: model.violations[0].at, from: model.violations[0].at - 4e5, to: model.violations[0].at + 1e5 });
   if (!moment) return;
   goTo(moment.at);
-  look(moment.from, moment.to);
+  showRange(moment.from, moment.to);
 }
 
-/** Begins where the address says (`#12.5` or `#12.5,0.2`: seconds, and how many are shown), or at the decisive moment. */
+/** Opens at the time in the URL fragment (`#12.5`, or `#12.5,0.2` to show 0.2 seconds), or else at the key moment. */
 function begin() {
   const [at, span] = window.location.hash.slice(1).split(",").map(Number);
   if (at > 0) {
     goTo(at * 1e6);
-    look(state.cursor - (span || 0.5) * 5e5, state.cursor + (span || 0.5) * 5e5);
-  } else if (film.moment || model.violations.length) {
+    showRange(state.cursor - (span || 0.5) * 5e5, state.cursor + (span || 0.5) * 5e5);
+  } else if (trace.moment || model.violations.length) {
     showMoment();
   } else {
     goTo(model.begin);
-    look(model.begin, model.begin + 0.2e6);
+    showRange(model.begin, model.begin + 0.2e6);
   }
 }
 
-function openFilm(first) {
-  showFilm(first);
+function openTrace(first) {
+  showTrace(first);
   writeTexts();
   for (const [key, share] of SPEEDS) element("speed").append(new Option(t(`speed.${key}`), share, key === "normal", key === "normal"));
   followTheme(() => {
@@ -559,7 +559,7 @@ function openFilm(first) {
   });
   element("legend").open = window.innerWidth > 900;
   buildHead();
-  buildStory();
+  buildSummary();
   buildSubjects();
   listenToTimeline();
   listenToOverview();
@@ -568,18 +568,18 @@ function openFilm(first) {
   window.addEventListener("hashchange", () => /^#?[\d.,]*$/.test(window.location.hash) && begin());
 }
 
-/** There is more of the film that is shown. */
-function growFilm(next) {
+/** Shows a longer version of the current trace. */
+function growTrace(next) {
   const count = model.subjects.length;
-  showFilm(next);
+  showTrace(next);
   if (model.subjects.length !== count) buildSubjects();
   if (state.following) {
     const span = state.to - state.from;
     state.cursor = model.end;
-    look(model.end - span, model.end);
+    showRange(model.end - span, model.end);
   }
   redraw();
 }
 
 const stored = element("film");
-if (stored) openFilm(JSON.parse(stored.textContent));
+if (stored) openTrace(JSON.parse(stored.textContent));

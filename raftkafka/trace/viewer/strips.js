@@ -1,5 +1,5 @@
 "use strict";
-// What each replica of the chosen logs holds at a time: a box for each record, coloured by its leader epoch.
+// Draws the replicas of the selected logs at the cursor. Each record is a box, coloured by its leader epoch.
 
 const SHOWN_RECORDS = 48;
 const ROW = 22;
@@ -66,7 +66,7 @@ class Strips {
     context.fillText(name, 12, y + ROW / 2);
     context.font = `10px ${FONT}`;
     context.fillStyle = colours.soft;
-    const role = outage ? t(`state.${outage[2]}`) : state ? told(state.role) : "";
+    const role = outage ? t(`state.${outage[2]}`) : state ? localize(state.role) : "";
     context.fillText(role + (inSync ? "" : " ✗"), 34, y + ROW / 2, LEFT - 38);
     context.fillStyle = colours.shade;
     context.fillRect(LEFT, y + 3, cell * SHOWN_RECORDS, ROW - 6);
@@ -75,7 +75,7 @@ class Strips {
         context.fillStyle = epochColour(epochOf(state, offset), offset < state.highWatermark);
         context.fillRect(LEFT + (offset - from) * cell, y + 3, Math.max(1, cell - 1), ROW - 6);
       }
-      const behind = this.drawDifferences(state, leading, from, cell, y);
+      const difference = this.drawDifferences(state, leading, from, cell, y);
       const mark = LEFT + (state.highWatermark - from) * cell;
       if (state.highWatermark >= from) {
         context.fillStyle = colours.ink;
@@ -83,14 +83,14 @@ class Strips {
       }
       context.textAlign = "right";
       context.font = "10px ui-monospace, DejaVu Sans Mono, monospace";
-      context.fillStyle = behind ? colours.red : colours.ink;
-      context.fillText(behind || `${state.highWatermark}/${state.end}`, this.width - 6, y + ROW / 2, RIGHT - 10);
+      context.fillStyle = difference ? colours.red : colours.ink;
+      context.fillText(difference || `${state.highWatermark}/${state.end}`, this.width - 6, y + ROW / 2, RIGHT - 10);
     }
     context.globalAlpha = 1;
     this.drawn.push({ x: 0, y, width: this.width, height: ROW, subject, name, state, from, cell });
   }
 
-  /** Frames what the leader has otherwise, or has alone; says how much that is. */
+  /** Outlines the records that are missing or differ from the leader's. Returns a label for the lag or the divergence. */
   drawDifferences(state, leading, from, cell, y) {
     if (!leading || state === leading) return "";
     const { context } = this;
@@ -111,12 +111,12 @@ class Strips {
     return state.end < leading.end ? t("logs.behind", { count: leading.end - state.end }) : "";
   }
 
-  /** What to say of the replica under the pointer. */
+  /** Returns the tooltip for the replica under the pointer. */
   textAt(x, y) {
     const row = this.drawn.find((each) => y >= each.y && y < each.y + each.height);
     if (!row || !row.state) return null;
     const { state } = row;
-    const lines = [`${row.name}, ${row.subject}: ${told(state.role)}, ${t("epoch", state)}`];
+    const lines = [`${row.name}, ${row.subject}: ${localize(state.role)}, ${t("epoch", state)}`];
     lines.push(t("tip.log", { start: state.start, end: state.end, hw: state.highWatermark }));
     if (state.isr.length) lines.push(`${t("logs.isr", { isr: state.isr.join(",") })}${state.proposed.length ? ` → ${state.proposed.join(",")}?` : ""}`);
     const offset = Math.floor((x - LEFT) / row.cell) + row.from;

@@ -1,10 +1,10 @@
 "use strict";
-// In which language the page speaks, and how: `en.js` and `ko.js` have the words.
+// Selects the language and translates texts. The texts themselves are in `en.js` and `ko.js`.
 
 const TEXTS = { en: ENGLISH, ko: KOREAN.words };
-const TOLD = { ko: KOREAN.told };
+const MESSAGES = { ko: KOREAN.messages };
 
-/** The frame around this page, when it is one of ours: the console has chosen a language and a theme. */
+/** Returns the root element of the embedding page if it has the same origin. The console sets its language and theme there. */
 function outerRoot() {
   try {
     return window.parent !== window ? window.parent.document.documentElement : null;
@@ -14,20 +14,41 @@ function outerRoot() {
 }
 
 const language = (() => {
-  const asked = /[?&#]lang=(\w\w)/.exec(`${window.location.search || ""}${window.location.hash}`);
-  const wanted = [asked && asked[1], outerRoot()?.lang, ...(navigator.languages || [])].filter(Boolean).map((each) => each.slice(0, 2).toLowerCase());
+  const requested = /[?&#]lang=(\w\w)/.exec(`${window.location.search || ""}${window.location.hash}`);
+  const wanted = [requested && requested[1], outerRoot()?.lang, ...(navigator.languages || [])].filter(Boolean).map((each) => each.slice(0, 2).toLowerCase());
   return wanted.find((each) => each in TEXTS) || "en";
 })();
 
-/** The words of a key. */
+/** Returns the interface text for a key, with the values substituted. */
 function t(key, values = {}) {
-  return (TEXTS[language][key] ?? key).replace(/\{(\w+)\}/g, (_, name) => String(values[name]));
+  return fill(TEXTS[language][key] ?? key, (name) => String(values[name]));
 }
 
-/** What nodes, simulator and rules say in English, in this language. What has no phrase stays as it is. */
+/** Substitutes the placeholders of a template. A Korean particle after a placeholder, as in `{node}{이/가}`, is chosen to match the value. */
+function fill(template, valueOf) {
+  return template.replace(/\{(\w+)\}(?:\{([가-힣]+)\/([가-힣]+)\})?/g, (_, name, afterConsonant, afterVowel) => {
+    const value = valueOf(name);
+    if (!afterConsonant) return value;
+    const sound = finalSound(value);
+    return value + (sound === "vowel" || (sound === "l" && afterConsonant === "으로") ? afterVowel : afterConsonant);
+  });
+}
+
+/** Returns how a value ends when it is read in Korean: "vowel", "l" (ㄹ) or "consonant". For Latin names this is an approximation. */
+function finalSound(value) {
+  const word = value.replace(/[^0-9a-z가-힣]+$/i, "");
+  if (/[가-힣]$/.test(word)) {
+    const final = (word.charCodeAt(word.length - 1) - "가".charCodeAt(0)) % 28; // The index of the syllable's final consonant.
+    return final === 0 ? "vowel" : final === 8 ? "l" : "consonant";
+  }
+  if (/([178]|le?)$/i.test(word)) return "l";
+  return /([036mnp]|ng|[aeiou]c|ck)$/i.test(word) ? "consonant" : "vowel";
+}
+
+/** Translates an English text from the nodes, the simulator or the safety rules. A text without a translation stays unchanged. */
 const translated = new Map();
-function told(text) {
-  if (!(language in TOLD) || !/[a-z]{2}/i.test(text)) return text;
+function localize(text) {
+  if (!(language in MESSAGES) || !/[a-z]{2}/i.test(text)) return text;
   if (!translated.has(text)) translated.set(text, translate(text));
   return translated.get(text);
 }
@@ -35,24 +56,24 @@ function told(text) {
 /** Clients choose the names in a text, and patterns with several wildcards are slow on a long one. */
 const MAX_TRANSLATED_LENGTH = 1000;
 
-/** The phrase of the whole text; else those of its parts, at a colon or behind its first word: `n1: its disk is full`, `kill n2`. */
+/** Translates the whole text if a pattern matches. Otherwise splits it at a colon or after the first word: `n1: halted`, `kill n2`. */
 function translate(text) {
-  const phrases = TOLD[language];
+  const phrases = MESSAGES[language];
   if (Object.hasOwn(phrases, text)) return phrases[text];
-  if (text.includes("\n")) return text.split("\n").map((line) => told(line.trim())).join("\n");
+  if (text.includes("\n")) return text.split("\n").map((line) => localize(line.trim())).join("\n");
   if (text.length > MAX_TRANSLATED_LENGTH) return text;
   translate.patterns ??= patternsOf(phrases);
   for (const { pattern, names, other } of translate.patterns) {
     const found = pattern.exec(text);
-    if (found) return other.replace(/\{(\w+)\}/g, (_, name) => told(found[names.indexOf(name) + 1]));
+    if (found) return fill(other, (name) => localize(found[names.indexOf(name) + 1]));
   }
   const colon = text.indexOf(": ");
-  if (colon > 0) return `${told(text.slice(0, colon))}: ${told(text.slice(colon + 2))}`;
+  if (colon > 0) return `${localize(text.slice(0, colon))}: ${localize(text.slice(colon + 2))}`;
   const [word] = text.split(" ", 1);
   return Object.hasOwn(phrases, word) ? phrases[word] + text.slice(word.length) : text;
 }
 
-/** Those with most words of their own come first: they say most exactly what is meant. What a phrase begins with ends at a colon. */
+/** Compiles the patterns, with the most specific (longest literal text) first. A leading placeholder does not match across a colon. */
 function patternsOf(phrases) {
   const made = Object.entries(phrases).filter(([english]) => english.includes("{")).map(([english, other]) => {
     const literals = english.split(/\{\w+\}/);

@@ -1,5 +1,5 @@
 "use strict";
-// The colours of what is drawn, from the style sheet: light or dark as the system, or the console around this page, has it.
+// Reads the drawing colours from the style sheet. The light or dark theme follows the system, or the console that embeds this page.
 
 const NODE_COLOURS = { light: ["#2f6fdb", "#d4690c", "#1f8a4c", "#8e5bd0", "#c2408f", "#0f8a98", "#857618", "#6b7280", "#b4532a"],
   dark: ["#6ea1f5", "#f0974a", "#54c07f", "#b38cf0", "#ea79bd", "#3fc0cf", "#c9b84e", "#a3abba", "#e08a63"] };
@@ -18,7 +18,7 @@ function readColours() {
   tone = style.getPropertyValue("--tone").trim() || "light";
 }
 
-/** Takes the theme of the page around this one, and follows every change. */
+/** Adopts the theme of the embedding page or the system, and calls `changed` now and after every change. */
 function followTheme(changed) {
   const outer = outerRoot();
   const root = document.documentElement;

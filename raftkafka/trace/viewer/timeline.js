@@ -1,20 +1,20 @@
 "use strict";
-// The space-time diagram. Only what is in view is drawn, and of what falls on one pixel column only the first.
+// The timeline, a space-time diagram. It draws only the visible range, and skips items that would overlap in one pixel column.
 
-let GUTTER = 118; // Where the names of the rows stand; less on a narrow screen.
+let GUTTER = 118; // The width of the column of row labels. It is smaller on a narrow screen.
 const NARROW = 620;
 const AXIS = 24;
-const STRIP = 17; // A band of leadership.
+const STRIP = 17; // The height of a leadership band.
 const NODE_ROW = 74;
 const CLIENT_ROW = 24;
 const FONT = "system-ui, Noto Sans, Noto Sans CJK KR, DejaVu Sans, sans-serif";
-const MARKS = { // The name of a colour, and a shape.
+const MARKS = { // The colour name and shape of the marker for each event category.
   fault: ["red", "triangle"], machine: ["red", "square"], election: ["gold", "diamond"], leader: ["ink", "disc"], isr: ["purple", "square"],
   log: ["purple", "cross"], broker: ["teal", "triangle"], failed: ["red", "tick"], client: ["green", "tick"], hw: ["green", "tick"],
   topic: ["teal", "square"], group: ["soft", "tick"], node: ["soft", "tick"],
 };
 
-/** Draws the shape of a mark. */
+/** Draws the shape of an event marker. */
 function drawShape(context, shape, x, y, size) {
   context.beginPath();
   if (shape === "tick") context.rect(x - 1, y - size, 2, 2 * size);
@@ -30,7 +30,7 @@ function drawShape(context, shape, x, y, size) {
   context.fill();
 }
 
-/** Fits a canvas to its box on the screen, in device pixels; its context draws in CSS pixels. */
+/** Sizes a canvas in device pixels. Returns a context that draws in CSS pixels. */
 function fit(canvas, width, height) {
   const ratio = window.devicePixelRatio || 1;
   if (canvas.width !== Math.round(width * ratio) || canvas.height !== Math.round(height * ratio)) {
@@ -47,7 +47,7 @@ class Timeline {
   constructor(canvas, state) {
     this.canvas = canvas;
     this.state = state; // { from, to, cursor, kinds: {kind: shown}, idle, marks: {what: shown}, shown: {subject: shown}, hovered }
-    this.drawn = []; // What can be pointed at: {x, y, x2, y2, index} or {x, y, event}.
+    this.drawn = []; // The drawn items, for hit testing: {x, y, x2, y2, index} or {x, y, event}.
   }
 
   layOut() {
@@ -138,7 +138,7 @@ class Timeline {
       context.fillStyle = isNode ? (outage ? colours.soft : nodeColour(name)) : colours.soft;
       const does = isNode ? "" : t(`does.${model.roleOf(name)}`);
       const whole = `${name} ${does}`;
-      const client = GUTTER < 100 ? does : context.measureText(whole).width <= room ? whole : shortened(name, 18); // its arrows say what it does
+      const client = GUTTER < 100 ? does : context.measureText(whole).width <= room ? whole : shortened(name, 18); // its arrows show its role
       context.fillText(isNode ? name : client, GUTTER - 8, y, room);
       if (isNode) {
         context.font = `10px ${FONT}`;
@@ -158,9 +158,9 @@ class Timeline {
 
   drawFaults() {
     const { context } = this;
-    const labels = new Map(); // Machine -> where its labels end, row by row.
-    for (const [from, to, machines, named] of film.faults) {
-      const kind = told(named);
+    const labels = new Map(); // host -> the right edge of the last label in each row of labels
+    for (const [from, to, machines, named] of trace.faults) {
+      const kind = localize(named);
       const x = this.x(from);
       const width = Math.max(2, this.x(to) - x);
       if (x > this.width || x + width < GUTTER) continue;
@@ -253,11 +253,11 @@ class Timeline {
     const perPixel = (state.to - state.from) / (this.width - GUTTER);
     const paths = new Map();
     model.eachMessage(state.from, state.to, (index) => {
-      const row = film.messages[index];
-      const kind = film.kinds[row[4]];
+      const row = trace.messages[index];
+      const kind = trace.kinds[row[4]];
       if (!state.kinds[kind] || (row[5] & 2 && !state.idle)) return;
-      const y = this.rowY.get(film.lanes[row[2]]);
-      const y2 = this.rowY.get(film.lanes[row[3]]);
+      const y = this.rowY.get(trace.lanes[row[2]]);
+      const y2 = this.rowY.get(trace.lanes[row[3]]);
       if (y === undefined || y2 === undefined) return;
       const lost = row[1] < 0;
       const x = this.x(row[0]);
@@ -265,7 +265,7 @@ class Timeline {
       const key = `${Math.round(x)} ${row[2]} ${row[3]} ${row[4]} ${Math.round(x2)}`;
       if (perPixel > 20 && seen.has(key)) return;
       seen.add(key);
-      const style = `${kind} ${lost ? "lost" : row[5] & 1 ? "answer" : "request"}`;
+      const style = `${kind} ${lost ? "lost" : row[5] & 1 ? "response" : "request"}`;
       if (!paths.has(style)) paths.set(style, []);
       const mark = lost ? { x, y, x2, y2: y + (y2 - y) * 0.35, index } : { x, y, x2, y2, index };
       paths.get(style).push(mark);
@@ -275,9 +275,9 @@ class Timeline {
     for (const [style, marks] of paths) {
       const [kind, shape] = style.split(" ");
       context.strokeStyle = context.fillStyle = kindColour(kind);
-      context.lineWidth = crowded ? 0.7 : shape === "answer" ? 1 : 1.4;
+      context.lineWidth = crowded ? 0.7 : shape === "response" ? 1 : 1.4;
       context.globalAlpha = crowded ? 0.55 : 0.9;
-      context.setLineDash(shape === "lost" ? [3, 3] : shape === "answer" ? [6, 2] : []);
+      context.setLineDash(shape === "lost" ? [3, 3] : shape === "response" ? [6, 2] : []);
       context.beginPath();
       for (const { x, y, x2, y2 } of marks) {
         context.moveTo(x, y);
@@ -293,7 +293,7 @@ class Timeline {
     if (state.hovered && state.hovered.index !== undefined) this.highlight(state.hovered);
   }
 
-  /** Names beside the arrows, where there is room for them. */
+  /** Draws the message labels next to the arrows where there is room. */
   labelMessages(marks) {
     const { context } = this;
     if (marks.length > 45) return;
@@ -372,7 +372,7 @@ class Timeline {
 
   drawViolations() {
     const { context } = this;
-    const moment = film.moment && film.violations.length ? [{ at: film.moment.at, event: model.violations[0] }] : [];
+    const moment = trace.moment && trace.violations.length ? [{ at: trace.moment.at, event: model.violations[0] }] : [];
     for (const { at, event } of [...model.violations.map((each) => ({ at: each.at, event: each })), ...moment]) {
       const x = this.x(at);
       context.fillStyle = colours.red;
@@ -391,13 +391,13 @@ class Timeline {
     context.fillRect(x - 0.75, 0, 1.5, this.height);
   }
 
-  /** The node whose name is under the pointer. */
+  /** Returns the node whose label is under the pointer. */
   nodeAt(x, y) {
     if (x > GUTTER) return null;
     return model.nodes.find((name) => Math.abs(this.rowY.get(name) - y) < NODE_ROW / 2) || null;
   }
 
-  /** What is under the pointer, the nearest first. */
+  /** Returns the drawn item that is nearest to the pointer, or null. */
   at(x, y) {
     let best = null;
     let bestDistance = 7;
@@ -415,7 +415,7 @@ class Timeline {
   }
 }
 
-/** A colour of the style sheet, `#rrggbb`, that lets what is behind it through. */
+/** Adds an alpha value to a `#rrggbb` colour. */
 function withAlpha(colour, alpha) {
   return `${colour}${Math.round(alpha * 255).toString(16).padStart(2, "0")}`;
 }

@@ -1,19 +1,23 @@
 "use strict";
-// What led to an event: from machine to machine, back to a fault or to the beginning.
+// Finds the causes of an event. The chain goes from host to host, back to a fault, a client request or the start of the run.
 
 const LONGEST_CHAIN = 12;
-const STEP_US = 12_000; // What a message brings is written to a disk before it shows: so late may the event be.
-const MEMORY_US = 4_000_000; // Something older is no cause of its own.
-const BRINGS = { // Which messages bring what an event is about.
+const STEP_US = 12_000; // An event may follow its message by this long, because the node first writes to disk.
+const MAX_CAUSE_AGE_US = 4_000_000; // An event that is older than this does not count as a cause.
+const TRIGGERS = { // The kinds of message that can cause each category of event.
   election: ["raft"], leader: ["raft", "control"], broker: ["control", "raft"], isr: ["control", "raft"], topic: ["control", "client"], hw: ["fetch", "produce"],
   log: ["fetch", "raft"], client: ["produce", "consume", "group", "client"], failed: ["produce", "consume", "group", "client"], group: ["group", "fetch"],
 };
 
-const TELLING = ["leader", "isr", "log", "election", "machine", "fault"];
+const SIGNIFICANT = ["leader", "isr", "log", "election", "machine", "fault"];
 
-/** What happens, and who has done what before: the latest of these is the cause. `me` is the machine itself, `*` any one; a name in braces
- * stands for the same on both sides, `{where}` for a log, and `{}` for anything. `gone n1`: whatever took that node away; `fault`: what was
- * done to the machine; `healed`: the end of that. */
+/** The known causes, one per line, as `EFFECT < ACTOR CAUSE`. If several lines match, the latest cause wins.
+ *
+ * The actor is `me` for the same host or `*` for any host. A name in braces must have the same value on both sides, `{where}` is a log,
+ * and `{}` matches anything. There are three special causes: `gone n1` is the event that made n1 unreachable, `fault` is the fault that
+ * was injected into the host, and `healed` is the end of that fault.
+ *
+ * The texts must match those of `phrases.py`, `event_log.py` and the simulator. */
 const CAUSES = `
 times out waiting for leader n{x} in epoch {} < gone n{x}
 detects that leader n{x} of epoch {} is down < gone n{x}
@@ -102,7 +106,7 @@ committed {} < me assign {}
 {g} group generation: {} < me {g} group rebalancing: {}
 `.trim().split("\n").map((line) => line.split(" < "));
 
-/** The causes of an event, the nearest first: {event}, {message}, or {outage: [from, to, state], who}. */
+/** Returns the causes of an event, the most direct first: {event}, {message}, or {outage: [from, to, state], who}. */
 function causesOf(event) {
   const chain = [];
   const seen = new Set([event.index]);
@@ -116,43 +120,43 @@ function causesOf(event) {
 }
 
 function causeOf(event) {
-  if (event.what === "VIOLATION") return whatBroke(event);
+  if (event.what === "VIOLATION") return violationCause(event);
   if (event.what === "fault") return [];
-  return knownCause(event) || broughtBy(event) || [];
+  return knownCause(event) || triggeringMessage(event) || [];
 }
 
-/** What the table says, with the message by which it was heard of. */
+/** Returns the cause according to `CAUSES`, preceded by the message that carried it if it happened on another host. */
 function knownCause(event) {
   let best = null;
   for (const [effect, cause] of CAUSES) {
-    const values = reading(effect, { me: event.who })(event.text);
+    const values = compilePattern(effect, { me: event.who })(event.text);
     if (!values) continue;
     const [, who, what] = /^(\S+) ?(.*)$/.exec(cause);
-    if (who === "gone") return tookAway(named(what, values), event);
-    const found = who === "fault" || who === "healed" ? faultOf(event, who === "healed" ? "begins" : "ends") : last(event, doing(event, named(who, values), what, values), MEMORY_US);
+    if (who === "gone") return outageCause(named(what, values), event);
+    const found = who === "fault" || who === "healed" ? faultOf(event, who === "healed" ? "begins" : "ends") : last(event, causeMatcher(event, named(who, values), what, values), MAX_CAUSE_AGE_US);
     if (found && (!best || found.index > best.index)) best = found;
   }
-  if (!best) return changedMember(event);
+  if (!best) return isrChangeCause(event);
   const message = best.who !== event.who && messageBetween(best, event);
   return message ? [{ message }, { event: best }] : one(best);
 }
 
-/** Whether somebody's doing is what a cause of the table says, of the same log. */
-function doing(event, who, what, values) {
-  const says = reading(what, values);
+/** Returns a predicate for the events that match a cause in `CAUSES` and concern the same log. */
+function causeMatcher(event, who, what, values) {
+  const matches = compilePattern(what, values);
   return (other) => {
     const where = values.where ?? (other.where && event.where);
-    return (who === "*" || other.who === who) && (!where || other.where === where) && says(other.text) !== null;
+    return (who === "*" || other.who === who) && (!where || other.where === where) && matches(other.text) !== null;
   };
 }
 
-/** `me`, or `n{x}` with what `x` stands for. */
+/** Resolves an actor such as `me` or `n{x}` to a host name. */
 function named(who, values) {
   return who === "me" ? values.me : who.replace(/\{(\w+)\}/g, (_, name) => values[name]);
 }
 
-/** Reads a text as a pattern of the table has it: what the names stand for, or null. Those that are known must be the same. */
-function reading(pattern, known) {
+/** Compiles a pattern of `CAUSES` into a function that returns the captured values, or null. Values in `known` must match exactly. */
+function compilePattern(pattern, known) {
   const names = [];
   const parts = pattern.split(/(\{\w*\})/).map((part) => {
     const name = /^\{(\w*)\}$/.exec(part)?.[1];
@@ -176,107 +180,107 @@ function one(event) {
   return event ? [{ event }] : [];
 }
 
-/** The last event before another one, or at its time, that fits. */
-function last(event, fitting, within) {
+/** Returns the latest other event that satisfies the predicate and is at most `within` microseconds before `event`. */
+function last(event, predicate, within) {
   const after = lowerBound(model.events.length, (place) => model.events[place].at, event.at + 1);
   for (let index = after - 1; index >= 0 && model.events[index].at > event.at - within; index--) {
-    if (index !== event.index && fitting(model.events[index])) return model.events[index];
+    if (index !== event.index && predicate(model.events[index])) return model.events[index];
   }
   return null;
 }
 
-/** What a violation came of: what happened at that moment to the log or the machine that it names; else the message of the decisive moment,
- * and the last thing that had happened to the log. */
-function whatBroke(violation) {
-  const at = film.moment ? film.moment.at : violation.at;
+/** Returns the cause of a violation: a simultaneous event on the log or host that the violation names. If there is none, returns the
+ * message that arrived at the key moment and the latest significant event of that log. */
+function violationCause(violation) {
+  const at = trace.moment ? trace.moment.at : violation.at;
   const names = (name) => name && new RegExp(`(^|[^\\w-])${quoted(name)}([^\\w-]|$)`).test(violation.text);
   const before = { index: violation.index, at };
   const then = at === violation.at && last(before, (event) => event.what !== "fault" && (names(event.where) || names(event.who)), 1);
   if (then) return one(then);
-  const isTelling = (event) => TELLING.includes(event.what);
+  const isSignificant = (event) => SIGNIFICANT.includes(event.what);
   const subject = model.subjects.find(names);
-  const event = last(before, (other) => isTelling(other) && other.where === subject, MEMORY_US) || last(before, isTelling, model.end);
-  const index = at < violation.at ? film.messages.findIndex((row) => row[1] === at) : -1;
+  const event = last(before, (other) => isSignificant(other) && other.where === subject, MAX_CAUSE_AGE_US) || last(before, isSignificant, model.end);
+  const index = at < violation.at ? trace.messages.findIndex((row) => row[1] === at) : -1;
   return index < 0 ? one(event) : [{ message: model.message(index) }, ...one(event)];
 }
 
-/** The last thing done to a machine, or to all, that is not of the other kind: a fault `begins` or `ends`, or everything heals. */
+/** Returns the latest fault event of this host or the whole cluster, ignoring those that start with `otherKind` (`begins` or `ends`). */
 function faultOf(event, otherKind) {
   return last(event, (other) => other.what === "fault" && (other.who === event.who || !model.nodeIndex.has(other.who)) && !other.text.startsWith(otherKind), model.end);
 }
 
-/** Who has left the ISR, or come back to it: what took it away, or since when it follows. */
-function changedMember(event) {
+/** Returns the cause of an ISR proposal: the event that made the removed replica unreachable, or let the added replica follow again. */
+function isrChangeCause(event) {
   const isr = /^proposes isr ([\d,]+) → ([\d,]+)/.exec(event.text);
   if (!isr) return null;
   const [before, after] = isr.slice(1).map((ids) => ids.split(","));
   const gone = before.find((id) => !after.includes(id));
-  if (gone) return tookAway(`n${gone}`, event);
-  const come = after.find((id) => !before.includes(id));
-  const isBack = (other) => other.who === `n${come}` && (other.where === event.where ? /^follows/ : /^ends/).test(other.text);
-  return one(last(event, isBack, MEMORY_US));
+  if (gone) return outageCause(`n${gone}`, event);
+  const added = after.find((id) => !before.includes(id));
+  const isBack = (other) => other.who === `n${added}` && (other.where === event.where ? /^follows/ : /^ends/).test(other.text);
+  return one(last(event, isBack, MAX_CAUSE_AGE_US));
 }
 
-/** Why somebody hears nothing of a node: what happened to its machine, or between the two. */
-function tookAway(who, event) {
-  const machine = last(event, (other) => other.what === "machine" && other.who === who && !/^(starts|resumes|connection)/.test(other.text), MEMORY_US);
-  const fault = film.faults.findLast?.(([from, to, machines]) => from <= event.at && to > event.at - MEMORY_US && (machines.includes(who) || machines.includes(event.who)));
+/** Returns the reason why a node is unreachable: an event of its host, or a fault that affects either side. */
+function outageCause(who, event) {
+  const machine = last(event, (other) => other.what === "machine" && other.who === who && !/^(starts|resumes|connection)/.test(other.text), MAX_CAUSE_AGE_US);
+  const fault = trace.faults.findLast?.(([from, to, machines]) => from <= event.at && to > event.at - MAX_CAUSE_AGE_US && (machines.includes(who) || machines.includes(event.who)));
   const begun = fault && model.events.find((other) => other.what === "fault" && other.at === fault[0]);
   if (machine && (!begun || machine.at >= begun.at)) return [{ event: machine }];
   if (begun) return [{ event: begun }];
-  const outage = (model.outagesOf.get(who) || []).findLast?.(([from, to]) => from <= event.at && to > event.at - MEMORY_US && from > model.begin);
+  const outage = (model.outagesOf.get(who) || []).findLast?.(([from, to]) => from <= event.at && to > event.at - MAX_CAUSE_AGE_US && from > model.begin);
   return outage ? [{ outage, who }] : [];
 }
 
-/** The message by which one heard of what the other had done: that at which it happened, or the first one behind the cause. */
+/** Returns the message that carried a cause to another host: one that arrived with the effect, or else the first one after the cause. */
 function messageBetween(cause, event) {
-  const kinds = BRINGS[event.what] || [];
+  const kinds = TRIGGERS[event.what] || [];
   let found = null;
   model.eachMessage(cause.at, event.at, (index) => {
-    const [sent, arrived, from, to, kind, flags] = film.messages[index];
-    if (sent < cause.at || arrived < 0 || arrived > event.at || film.lanes[from] !== cause.who || film.lanes[to] !== event.who) return;
-    if (kinds.includes(film.kinds[kind]) && (found === null || (arrived === event.at && !(flags & 2)))) found = index;
+    const [sent, arrived, from, to, kind, flags] = trace.messages[index];
+    if (sent < cause.at || arrived < 0 || arrived > event.at || trace.lanes[from] !== cause.who || trace.lanes[to] !== event.who) return;
+    if (kinds.includes(trace.kinds[kind]) && (found === null || (arrived === event.at && !(flags & 2)))) found = index;
   });
   return found === null ? null : model.message(found);
 }
 
-/** The message that brought it, and what its sender had done. */
-function broughtBy(event) {
-  const kinds = BRINGS[event.what];
+/** Returns the message that most likely triggered an event, followed by the preceding event of its sender. */
+function triggeringMessage(event) {
+  const kinds = TRIGGERS[event.what];
   if (!kinds) return null;
   let best = null;
   model.eachMessage(event.at - STEP_US, event.at, (index) => {
-    const [sent, arrived, , to, kind, flags] = film.messages[index];
-    if (film.lanes[to] !== event.who || arrived > event.at || arrived < event.at - STEP_US || !kinds.includes(film.kinds[kind])) return;
-    const rank = (arrived === event.at ? 4 : 0) + (flags & 2 ? 0 : 2) + (film.kinds[kind] === kinds[0] ? 1 : 0);
+    const [sent, arrived, , to, kind, flags] = trace.messages[index];
+    if (trace.lanes[to] !== event.who || arrived > event.at || arrived < event.at - STEP_US || !kinds.includes(trace.kinds[kind])) return;
+    const rank = (arrived === event.at ? 4 : 0) + (flags & 2 ? 0 : 2) + (trace.kinds[kind] === kinds[0] ? 1 : 0);
     if (!best || rank > best.rank || (rank === best.rank && arrived >= best.arrived)) best = { index, rank, arrived, sent };
   });
   if (!best) return null;
   const message = model.message(best.index);
   const [, api, client] = /^(\w+) of (\S+)$/.exec(message.name === "Forward" ? message.text : "") || [];
-  if (client) return [{ message }, ...asked((other) => other.from === client && other.name === api, message.at)];
-  if (event.what === "hw") return [{ message }, ...asked((other) => other.name === "Produce" && other.to === event.who && other.text.includes(`${event.where} `), message.at)];
+  if (client) return [{ message }, ...lastRequest((other) => other.from === client && other.name === api, message.at)];
+  if (event.what === "hw") return [{ message }, ...lastRequest((other) => other.name === "Produce" && other.to === event.who && other.text.includes(`${event.where} `), message.at)];
   const from = { index: event.index, at: message.at };
   const alike = last(from, (other) => other.who === message.from && other.where === event.where && other.what !== "hw", STEP_US * 4);
   const any = alike || last(from, (other) => other.who === message.from && ["election", "leader", "isr", "broker", "log"].includes(other.what), STEP_US);
   return any ? [{ message }, { event: any }] : [{ message }];
 }
 
-/** The last request that fits: what a client wanted, and a broker has passed on or copied. */
-function asked(fitting, before) {
+/** Returns the latest matching client request, which a broker then forwarded or replicated. */
+function lastRequest(predicate, before) {
   let found = null;
-  model.eachMessage(before - MEMORY_US, before, (index) => {
+  model.eachMessage(before - MAX_CAUSE_AGE_US, before, (index) => {
     const message = model.message(index);
-    if (!message.isAnswer && message.arrives >= 0 && message.arrives <= before && fitting(message)) found = message;
+    if (!message.isResponse && message.arrives >= 0 && message.arrives <= before && predicate(message)) found = message;
   });
   return found ? [{ message: found }] : [];
 }
 
-/** Shows what led to an event, each step a button that goes there. */
+/** Shows the causes of an event. Each step is a button that moves the cursor to it. */
 function showWhy(event) {
   const list = element("why-list");
   const steps = [{ event }, ...causesOf(event)].map((step) => {
-    const [at, who, text] = step.event ? [step.event.at, step.event.who, `${step.event.where ? `${step.event.where} ` : ""}${told(step.event.text)}`]
+    const [at, who, text] = step.event ? [step.event.at, step.event.who, `${step.event.where ? `${step.event.where} ` : ""}${localize(step.event.text)}`]
       : step.message ? [step.message.at, step.message.from, t("why.message", { from: step.message.from, to: step.message.to, what: messageText(step.message) })]
       : [step.outage[0], step.who, t("why.outage", { who: step.who, state: t(`state.${step.outage[2]}`) })];
     const button = document.createElement("button");
@@ -302,7 +306,7 @@ function showWhy(event) {
   element("why").scrollIntoView?.({ block: "nearest" });
 }
 
-/** A message in a few words: those of Kafka's protocol are the same in every language. */
-function messageText({ kind, name, isAnswer, text }) {
-  return [name, isAnswer && t("tip.reply"), kind === "raft" || kind === "control" ? told(text) : text].filter(Boolean).join(" ");
+/** Returns the label of a message. Messages of the Kafka protocol are not translated. */
+function messageText({ kind, name, isResponse, text }) {
+  return [name, isResponse && t("tip.reply"), kind === "raft" || kind === "control" ? localize(text) : text].filter(Boolean).join(" ");
 }

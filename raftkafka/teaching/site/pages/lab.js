@@ -1,10 +1,10 @@
 "use strict";
-// Hands on: nodes are broken at the moment that is shown, settings and rules changed, from here on or from the start.
+// The interactive panel. The user injects faults at the cursor, and changes configs and safety rules from the cursor or from the start.
 
 const KINDS = ["raft", "control", "fetch", "produce", "consume", "group", "client"];
-const HARM = ["kill", "pause", "stop", "isolate", "wipe"];
-const AFTERWARDS_MS = 6000; // So much time a fault has to show what comes of it.
-const SETTINGS = [ // [what operators call it, values, the setting of a run from the start, its value there]
+const FAULT_KINDS = ["kill", "pause", "stop", "isolate", "wipe"];
+const AFTER_FAULT_MS = 6000; // The run continues for at least this long after a new fault, to show its effects.
+const SETTINGS = [ // [Kafka config name, choices, simulator setting for a run from the start, mapping from choices to that setting's values]
   ["min.insync.replicas", ["2", "1", "3"], "workload.min_insync_replicas"],
   ["acks", ["all", "1"], "workload.acks_one_share", { all: "0.0", 1: "1.0" }],
   ["unclean.leader.election.enable", ["false", "true"], "properties.unclean.leader.election.enable"],
@@ -21,23 +21,23 @@ function section(id, before) {
   return made;
 }
 
-/** The panel beside the picture. */
+/** Builds the panel next to the timeline. */
 function buildLab() {
-  const lab = section("lab", element("story"));
+  const lab = section("lab", element("summary"));
   section("lesson", lab).hidden = true;
-  const busyLine = words("p", "");
+  const busyLine = textElement("p", "");
   busyLine.id = "busy";
   busyLine.setAttribute("role", "status");
-  const nodes = words("div", "", "buttons");
+  const nodes = textElement("div", "", "buttons");
   nodes.id = "lab-nodes";
   const faults = document.createElement("ul");
   faults.id = "lab-faults";
-  lab.append(words("h2", t("lab.title")), busyLine, words("p", t("lab.break")), nodes, faults, buildSettings(), buildSharing(), buildLessons());
+  lab.append(textElement("h2", t("lab.title")), busyLine, textElement("p", t("lab.break")), nodes, faults, buildSettings(), buildSharing(), buildLessons());
   viewer.onNode = openMenu;
   const menu = document.createElement("dialog");
   menu.id = "node-menu";
   menu.addEventListener("click", (event) => event.target === menu && menu.close());
-  const caption = words("div", "");
+  const caption = textElement("div", "");
   caption.id = "caption";
   document.body.append(menu, caption);
 }
@@ -45,24 +45,24 @@ function buildLab() {
 function buildSettings() {
   const box = document.createElement("details");
   box.id = "lab-settings";
-  const table = words("div", "", "settings");
+  const table = textElement("div", "", "settings");
   for (const [key, values] of SETTINGS) {
-    const label = words("label", key);
+    const label = textElement("label", key);
     const select = document.createElement("select");
     select.dataset.key = key;
     select.append(...values.map((value) => new Option(value, value)));
     label.append(select);
     table.append(label);
   }
-  const label = words("label", t("lab.rule"));
+  const label = textElement("label", t("lab.rule"));
   const rule = document.createElement("select");
   rule.id = "lab-rule";
-  rule.append(new Option(t("lab.noRule"), ""), ...SITE.rules.map((each) => new Option(told(each.sentence), each.name)));
+  rule.append(new Option(t("lab.noRule"), ""), ...SITE.rules.map((each) => new Option(localize(each.sentence), each.name)));
   label.append(rule);
   table.append(label);
-  const buttons = words("div", "", "buttons");
-  buttons.append(pressed(t("lab.fromHere"), () => changeFromHere(), "primary"), pressed(t("lab.fromStart"), () => changeFromStart()));
-  box.append(words("summary", t("lab.settings")), table, buttons, words("p", t("lab.restarts"), "hint"));
+  const buttons = textElement("div", "", "buttons");
+  buttons.append(actionButton(t("lab.fromHere"), () => changeFromHere(), "primary"), actionButton(t("lab.fromStart"), () => changeFromStart()));
+  box.append(textElement("summary", t("lab.settings")), table, buttons, textElement("p", t("lab.restarts"), "hint"));
   return box;
 }
 
@@ -70,62 +70,62 @@ function buildSharing() {
   const box = document.createElement("details");
   const seed = document.createElement("input");
   Object.assign(seed, { id: "lab-seed", type: "number", min: 0, value: 7 });
-  const label = words("label", `${t("lab.seed")} `);
-  label.append(seed, pressed(t("lab.run"), () => compute(remember({ ...site.run, seed: seed.value || "1", plan: null }))));
-  const buttons = words("div", "", "buttons");
-  buttons.append(pressed(t("lab.link"), copyLink), pressed(t("lab.save"), savePlan));
-  const digest = words("p", "", "hint");
+  const label = textElement("label", `${t("lab.seed")} `);
+  label.append(seed, actionButton(t("lab.run"), () => simulate(remember({ ...site.run, seed: seed.value || "1", plan: null }))));
+  const buttons = textElement("div", "", "buttons");
+  buttons.append(actionButton(t("lab.link"), copyLink), actionButton(t("lab.save"), savePlan));
+  const digest = textElement("p", "", "hint");
   digest.id = "lab-digest";
-  box.append(words("summary", t("lab.share")), label, buttons, digest);
+  box.append(textElement("summary", t("lab.share")), label, buttons, digest);
   return box;
 }
 
-// What is chosen
+// Changing the run
 
-/** Keeps the address the one of the run that is shown. */
+/** Updates the URL to describe the run, and closes any lesson. */
 function remember(run, at = 0) {
   history.replaceState(null, "", addressOf(run, at));
   closeLesson();
   return run;
 }
 
-/** The moment that is shown, in the time of plans. */
-function hereMs() {
-  const { duration_ms: duration } = site.film;
-  return Math.max(1, Math.min(duration - 1, Math.floor((state.cursor - (site.film.start_us || 0)) / 1000)));
+/** Returns the cursor position in plan time, which is milliseconds since the start of the workload. */
+function cursorMs() {
+  const { duration_ms: duration } = site.trace;
+  return Math.max(1, Math.min(duration - 1, Math.floor((state.cursor - (site.trace.start_us || 0)) / 1000)));
 }
 
-/** The run with more in its plan from a moment on: what was before stays as it was. */
-function goOn(lines, atMs, others = (line) => true) {
-  const plan = [...site.film.plan.filter(others), ...lines];
-  const duration = Math.max(site.film.duration_ms, atMs + AFTERWARDS_MS);
+/** Runs again with more lines in the plan. The simulator is deterministic, so the run is unchanged before `atMs`. */
+function rerunWith(lines, atMs, others = (line) => true) {
+  const plan = [...site.trace.plan.filter(others), ...lines];
+  const duration = Math.max(site.trace.duration_ms, atMs + AFTER_FAULT_MS);
   const run = { ...site.run, plan, settings: { ...site.run.settings, duration_ms: duration } };
-  const at = site.film.start_us + atMs * 1000;
-  compute(remember(run, at), { at });
+  const at = site.trace.start_us + atMs * 1000;
+  simulate(remember(run, at), { at });
 }
 
 function openMenu(node, x, y) {
   const menu = element("node-menu");
-  const atMs = hereMs();
-  const standing = site.film.plan.filter((line) => {
+  const atMs = cursorMs();
+  const active = site.trace.plan.filter((line) => {
     const [, at, lasts, kind, who] = /^(\d+) ms \+(\d+) (\S+) (\S+)/.exec(line) || [];
-    return HARM.includes(kind) && who === node && Number(at) <= atMs && atMs < Number(at) + Number(lasts);
+    return FAULT_KINDS.includes(kind) && who === node && Number(at) <= atMs && atMs < Number(at) + Number(lasts);
   });
-  const choices = standing.map((line) => {
+  const choices = active.map((line) => {
     const [, at, , rest] = /^(\d+) ms \+(\d+) (.*)$/.exec(line);
-    return pressed(t(`undo.${rest.split(" ")[0]}`, { node }), () => act(() => goOn([`${at} ms +${Math.max(1, atMs - at)} ${rest}`], atMs, (other) => other !== line)), "primary");
+    return actionButton(t(`undo.${rest.split(" ")[0]}`, { node }), () => act(() => rerunWith([`${at} ms +${Math.max(1, atMs - at)} ${rest}`], atMs, (other) => other !== line)), "primary");
   });
-  const lasts = Math.max(site.film.duration_ms, atMs + AFTERWARDS_MS) - atMs;
-  const harm = HARM.map((kind) => {
-    const button = pressed(t(`harm.${kind}`, { node }), () => act(() => goOn([`${atMs} ms +${lasts} ${kind} ${node}`], atMs)));
-    button.dataset.harm = kind;
+  const lasts = Math.max(site.trace.duration_ms, atMs + AFTER_FAULT_MS) - atMs;
+  const faultButtons = FAULT_KINDS.map((kind) => {
+    const button = actionButton(t(`inject.${kind}`, { node }), () => act(() => rerunWith([`${atMs} ms +${lasts} ${kind} ${node}`], atMs)));
+    button.dataset.fault = kind;
     return button;
   });
   const act = (then) => {
     menu.close();
     then();
   };
-  menu.replaceChildren(words("b", t("lab.menu", { node, at: seconds(state.cursor, 3) })), ...choices, ...(standing.length ? [] : harm));
+  menu.replaceChildren(textElement("b", t("lab.menu", { node, at: seconds(state.cursor, 3) })), ...choices, ...(active.length ? [] : faultButtons));
   menu.showModal();
   if (x !== undefined) {
     menu.style.left = `${Math.max(8, Math.min(x, window.innerWidth - menu.offsetWidth - 8))}px`;
@@ -133,28 +133,28 @@ function openMenu(node, x, y) {
   }
 }
 
-/** The settings that were chosen, and differ from the first ones or from what was set before. */
+/** Returns the selected configs that differ from the defaults or that the run has already set. */
 function chosenSettings() {
   return SETTINGS.flatMap(([key, values, path, names]) => {
     const { value } = document.querySelector(`select[data-key="${key}"]`);
-    const isSet = path in site.run.settings || site.film.plan.some((line) => line.includes(` set all ${key}=`));
+    const isSet = path in site.run.settings || site.trace.plan.some((line) => line.includes(` set all ${key}=`));
     return value !== values[0] || isSet ? [{ key, path, value, there: names ? names[value] : value }] : [];
   });
 }
 
 function changeFromHere() {
-  const atMs = hereMs();
+  const atMs = cursorMs();
   const rule = element("lab-rule").value;
   const lines = chosenSettings().map(({ key, value }) => `${atMs} ms +0 set all ${key}=${value}`);
   if (rule) lines.push(`${atMs} ms +0 set all ${RULES_KEY}=${rule}`);
-  goOn(lines, atMs);
+  rerunWith(lines, atMs);
 }
 
 function changeFromStart() {
   const rule = element("lab-rule").value;
   const settings = { ...site.run.settings, ...Object.fromEntries(chosenSettings().map(({ path, there }) => [path, there])) };
-  const plan = site.run.plan && site.film.plan.filter((line) => !line.includes(" set all "));
-  compute(remember({ ...site.run, settings, plan, broken: rule ? [rule] : [] }));
+  const plan = site.run.plan && site.trace.plan.filter((line) => !line.includes(" set all "));
+  simulate(remember({ ...site.run, settings, plan, broken: rule ? [rule] : [] }));
 }
 
 async function copyLink() {
@@ -165,25 +165,25 @@ async function copyLink() {
 
 function savePlan() {
   const link = document.createElement("a");
-  link.href = URL.createObjectURL(new Blob([scriptOf({ ...site.run, plan: site.film.plan })], { type: "text/plain" }));
+  link.href = URL.createObjectURL(new Blob([scriptOf({ ...site.run, plan: site.trace.plan })], { type: "text/plain" }));
   link.download = "my.plan";
   link.click();
   URL.revokeObjectURL(link.href);
 }
 
-/** What is in force, and the buttons of the nodes. */
+/** Shows the buttons of the nodes, the current fault plan and the digest. */
 function showLab() {
-  const nodes = site.film.nodes.map((node) => pressed(node, (event) => openMenu(node, event.clientX, event.clientY)));
+  const nodes = site.trace.nodes.map((node) => actionButton(node, (event) => openMenu(node, event.clientX, event.clientY)));
   if (element("lab-nodes").children.length !== nodes.length) element("lab-nodes").replaceChildren(...nodes);
-  const lines = site.film.plan.map((line) => {
+  const lines = site.trace.plan.map((line) => {
     const entry = document.createElement("li");
-    const from = site.film.start_us + Number(line.split(" ")[0]) * 1000;
-    const away = pressed("×", () => goOn([], Number(line.split(" ")[0]), (other) => other !== line));
+    const from = site.trace.start_us + Number(line.split(" ")[0]) * 1000;
+    const away = actionButton("×", () => rerunWith([], Number(line.split(" ")[0]), (other) => other !== line));
     label(away, t("lab.remove"));
-    entry.append(pressed(faultText(from, line), () => goTo(from)), away);
+    entry.append(actionButton(faultText(from, line), () => goTo(from)), away);
     return entry;
   });
   element("lab-faults").replaceChildren(...lines);
-  element("lab-digest").textContent = site.film.digest ? t("lab.digest", { digest: site.film.digest, command: commandOf(site.run) }) : "";
+  element("lab-digest").textContent = site.trace.digest ? t("lab.digest", { digest: site.trace.digest, command: commandOf(site.run) }) : "";
   element("lab-seed").value = site.run.seed;
 }

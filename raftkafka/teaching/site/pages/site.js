@@ -1,10 +1,10 @@
 "use strict";
-// A run is computed in a worker, shown while it is, and computed again when somebody changes it.
+// Simulates a run in a web worker, shows its trace as it grows, and runs it again when the user changes it. The URL describes the run:
 //   #seed=7&break=RULE,RULE&plan=1200 ms +300 kill n2;...&set=workload.partitions:1&profile=NAME&at=3.5     or   #lesson=3
 
 const QUIET_US = 2_000_000;
 
-/** What a run is: the script of the simulator, in parts. `plan` null: what the seed draws. */
+/** Returns the simulator script of a run. A null `plan` means that the faults are generated from the seed. */
 function scriptOf(run) {
   const lines = [`seed ${run.seed}`];
   if (run.profile) lines.push(`profile ${run.profile}`);
@@ -15,7 +15,7 @@ function scriptOf(run) {
 }
 
 function readAddress() {
-  const given = new URLSearchParams(window.location.hash.slice(1).replaceAll("+", "%2B")); // A plan has them, also when it was typed.
+  const given = new URLSearchParams(window.location.hash.slice(1).replaceAll("+", "%2B")); // A plan contains literal plus signs if the user typed the URL.
   const list = (name, mark) => (given.get(name) || "").split(mark).map((each) => each.trim()).filter(Boolean);
   const isEmpty = !given.has("seed") && !given.has("plan") && !given.has("break") && !given.has("profile");
   return {
@@ -40,8 +40,8 @@ function addressOf(run, at) {
   return `#${parts.join("&")}`;
 }
 
-/** The film of a run while the worker tells of it. */
-class GrowingFilm {
+/** The trace of a run that the worker is still streaming. */
+class GrowingTrace {
   constructor(begun, kinds) {
     Object.assign(this, begun, {
       kinds, lanes: [], texts: [], subjects: [], messages: [], events: [], machines: {}, faults: [], violations: [], rules: [], end_us: 1, command: "", verdict: "", summary: "",
@@ -71,29 +71,29 @@ const site = {
   worker: firstWorker,
   isComputing: false,
   run: null,
-  film: null, // The one that grows.
+  trace: null, // The trace that the worker is streaming.
   begun: null,
   isOpen: false,
-  nextAt: 0, // When there may be more of it on the page.
-  shownFrom: 0, // Until a run that goes on from a moment has got there, the old film stays.
-  isUntouched: true, // Whether the reader has left the time to the page.
+  nextAt: 0, // The earliest time of the next page update.
+  shownFrom: 0, // The old trace stays visible until the new run has reached this time.
+  isUntouched: true, // Whether the page may move the cursor, because the user has not interacted yet.
 };
 
-/** Computes a run. From `at` on it is new: the reader stays there, and sees what comes of it. */
-function compute(run, { at = 0, lesson = null } = {}) {
+/** Starts a simulation. If the run differs from the previous one only after `at`, the cursor stays there to show the effects. */
+function simulate(run, { at = 0, lesson = null } = {}) {
   site.run = run;
   site.lesson = lesson;
   site.shownFrom = at;
   site.isUntouched = !at;
   if (site.isComputing) {
-    site.worker.terminate(); // Python lets nobody in while it runs.
+    site.worker.terminate(); // The worker cannot receive messages while Python is running.
     site.worker = newWorker();
   }
   site.isComputing = true;
-  site.worker.onmessage = ({ data }) => (data.failed ? fail(`${t("site.failed")} ${data.failed}`) : hear(JSON.parse(data.told)));
-  site.worker.postMessage({ script: scriptOf(run), isDrawn: run.plan === null, lesson: lesson ? `${lesson.number} ${lesson.part} ${language}` : "" });
+  site.worker.onmessage = ({ data }) => (data.failed ? fail(`${t("site.failed")} ${data.failed}`) : onMessage(JSON.parse(data.json)));
+  site.worker.postMessage({ script: scriptOf(run), randomFaults: run.plan === null, lesson: lesson ? `${lesson.number} ${lesson.part} ${language}` : "" });
   busy(t("site.computing"));
-  element("story").hidden = true;
+  element("summary").hidden = true;
 }
 
 function busy(text) {
@@ -106,78 +106,78 @@ function fail(text) {
   busy(text);
 }
 
-function hear(told) {
-  if (told.kind === "refused") {
-    fail(told.text);
-  } else if (told.kind === "begin") {
-    site.film = new GrowingFilm(told, KINDS);
+function onMessage(message) {
+  if (message.kind === "refused") {
+    fail(message.text);
+  } else if (message.kind === "begin") {
+    site.trace = new GrowingTrace(message, KINDS);
     if (site.lesson) {
-      site.run = runOf(told);
-      site.film.title = t("lesson.number", site.lesson);
+      site.run = runOf(message);
+      site.trace.title = t("lesson.number", site.lesson);
     }
-  } else if (told.kind === "more") {
-    site.film.add(told);
+  } else if (message.kind === "more") {
+    site.trace.add(message);
     show();
   } else {
     site.isComputing = false;
-    ended(told);
+    onRunEnd(message);
   }
 }
 
-/** Shows what there is of the film, once that is more than what was there before. */
+/** Shows the trace so far, once it has passed the time at which the run was changed. */
 function show() {
-  const next = site.film;
+  const next = site.trace;
   const now = performance.now();
   if (!next.verdict && (next.end_us < site.shownFrom + 300_000 || now < site.nextAt)) return;
   if (!site.isOpen) {
     site.isOpen = true;
-    openFilm(next.content());
+    openTrace(next.content());
     goTo(next.start_us || 0);
     play(true);
   } else {
-    growFilm(next.content());
+    growTrace(next.content());
     buildHead();
   }
   if (site.shownFrom) {
     const from = site.shownFrom;
     site.shownFrom = 0;
     goTo(from);
-    look(from - 300_000, from + 700_000);
+    showRange(from - 300_000, from + 700_000);
     play(true);
   }
-  site.nextAt = now + (performance.now() - now) * 8; // The worker needs the processor more.
+  site.nextAt = now + (performance.now() - now) * 8; // Leave most of the CPU time to the worker.
   if (!next.verdict) busy(`${t("site.computing")} ${seconds(next.end_us, 1)} s`);
   showLab();
 }
 
-function ended(told) {
-  Object.assign(site.film, told, { command: commandOf(site.run) });
+function onRunEnd(message) {
+  Object.assign(site.trace, message, { command: commandOf(site.run) });
   busy("");
   show();
-  buildStory();
+  buildSummary();
   buildSubjects();
-  if (told.seen) showSteps(told.seen);
+  if (message.seen) showSteps(message.seen);
   const { at } = readAddress();
   if (!site.isUntouched) return;
   play(false);
   if (at) {
     goTo(at * 1e6);
-    look(at * 1e6 - 250_000, at * 1e6 + 250_000);
-  } else if (!told.seen && (film.faults.length || film.violations.length)) {
+    showRange(at * 1e6 - 250_000, at * 1e6 + 250_000);
+  } else if (!message.seen && (trace.faults.length || trace.violations.length)) {
     showMoment();
-  } else if (!told.seen) {
-    goTo(QUIET_US); // Nothing has happened yet: a good moment to break something.
-    look(QUIET_US - 400_000, QUIET_US + 200_000);
+  } else if (!message.seen) {
+    goTo(QUIET_US); // The cluster is healthy at this time, which is a good moment to inject a fault.
+    showRange(QUIET_US - 400_000, QUIET_US + 200_000);
   }
 }
 
-/** The run of a lesson, so that somebody can go on with it. */
+/** Returns the run of a lesson, so that the user can modify it. */
 function runOf({ script, plan }) {
   const { seed, profile, broken_rules: broken, overlooked, settings } = script;
   return { seed, profile: profile || "", broken, overlooked, settings, plan };
 }
 
-/** What runs the same in a terminal. */
+/** Returns the command that reproduces the run in a terminal. */
 function commandOf(run) {
   if (run.plan || Object.keys(run.settings).length) return "make sim PLAN=my.plan";
   return ["make sim", `SEED=${run.seed}`, run.profile && `PROFILE=${run.profile}`, run.broken.length && `BREAK=${run.broken.join(",")}`].filter(Boolean).join(" ");
@@ -189,11 +189,11 @@ function openAddress() {
   else {
     closeLesson();
     element("lessons").open = window.location.hash.length < 2;
-    compute(run);
+    simulate(run);
   }
 }
 
-writeTexts(); // The film comes later.
+writeTexts(); // The trace arrives later.
 element("title").textContent = document.title;
 for (const each of ["pointerdown", "keydown"]) document.addEventListener(each, () => (site.isUntouched = false), { capture: true });
 window.addEventListener("hashchange", openAddress);

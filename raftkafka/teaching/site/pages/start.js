@@ -1,5 +1,5 @@
 "use strict";
-// Python gets ready while the page still reads its own program.
+// Starts the Python worker early, while the page is still loading its scripts.
 
 function newWorker() {
   return new Worker("worker.js", { type: "module" });

@@ -1,4 +1,4 @@
-// Fetches and unpacks what another worker needs, which prepares Python meanwhile.
+// Downloads and decompresses a file for the main worker, which starts Python in the meantime.
 //   in: the name of a file      out: its bytes, or { failed }
 
 self.onmessage = async ({ data: name }) => {

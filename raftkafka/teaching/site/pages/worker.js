@@ -1,11 +1,11 @@
-// Runs the simulator in Python, and tells the page what happens. Who wants another run before this one is over ends the worker.
-//   in:  { script, isDrawn, lesson }      out: { told } (JSON of `tab.py`), { failed }
+// Runs the simulator in Python and streams its trace to the page. To start another run early, the page terminates this worker.
+//   in:  { script, randomFaults, lesson }      out: { json } (JSON of `tab.py`), { failed }
 
 const CASTAGNOLI = 0x82f63b78;
 const PROGRAM = "/program";
 
-/** The bytes of a file that is packed, by a worker of its own: this one is busy with Python. */
-function unpacked(name) {
+/** Returns the bytes of a gzip file. A separate worker decompresses it, because this one is busy starting Python. */
+function decompress(name) {
   const unpacker = new Worker("unpack.js");
   unpacker.postMessage(name);
   return new Promise((resolve, reject) => {
@@ -18,15 +18,15 @@ function unpacked(name) {
   });
 }
 
-/** Python with its memory as it was when the site was built, and the program in it. */
+/** Starts Python from the memory snapshot that the build saved, in which the modules are already imported. */
 async function startPython(memory) {
   const [{ loadPyodide }, { default: createPython }] = await Promise.all([import("./pyodide/pyodide.mjs"), import("./pyodide/pyodide.asm.mjs")]);
   return loadPyodide({
     indexURL: new URL("pyodide/", import.meta.url).href,
-    _loadSnapshot: new Uint8Array(1), // It would wait for the memory before it does anything else.
+    _loadSnapshot: new Uint8Array(1), // A placeholder. With the real snapshot, Pyodide would wait for the download before doing anything else.
     createPyodideModule: async (settings) => {
       const [module, bytes] = await Promise.all([createPython(settings), memory]);
-      module._free(module._malloc(bytes.length)); // Makes room: there is more than what Python begins with.
+      module._free(module._malloc(bytes.length)); // Grows the heap, because the snapshot is larger than Python's initial memory.
       const restore = module.API.restoreSnapshot;
       module.API.restoreSnapshot = () => restore(bytes);
       return module;
@@ -34,7 +34,7 @@ async function startPython(memory) {
   });
 }
 
-/** Puts files where Python looks for them: their sizes are in the first line, their contents follow. */
+/** Writes the files of an archive to Python's file system. Its first line lists their sizes as JSON, and their contents follow. */
 function writeFiles({ FS }, packed) {
   let start = packed.indexOf(10) + 1;
   for (const [name, size] of Object.entries(JSON.parse(new TextDecoder().decode(packed.subarray(0, start))))) {
@@ -45,7 +45,7 @@ function writeFiles({ FS }, packed) {
 }
 
 async function load() {
-  const [memory, files] = ["python.gz", "files.gz"].map(unpacked);
+  const [memory, files] = ["python.gz", "files.gz"].map(decompress);
   const [python, hasher, packed] = await Promise.all([startPython(memory), import("./hash-wasm.js").then(() => self.hashwasm.createCRC32(CASTAGNOLI)), files]);
   self.checksum = (data) => parseInt(hasher.init().update(data).digest("hex"), 16);
   writeFiles(python, packed);
@@ -55,25 +55,25 @@ from pyodide.ffi import to_js
 from raftkafka.teaching.site.snapshot import complete
 from raftkafka.teaching.site.tab import run
 
-def run_and_tell(script, is_drawn, lesson, tell):
-    def told(text):
-        tell(text)
-        import cramjam  # Large: the page knows by now that the run begins, and to load it in full swing would slow down the rest.
+def run_and_send(script, random_faults, lesson, send):
+    def send_and_preload(text):
+        send(text)
+        import cramjam  # This large module loads after the first message, so that it delays neither the start nor the middle of the run.
 
-    run(script, is_drawn, lesson, told)
+    run(script, random_faults, lesson, send_and_preload)
 
 complete(lambda data: js.checksum(to_js(memoryview(data))))
-run_and_tell
+run_and_send
 `);
 }
 
 const loaded = load();
-loaded.catch(() => {}); // Who wants a run is told.
+loaded.catch(() => {}); // The error is reported when the page requests a run.
 
-self.onmessage = async ({ data: { script, isDrawn, lesson } }) => {
+self.onmessage = async ({ data: { script, randomFaults, lesson } }) => {
   try {
     const run = await loaded;
-    run(script, isDrawn, lesson, (told) => self.postMessage({ told }));
+    run(script, randomFaults, lesson, (json) => self.postMessage({ json }));
   } catch (error) {
     self.postMessage({ failed: String(error) });
   }

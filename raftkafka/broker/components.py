@@ -172,7 +172,7 @@ class Ports:
     """The callbacks through which the components reach the node that holds them."""
 
     emit: Callable[[NodeEffect], None]
-    touch: Callable[[Connection], None]
+    schedule_flush: Callable[[Connection], None]
     send_control: Callable[[NodeId, int, ControlRequest], bool]
     peer_restarted: Callable[[NodeId, bytes], None]
     peer_unreachable: Callable[[NodeId], None]
@@ -336,14 +336,14 @@ def build_components(
             redial_backoff_ms=config.controller_quorum_retry_backoff_ms,
             contacts=_contacts(config),
             emit=ports.emit,
-            touch=ports.touch,
+            schedule_flush=ports.schedule_flush,
             restarted=ports.peer_restarted,
             unreachable=ports.peer_unreachable,
             connected=ports.peer_connected,
             learned=raft.add_contact,
             admits=lambda connection: may_act_for_cluster(services.authorizer, connection.principal, connection.client_host),
         ),
-        router=Router(services, ports.touch, slices),
+        router=Router(services, ports.schedule_flush, slices),
         controller=controller,
         controller_host=_controller_host(config, controller, raft, meta, failures, services.authorizer) if controller is not None else None,
         lifecycle=lifecycle,
@@ -464,7 +464,7 @@ def _authenticator(config: BrokerConfig, services: Services, rng: random.Random,
         delay_ms=config.connection_failed_authentication_delay_ms,
         max_bytes=config.sasl_server_max_receive_size,
         emit=ports.emit,
-        touch=ports.touch,
+        schedule_flush=ports.schedule_flush,
         close=services.close_connection,
         mute=ports.muted.mute,
     )

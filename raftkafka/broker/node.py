@@ -117,7 +117,7 @@ class BrokerNode:
             meta=meta,
             ports=Ports(
                 emit=self._effects.append,
-                touch=self._schedule_flush,
+                schedule_flush=self._schedule_flush,
                 send_control=self._send_request,
                 peer_restarted=self._peer_restarted,
                 peer_unreachable=self._peer_unreachable,
@@ -436,7 +436,7 @@ class BrokerNode:
         if self._to_flush:
             self._components.services.requests.count_responses(self._to_flush, now_ms)
             for connection in self._to_flush:
-                connection.touched = False
+                connection.flush_scheduled = False
                 effects.append(Flush(connection))
             self._to_flush.clear()
         return effects
@@ -720,8 +720,8 @@ class BrokerNode:
             self._components.links.probe(node_id, endpoint.host, endpoint.port)
 
     def _schedule_flush(self, connection: Connection) -> None:
-        if not connection.touched:
-            connection.touched = True
+        if not connection.flush_scheduled:
+            connection.flush_scheduled = True
             self._to_flush.append(connection)
 
     def _close(self, connection: Connection, reason: str) -> None:

@@ -132,7 +132,7 @@ def test_two_processes_of_a_node_do_not_use_the_same_correlation_ids() -> None:
         used.append(sent)
         ports = Ports(
             emit=lambda effect: None,
-            touch=lambda connection: None,
+            schedule_flush=lambda connection: None,
             send_control=lambda to, correlation_id, request, sent=sent: sent.add(correlation_id) is None,  # type: ignore[misc]
             peer_restarted=Mock(),
             peer_unreachable=Mock(),

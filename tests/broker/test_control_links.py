@@ -28,7 +28,7 @@ class Net:
             contacts=contacts,
             learned=self.learned.append,
             emit=self.effects.append,
-            touch=lambda connection: None,
+            schedule_flush=lambda connection: None,
             restarted=lambda node_id, incarnation_id: self.gone.append((node_id, incarnation_id)),
             unreachable=lambda node_id: self.gone.append((node_id, None)),
         )

@@ -63,7 +63,7 @@ class Client:
 
     def respond(self, slot: ResponseSlot) -> None:
         slot.complete([b""])
-        self.connection.touched = True
+        self.connection.flush_scheduled = True
         if self.order.can_resume([self.connection]):
             self.order.resume(0, 0)
 

@@ -126,7 +126,7 @@ class FakeNode:
     def process_pending(self, now_ms: int) -> Sequence[NodeEffect]:
         effects, self.effects = self.effects, []
         for conn in self._touched:
-            conn.touched = False
+            conn.flush_scheduled = False
             effects.append(Flush(conn))
         self._touched.clear()
         return effects
@@ -137,6 +137,6 @@ class FakeNode:
 
     def _complete(self, slot: ResponseSlot, payload: bytes) -> None:
         slot.complete((struct.pack(">i", len(payload)) + payload,))
-        if not slot.connection.touched:
-            slot.connection.touched = True
+        if not slot.connection.flush_scheduled:
+            slot.connection.flush_scheduled = True
             self._touched.append(slot.connection)

@@ -36,10 +36,10 @@ partition of a broker.
 FIRST_VERSION_WITH_STORAGE_ERROR = 6
 FIRST_VERSION_WITH_ENDPOINTS = 16
 
-Touch = Callable[[Connection], None]
+ScheduleFlush = Callable[[Connection], None]
 
 
-def handle_frame(services: Services, context: RequestContext, frame: memoryview, offset: int, touch: Touch) -> None:
+def handle_frame(services: Services, context: RequestContext, frame: memoryview, offset: int, schedule_flush: ScheduleFlush) -> None:
     """Handles a Fetch request. The response is sent when enough data is available or the wait times out."""
     version = context.api_version
     request = decode_fetch_request(frame, offset, version)
@@ -92,7 +92,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
             )
         except Exception as error:
             services.failed(connection, error, api=API_KEY, version=version)
-        touch(connection)
+        schedule_flush(connection)
 
     if request.cluster_id is not None and request.cluster_id != services.cluster_id:
         done(FetchReply(error_code=ErrorCode.INCONSISTENT_CLUSTER_ID))

@@ -53,10 +53,10 @@ FIRST_VERSION_WITH_ENDPOINTS = 10
 FIRST_VERSION_WITH_ABORTABLE = 11
 FIRST_VERSION_WITH_OWN_EPOCH = 12
 
-Touch = Callable[[Connection], None]
+ScheduleFlush = Callable[[Connection], None]
 
 
-def handle_frame(services: Services, context: RequestContext, frame: memoryview, offset: int, touch: Touch) -> None:
+def handle_frame(services: Services, context: RequestContext, frame: memoryview, offset: int, schedule_flush: ScheduleFlush) -> None:
     """Handles a Produce request: appends the batches, and responds when its `acks` setting is satisfied."""
     request = decode_produce_request(frame, offset, context.api_version)
     connection = context.connection
@@ -105,7 +105,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
             slot.complete([encode_produce_response(context.api_version, context.correlation_id, all_results, endpoints, throttle_ms)])
         except Exception as error:
             services.failed(connection, error, api=API_KEY, version=context.api_version)
-        touch(connection)
+        schedule_flush(connection)
 
     _produce(services, request, entries, context, done)
 

@@ -30,7 +30,7 @@ P = ParamSpec("P")
 
 
 class Respond:
-    """Sends the response to one request. It calls `touch` when the connection has output, and `close` when the connection
+    """Sends the response to one request. It calls `schedule_flush` when the connection has output, and `close` when the connection
     must be closed.
     """
 
@@ -60,7 +60,7 @@ class Respond:
         now_ms: int,
         counts: RequestCounts,
         failures: Failures,
-        touch: Callable[[Connection], None],
+        schedule_flush: Callable[[Connection], None],
         close: Callable[[Connection, str], None],
     ) -> None:
         self._request = request
@@ -70,7 +70,7 @@ class Respond:
         self._throttle_ms = throttle_ms
         self._counts = counts
         self._failures = failures
-        self._touch = touch
+        self._schedule_flush = schedule_flush
         self._close = close
         self.finish: Callable[[Any], None] | None = None
         """A filter that modifies the response before it is sent (`broker.authorization`)."""
@@ -131,7 +131,7 @@ class Respond:
         encoded = encode_response(self._header, response)
         self._counts.count_errors(self._header.api_key, response)
         self.slot.complete([encoded])
-        self._touch(self._connection)
+        self._schedule_flush(self._connection)
 
 
 def _contains_error(message: Any, code: ErrorCode, version: int) -> bool:

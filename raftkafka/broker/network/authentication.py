@@ -79,7 +79,7 @@ class Authenticator:
         delay_ms: int,
         max_bytes: int,
         emit: Callable[[Observed], None],
-        touch: Callable[[Connection], None],
+        schedule_flush: Callable[[Connection], None],
         close: Callable[[Connection, str], None],
         mute: Callable[[Connection, int], None],
     ) -> None:
@@ -93,7 +93,7 @@ class Authenticator:
         self._rng = rng
         self._delay_ms = delay_ms
         self._emit = emit
-        self._touch = touch
+        self._schedule_flush = schedule_flush
         self._close = close
         self._mute = mute
         self._delayed_errors: list[_DelayedError] = []
@@ -232,7 +232,7 @@ class Authenticator:
     def _respond(self, connection: Connection, header: RequestHeader, response: object, now_ms: int) -> None:
         slot = connection.reserve(api_key=header.api_key, now_ms=now_ms, changes=False)
         slot.complete([_encoded(header, response)])
-        self._touch(connection)
+        self._schedule_flush(connection)
 
     def _reject(self, connection: Connection, header: RequestHeader, response: object, reason: str, now_ms: int) -> None:
         """Schedules an error response after a fixed delay, which slows down password guessing and hides timing differences.

@@ -105,7 +105,7 @@ class Connection:
         self.pending_request_bytes = 0
         self.slots: deque[ResponseSlot] = deque()
         self.closed = False
-        self.touched = False
+        self.flush_scheduled = False
         self.muted = False
         """Whether the runtime must pause reading from this connection (`quota/muted_connections.py`)."""
         self.is_held = False

@@ -81,7 +81,7 @@ class ControlLinks:
         contacts: Sequence[tuple[str, int]] = (),
         learned: Callable[[NodeId], None] = lambda node_id: None,
         emit: Callable[[NodeEffect], None],
-        touch: Callable[[Connection], None],
+        schedule_flush: Callable[[Connection], None],
         restarted: Callable[[NodeId, bytes], None],
         unreachable: Callable[[NodeId], None],
         connected: Callable[[NodeId], None] = lambda node_id: None,
@@ -94,7 +94,7 @@ class ControlLinks:
         self._hello = hello
         self._admits = admits
         self._emit = emit
-        self._touch = touch
+        self._schedule_flush = schedule_flush
         self._restarted = restarted
         self._unreachable = unreachable
         self._connected = connected
@@ -336,7 +336,7 @@ class ControlLinks:
     def _write(self, connection: Connection, message: ControlMessage, correlation_id: int) -> None:
         if not connection.closed:
             connection.out.append(encode_control(message, correlation_id=correlation_id))
-            self._touch(connection)
+            self._schedule_flush(connection)
 
 
 def _node_named_by(link_id: LinkId) -> NodeId:

@@ -45,7 +45,7 @@ class RequestOrder:
 
     def resume(self, now_ms: int, wall_ms: int) -> None:
         """Starts the requests that no longer have to wait, on the connections that completed a response in this turn."""
-        for connection, waiting in [(each, waiting) for each, waiting in self._waiting.items() if each.touched]:
+        for connection, waiting in [(each, waiting) for each, waiting in self._waiting.items() if each.flush_scheduled]:
             while waiting and may_begin(waiting[0][0]):
                 _, begin = waiting.popleft()
                 begin(now_ms, wall_ms)

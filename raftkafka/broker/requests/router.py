@@ -61,7 +61,7 @@ OPAQUE_KEYS = frozenset({ApiKey.JOIN_GROUP, ApiKey.SYNC_GROUP})
 and the same is true of Produce.
 """
 
-Touch = Callable[[Connection], None]
+ScheduleFlush = Callable[[Connection], None]
 
 
 def _check_size(api_key: int, size_bytes: int) -> None:
@@ -75,13 +75,13 @@ def is_produce_or_fetch(frame: memoryview) -> bool:
 
 
 class Router:
-    """Dispatches requests to their handlers, and calls `touch` with each connection that has output to flush."""
+    """Dispatches requests to their handlers, and calls `schedule_flush` with each connection that has output to flush."""
 
-    def __init__(self, services: Services, touch: Touch, slices: Slices) -> None:
+    def __init__(self, services: Services, schedule_flush: ScheduleFlush, slices: Slices) -> None:
         self.order = RequestOrder()
         self._group_throttle = GroupRequestThrottle(slices, loading_takes_time=services.request_timer is not None)
         self._services = services
-        self._touch = touch
+        self._schedule_flush = schedule_flush
 
     def handle(self, connection: Connection, frame: memoryview, now_ms: int, wall_ms: int) -> None:
         """Handles one request. Raises `DecodeError` or `PeerError` if the connection must be closed."""
@@ -108,9 +108,9 @@ class Router:
     def _dispatch(self, header: RequestHeader, frame: memoryview, offset: int, context: RequestContext) -> None:
         key = header.api_key
         if key == PRODUCE_KEY:
-            handle_produce(self._services, context, frame, offset, self._touch)
+            handle_produce(self._services, context, frame, offset, self._schedule_flush)
         elif key == FETCH_KEY:
-            handle_fetch(self._services, context, frame, offset, self._touch)
+            handle_fetch(self._services, context, frame, offset, self._schedule_flush)
         else:
             self._handle_generic(header, frame, offset, context)
 
@@ -155,7 +155,7 @@ class Router:
             now_ms=context.now_ms,
             counts=services.requests,
             failures=services.failures,
-            touch=self._touch,
+            schedule_flush=self._schedule_flush,
             close=services.close_connection,
         )
 
@@ -197,4 +197,4 @@ class Router:
         slot = connection.reserve(api_key=ApiKey.API_VERSIONS, now_ms=now_ms, changes=False)
         in_version_zero = RequestHeader(header.api_key, 0, header.correlation_id, header.client_id)
         slot.complete([encode_response(in_version_zero, unsupported_version())])
-        self._touch(connection)
+        self._schedule_flush(connection)

@@ -56,6 +56,7 @@ class Connection:
         "client_host",
         "closed",
         "completed",
+        "flush_scheduled",
         "handle",
         "is_follower",
         "is_held",
@@ -71,7 +72,6 @@ class Connection:
         "room",
         "sasl",
         "slots",
-        "touched",
         "uses_librdkafka",
     )
 

@@ -42,8 +42,8 @@ class Respond:
         "_failures",
         "_header",
         "_request",
+        "_schedule_flush",
         "_throttle_ms",
-        "_touch",
         "finish",
         "slot",
     )

@@ -20,8 +20,8 @@ from collections.abc import Sequence
 
 import attrs
 
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.program import program
-from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.layout import HOST, ClusterLayout
 from raftkafka.cluster.ports import is_shadowing
 from raftkafka.cluster.process_table import command_line_of
@@ -83,7 +83,7 @@ def start_console(layout: ClusterLayout) -> str | None:
         address = address_of(listener)
         command = program("console", "--name", layout.name, "--listen-fd", str(listener.fileno()))
         pid = detach(launch(command, output=log.fileno(), pass_fds=[listener.fileno()]))
-    write_whole(layout.directory / CONSOLE_FILE, json.dumps({"pid": pid, "address": address}) + "\n")
+    write_atomically(layout.directory / CONSOLE_FILE, json.dumps({"pid": pid, "address": address}) + "\n")
     return address
 
 

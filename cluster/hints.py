@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from raftkafka.base.advice import advised
+from raftkafka.base.advice import suggested_command
 
 DEFAULT_NAME = "dev"
 
 
 def advise(cluster: str, target: str, **variables: object) -> str:
     """Returns the command line for a Makefile target on this cluster, as `make` or `raftkafka` syntax."""
-    return advised(target, **variables, **({} if cluster == DEFAULT_NAME else {"NAME": cluster}))
+    return suggested_command(target, **variables, **({} if cluster == DEFAULT_NAME else {"NAME": cluster}))
 
 
 def unusable(error: OSError) -> str:

@@ -26,9 +26,9 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.formats import NewerFormat, read_own_json
 from raftkafka.base.ids import id_to_text, random_id
-from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.port_numbers import controller_port_of as controller_port_of
 
@@ -346,7 +346,7 @@ def save_layout(layout: ClusterLayout) -> None:
             for node in layout.nodes
         ],
     }
-    write_whole(layout.directory / CLUSTER_FILE, json.dumps(stored, indent=2) + "\n")
+    write_atomically(layout.directory / CLUSTER_FILE, json.dumps(stored, indent=2) + "\n")
 
 
 def _listed(node_ids: Sequence[int]) -> str:

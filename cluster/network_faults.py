@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, read_state
 from raftkafka.cluster.processes import ProcessState, process_state, send_signal
@@ -54,7 +54,7 @@ def _change_faults(node: NodeLayout, change: Callable[[dict[str, Any]], dict[str
     except (FileNotFoundError, ValueError, TypeError, AttributeError):
         faults = change({})
     node.faults_path.parent.mkdir(parents=True, exist_ok=True)
-    write_whole(node.faults_path, json.dumps(faults) + "\n")
+    write_atomically(node.faults_path, json.dumps(faults) + "\n")
     _reread_faults(node)
 
 

@@ -20,10 +20,10 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.ids import DirectoryId, NodeId, id_from_text, random_id
 from raftkafka.base.java_properties import read_properties_text
-from raftkafka.base.text_files import UnreadableText, without_mark
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.text_files import UnreadableText, without_bom
 from raftkafka.broker.config.properties import PropertiesError, parse_properties, path_value, split_paths
 from raftkafka.cluster.layout import HOST, ClusterLayout, NodeLayout
 from raftkafka.cluster.securing import LISTENER as SECURED_LISTENER
@@ -92,10 +92,10 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
     if not (node.data_dir / META_PROPERTIES_FILE).exists():
         _format(layout, node)
     if not node.properties_path.exists():
-        write_whole(node.properties_path, server_properties(layout, node))
+        write_atomically(node.properties_path, server_properties(layout, node))
         return
     try:  # The file is edited as bytes, which preserves the user's comments in any encoding.
-        before = without_mark(node.properties_path.read_bytes())
+        before = without_bom(node.properties_path.read_bytes())
     except UnreadableText:
         return  # the broker will report the problem
     followed = with_value(before, _SERVERS_KEY, lambda _: _servers(layout))
@@ -106,7 +106,7 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
         followed = with_value(followed, "ssl.keystore.location", lambda value: _in_this_folder(value, node.directory))
         followed = with_value(followed, "ssl.truststore.location", lambda value: _in_this_folder(value, layout.directory))
     if followed != before:
-        write_whole(node.properties_path, followed)
+        write_atomically(node.properties_path, followed)
 
 
 def log_directories(node: NodeLayout) -> tuple[Path, ...]:
@@ -170,13 +170,13 @@ def _format(layout: ClusterLayout, node: NodeLayout) -> None:
     if node.is_controller and not _has_static_voters(node):
         directory = node.data_dir / METADATA_DIRECTORY
         directory.mkdir(exist_ok=True)
-        write_whole(directory / INITIAL_VOTERS_FILE, encode_initial_voters(voters))
+        write_atomically(directory / INITIAL_VOTERS_FILE, encode_initial_voters(voters))
     meta = MetaProperties(
         node_id=NodeId(node.node_id),
         directory_id=DirectoryId(directory_id if directory_id is not None else random_id(random.SystemRandom())),
         cluster_id=layout.cluster_id,
     )
-    write_whole(node.data_dir / META_PROPERTIES_FILE, encode_meta_properties(meta))
+    write_atomically(node.data_dir / META_PROPERTIES_FILE, encode_meta_properties(meta))
 
 
 def _first_voters(layout: ClusterLayout) -> VoterSet:

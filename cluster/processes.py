@@ -15,8 +15,8 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from raftkafka import launcher
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.program import program
-from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster.advertising import listener_settings
 from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.hints import advise
@@ -97,7 +97,7 @@ def start_process(node: NodeLayout, *, control_socket: int | None = None, launch
     with node.log_path.open("ab") as log:
         pid = launch(broker_command(node), log=log.fileno(), control_socket=control_socket)
     try:
-        write_whole(node.pid_path, f"{pid}\n")
+        write_atomically(node.pid_path, f"{pid}\n")
     except OSError as error:
         os.kill(pid, signal.SIGKILL)  # without its pid file, no command could find it
         raise ClusterError(f"node {node.node_id} cannot be started: {node.pid_path} cannot be written: {error.strerror}.") from None

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import attrs
 
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.layout import CLUSTER_FILE, OWN_HOME, ClusterLayout, CorruptLayout, clusters_home, load_layout
 from raftkafka.cluster.process_table import own_command_lines
 from raftkafka.cluster.processes import ProcessState, process_state
@@ -37,7 +37,7 @@ def remember(directory: Path) -> None:
     if notes is not None:
         with contextlib.suppress(OSError):
             notes.mkdir(parents=True, exist_ok=True)
-            write_whole(notes / _note_name(directory), f"{directory}\n")
+            write_atomically(notes / _note_name(directory), f"{directory}\n")
 
 
 def forget(directory: Path) -> None:

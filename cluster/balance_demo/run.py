@@ -15,7 +15,7 @@ from pathlib import Path
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster import systems
 from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
 from raftkafka.cluster.balance_demo.picture import picture
@@ -83,7 +83,9 @@ def _show(bootstrap: str, *, seconds: float, picture_path: Path | None) -> int:
         load.stop()
     if picture_path is not None:
         title = f"{PARTITIONS} partitions that one broker leads, and a load that shifts"
-        write_whole(picture_path, picture(sampler.samples, title=title, events=[(0.0, "all on broker 1"), (shift_s, "the load shifts")]))
+        write_atomically(
+            picture_path, picture(sampler.samples, title=title, events=[(0.0, "all on broker 1"), (shift_s, "the load shifts")])
+        )
         print(f"\nWrote the chart to {picture_path}.")
     return _conclude(load, sampler, shift_s)
 

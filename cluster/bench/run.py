@@ -23,7 +23,7 @@ import attrs
 import psutil
 from confluent_kafka import KafkaException
 
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
 from raftkafka.cluster.bench import balance, crowds, groups, measures, transactions
@@ -168,7 +168,7 @@ def main(*, quick: bool, output: Path | None, only: Collection[str] = ()) -> int
     report = f"{_machine()}\n\n{table.markdown([cluster.name for cluster in clusters])}\n"
     sys.stdout.write(f"\n{report}")
     if output is not None:
-        write_whole(output, report)
+        write_atomically(output, report)
     return 1 if table.failures else 0
 
 

@@ -20,8 +20,8 @@ from collections.abc import Callable, Mapping
 
 import attrs
 
-from raftkafka.base.text_files import without_mark
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.atomic_files import write_atomically
+from raftkafka.base.text_files import without_bom
 from raftkafka.cluster.elastic.rolling import roll
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import FORMAT_VERSION, HOST, ROLL_FILE, ClusterError, ClusterLayout, NodeLayout, read_state, save_layout
@@ -63,7 +63,7 @@ async def add_secured_listeners(layout: ClusterLayout) -> None:
         first = free_range(layout.node_count)
         state.parent.mkdir(exist_ok=True)
         ports = {str(node.node_id): first + index for index, node in enumerate(layout.nodes)}
-        write_whole(state, json.dumps({"version": FORMAT_VERSION, "ports": ports}) + "\n")
+        write_atomically(state, json.dumps({"version": FORMAT_VERSION, "ports": ports}) + "\n")
     if not (layout.directory / FOLDER / AUTHORITY).exists():
         secure(layout)
     secured = _with_secured_ports(layout)
@@ -121,10 +121,10 @@ async def _restart_with(layout: ClusterLayout, change: Rewrite) -> None:
     """Rewrites every node's config, and restarts the nodes that have not been restarted since the change."""
     changed = False
     for node in layout.nodes:
-        before = without_mark(node.properties_path.read_bytes())
+        before = without_bom(node.properties_path.read_bytes())
         after = change(before, node)
         if after != before:
-            write_whole(node.properties_path, after)
+            write_atomically(node.properties_path, after)
             changed = True
     if changed:
         (layout.directory / ROLL_FILE).unlink(missing_ok=True)

@@ -14,7 +14,7 @@ import json
 import time
 from pathlib import Path
 
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.elastic import nodes
 from raftkafka.cluster.elastic.describe import client_of, describe_cluster
 from raftkafka.cluster.elastic.progress import progress
@@ -96,7 +96,7 @@ class Restarted:
 
     def add(self, node: NodeLayout) -> None:
         self._pids[str(node.node_id)] = pid_of(node) or 0
-        write_whole(self._path, json.dumps({"version": FORMAT_VERSION, **self._pids}) + "\n")
+        write_atomically(self._path, json.dumps({"version": FORMAT_VERSION, **self._pids}) + "\n")
 
     def clear(self) -> None:
         self._path.unlink(missing_ok=True)

@@ -16,9 +16,9 @@ from pathlib import Path
 import attrs
 import trio
 
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
-from raftkafka.base.whole_files import write_whole
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.elastic.describe import raise_on_error
 from raftkafka.cluster.layout import FORMAT_VERSION, THROTTLES_FILE, ClusterError, ClusterLayout, read_state
@@ -108,7 +108,7 @@ class Throttle:
 
     def _save(self) -> None:
         if self._rates or self._replicas:
-            write_whole(self._path, json.dumps({"version": FORMAT_VERSION, "brokers": self._rates, "topics": self._replicas}) + "\n")
+            write_atomically(self._path, json.dumps({"version": FORMAT_VERSION, "brokers": self._rates, "topics": self._replicas}) + "\n")
         else:
             self._path.unlink(missing_ok=True)
 

@@ -24,7 +24,7 @@ from jepsen_like.checker import Anomaly, Availability, Outcome, Verdict
 from jepsen_like.checker.availability import fault_spans
 from jepsen_like.history import History, Op, op_as_json
 from jepsen_like.plots import all_plots
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.atomic_files import write_atomically
 
 MAX_LINE = 2_000
 """The maximum length of an operation in the text report. The HTML report shows it in full."""
@@ -66,8 +66,8 @@ class Report:
 def write_report(directory: Path, report: Report, history: History, verdict: Verdict) -> None:
     """Writes `report.html` and `report.txt` into the report directory, with links to the other files there."""
     files = sorted(path.name for path in directory.iterdir() if path.name not in ("report.html", "report.txt"))
-    write_whole(directory / "report.html", report_page(report, history, verdict, files=files))
-    write_whole(directory / "report.txt", report_text(report, history, verdict, files=files))
+    write_atomically(directory / "report.html", report_page(report, history, verdict, files=files))
+    write_atomically(directory / "report.txt", report_text(report, history, verdict, files=files))
 
 
 def report_text(report: Report, history: History, verdict: Verdict, *, files: Sequence[str] = ()) -> str:

@@ -46,7 +46,7 @@ from jepsen_like.chaos.worker import Consumers, SharedState, Worker, WorkerConte
 from jepsen_like.chaos.workload import PlainWorker, final_reads
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.launcher import fault_signal_ignored
 from raftkafka.operating_system import raise_open_file_limit
@@ -330,7 +330,7 @@ def _note_events(options: Options, cluster: Cluster, directory: Path, recording:
     """Collects the events before the nodes are stopped, because a graceful shutdown fences them too."""
     logs = [path.read_text(errors="replace") for path in cluster.log_paths().values() if path.exists()]
     events = node_events((line for log in logs for line in log.splitlines()), start_epoch_s=recording.start_epoch_s)
-    write_whole(directory / "events.txt", "".join(f"{event}\n" for event in events))
+    write_atomically(directory / "events.txt", "".join(f"{event}\n" for event in events))
     report.notes.append(event_counts(events))
     if not options.script and not faults_named(options.faults):
         report.unprovoked_fencings.extend(late_fencings(events))
@@ -429,7 +429,7 @@ def _options_as_text(options: Options, node_count: int) -> dict[str, str]:
 
 
 def _check_and_report(options: Options, directory: Path, report: Report) -> RunResult:
-    write_whole(directory / "faults.txt", "".join(f"{line}\n" for line in report.fault_log))
+    write_atomically(directory / "faults.txt", "".join(f"{line}\n" for line in report.fault_log))
     history = read_history(directory / "history.jsonl")
     verdict = check(history)
     if options.workload.is_steady:

@@ -19,8 +19,8 @@ import attrs
 import trio
 
 from jepsen_like.chaos.proxy import Pair, Proxies
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.rules import BROKEN_RULES_KEY
-from raftkafka.base.whole_files import write_whole
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
 from raftkafka.cluster.layout import NodeLayout
@@ -179,7 +179,7 @@ class NodeFaultFiles:
                 "cut_from": [here for here, there in cuts if there == mine],
                 "delay_to_ms": {str(there): delay for (here, there), delay in sorted(delays_ms.items()) if here == mine},
             }
-            write_whole(node.directory / "data" / "faults.json", json.dumps(faults))
+            write_atomically(node.directory / "data" / "faults.json", json.dumps(faults))
             if _runs(node):
                 self._system.signal(node, signal.SIGUSR1)
 

@@ -50,7 +50,7 @@ FLAGS = frozenset({"--kill", "--force", "--only"})
 """Options without a value, whose variables are 1."""
 
 
-def advised(target: str, **variables: object) -> str:
+def suggested_command(target: str, **variables: object) -> str:
     """The command that does what `make target VARIABLE=value` does, as it can be typed where this process was started."""
     if in_checkout():
         return " ".join(["make", target, *(f"{variable}={value}" for variable, value in variables.items())])

@@ -24,7 +24,7 @@ class FileWrite:
 
     path: str
     data: bytes
-    unless_gone: bool = False
+    skip_if_directory_missing: bool = False
     """Whether its directory may be deleted or renamed meanwhile: then there is nothing to write, and that is no error."""
 
 

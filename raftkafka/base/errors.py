@@ -204,7 +204,7 @@ class RecordError(NamedTuple):
     message: str
 
 
-class Flaw(enum.Enum):
+class BatchDefect(enum.Enum):
     """What is wrong with a producer's batch, where monitoring tells them apart: several share an error code."""
 
     CHECKSUM = "checksum"
@@ -221,12 +221,14 @@ class ApiError(Exception):
     `record_errors`: what is wrong with which records of a refused batch (KIP-467).
     """
 
-    def __init__(self, code: ErrorCode, message: str = "", *, record_errors: Sequence[RecordError] = (), flaw: Flaw | None = None) -> None:
+    def __init__(
+        self, code: ErrorCode, message: str = "", *, record_errors: Sequence[RecordError] = (), defect: BatchDefect | None = None
+    ) -> None:
         super().__init__(f"{code.name}: {message}" if message else code.name)
         self.code = code
         self.message = message
         self.record_errors = record_errors
-        self.flaw = flaw
+        self.defect = defect
 
 
 class DecodeError(Exception):

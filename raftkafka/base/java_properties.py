@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from raftkafka.base.text_files import UnreadableText, without_mark
+from raftkafka.base.text_files import UnreadableText, without_bom
 
 _SIMPLE_ESCAPES = {"t": "\t", "n": "\n", "r": "\r", "f": "\f"}
 _ESCAPE = re.compile(r"\\(u[0-9a-fA-F]{4}|.)", re.DOTALL)
@@ -30,7 +30,7 @@ def read_properties_text(path: Path | str) -> str:
 def decode_properties(data: bytes) -> str:
     """Returns the text of a properties file's bytes. Raises `UnreadableText` for a binary file."""
     lines = []
-    for number, line in enumerate(without_mark(data).splitlines(keepends=True), start=1):
+    for number, line in enumerate(without_bom(data).splitlines(keepends=True), start=1):
         if b"\0" in line:
             raise UnreadableText(f"line {number} is not text in UTF-8 (byte 0x00); save the file as UTF-8")
         try:

@@ -9,7 +9,7 @@ import attrs
 
 
 @attrs.frozen
-class Observed:
+class ObservedEvent:
     """One thing that happened inside a machine. `kind` is kebab-case (`became-leader`, `isr-shrunk`, `vote-refused`)."""
 
     kind: str
@@ -19,6 +19,6 @@ class Observed:
         return " ".join([self.kind, *(f"{name}={value}" for name, value in self.fields.items())])
 
 
-def observed(kind: str, /, **fields: Any) -> Observed:
-    """`Observed` with keyword fields, in the order given."""
-    return Observed(kind, fields)
+def observed(kind: str, /, **fields: Any) -> ObservedEvent:
+    """`ObservedEvent` with keyword fields, in the order given."""
+    return ObservedEvent(kind, fields)

@@ -27,7 +27,7 @@ def read_text_file(path: Path | str, *, comment_marks: str = "") -> str:
 
 def decode_text(data: bytes, *, comment_marks: str = "") -> str:
     """As `read_text_file`, for bytes that were read already."""
-    data = without_mark(data)
+    data = without_bom(data)
     try:
         text = data.decode()
     except UnicodeDecodeError:
@@ -35,7 +35,7 @@ def decode_text(data: bytes, *, comment_marks: str = "") -> str:
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
-def without_mark(data: bytes) -> bytes:
+def without_bom(data: bytes) -> bytes:
     """The text without its byte-order mark, in UTF-8 where that says that it is in UTF-16; else the bytes stay as they are."""
     if not data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return data.removeprefix(codecs.BOM_UTF8)

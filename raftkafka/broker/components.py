@@ -12,7 +12,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId, TopicId, TopicPartition, random_id
 from raftkafka.base.randomness import child_rng
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.broker.bootstrap.initial_users import read_initial_users
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.coordinators.coordinator_log import ReplicaCoordinatorLog
@@ -109,7 +109,7 @@ class Components:
     directories: DirectoryReports | None
     voter_auto_join: VoterAutoJoin | None
     authenticator: Authenticator | None
-    slices: Slices
+    scheduler: CooperativeScheduler
     stalls: Stalls
     timeout: AdaptiveTimeout
     emit: Callable[[NodeEffect], None]
@@ -195,7 +195,7 @@ def build_components(
     failures = Failures(ports.emit)
     counts = NodeCounts(clock=ports.clock)
     incarnation_id = random_id(rng)
-    slices = Slices()
+    scheduler = CooperativeScheduler()
     voters = {node_id: (address.host, address.port) for node_id, address in sorted(config.quorum_voters.items())}
     raft = _raft(config, disk, rng, meta, voters)
     topic_configs = TopicConfigResolver(node_id=config.node_id, static=config.static)
@@ -223,7 +223,7 @@ def build_components(
     def has_current_acls(now_ms: int) -> bool:
         return not session_lost(now_ms) and (lifecycle is None or lifecycle.is_awaited_by_controller)
 
-    replicas = _replicas(config, logs, topic_configs, rng, slices, failures)
+    replicas = _replicas(config, logs, topic_configs, rng, scheduler, failures)
     replicas.session_expired = lambda now_ms: lifecycle is not None and lifecycle.session.is_expired(now_ms)
     replicas.use_voters(lambda: raft.state.voters)
     replicas.grace_ms = lambda since_ms, now_ms: stalls.total_ms(since_ms) + timeout.extra_ms(now_ms)
@@ -235,7 +235,7 @@ def build_components(
     groups = GroupCoordinator(
         log=group_log,
         topics=topics,
-        slices=slices,
+        scheduler=scheduler,
         settings=_group_settings(config),
         rng=child_rng(rng),
         consumer_settings=EffectiveGroupSettings(consumer_group_settings, lambda: services.config, lambda: services.image),
@@ -249,7 +249,7 @@ def build_components(
     transactions = TransactionCoordinator(
         log=transaction_log,
         topics=topics,
-        slices=slices,
+        scheduler=scheduler,
         settings=_transaction_settings(config),
         cluster_version=lambda: services.image.features.get(TRANSACTION_VERSION, 0),
         allocate_producer_id=producer_ids.allocate,
@@ -290,7 +290,7 @@ def build_components(
         failures=failures,
     )
     services.share = ShareGroups(
-        services, peers=peers, scheduler=slices, session_lost=session_lost, session_expired=session_expired, emit=ports.emit
+        services, peers=peers, scheduler=scheduler, session_lost=session_lost, session_expired=session_expired, emit=ports.emit
     )
     groups.send_share_state_requests = services.share.send_state_requests
     groups.fetch_end_offsets = services.share.fetch_end_offsets
@@ -343,14 +343,14 @@ def build_components(
             learned=raft.add_contact,
             admits=lambda connection: may_act_for_cluster(services.authorizer, connection.principal, connection.client_host),
         ),
-        router=Router(services, ports.schedule_flush, slices),
+        router=Router(services, ports.schedule_flush, scheduler),
         controller=controller,
         controller_host=_controller_host(config, controller, raft, meta, failures, services.authorizer) if controller is not None else None,
         lifecycle=lifecycle,
         directories=directories,
         voter_auto_join=VoterAutoJoin(_auto_join_settings(config, meta), raft, channel, ports.emit) if config.is_controller else None,
         authenticator=_authenticator(config, services, rng, ports),
-        slices=slices,
+        scheduler=scheduler,
         stalls=stalls,
         timeout=timeout,
         emit=ports.emit,
@@ -555,7 +555,12 @@ def cleaner_settings(config: BrokerConfig) -> CleanerSettings:
 
 
 def _replicas(
-    config: BrokerConfig, logs: LogManager, topic_configs: TopicConfigResolver, rng: random.Random, slices: Slices, failures: Failures
+    config: BrokerConfig,
+    logs: LogManager,
+    topic_configs: TopicConfigResolver,
+    rng: random.Random,
+    scheduler: CooperativeScheduler,
+    failures: Failures,
 ) -> ReplicaManager:
     def topic_config(image: MetadataImage, topic: str) -> TopicReplicationConfig:
         settings = topic_configs.settings(image.configs, topic)
@@ -583,6 +588,6 @@ def _replicas(
         ),
         topic_config=topic_config,
         rng=child_rng(rng),
-        slices=slices,
+        scheduler=scheduler,
         failures=failures,
     )

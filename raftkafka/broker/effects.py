@@ -8,7 +8,7 @@ from typing import NewType
 import attrs
 
 from raftkafka.base.disk import Buffer, Persist
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.network.connection import Connection
 
 LinkId = NewType("LinkId", str)
@@ -57,4 +57,4 @@ class Halt:
     reason: str
 
 
-NodeEffect = Flush | CloseConnection | OpenLink | SendOnLink | CloseLink | Persist | Observed | Halt
+NodeEffect = Flush | CloseConnection | OpenLink | SendOnLink | CloseLink | Persist | ObservedEvent | Halt

@@ -27,10 +27,10 @@ from collections import deque
 from collections.abc import Callable, Iterable
 
 from raftkafka.base.disk import Disk, Persist
+from raftkafka.base.effect_queue import OrderedEffectQueue
 from raftkafka.base.errors import DecodeError, DiskError, PeerError
 from raftkafka.base.ids import NO_NODE, NodeId
-from raftkafka.base.lane import Lane
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.broker.component_list import Component, ComponentList, Stage, Timers, events_mark_dirty, timers_of, wall_clock_timers_of
 from raftkafka.broker.components import Components, Ports, build_components
 from raftkafka.broker.config.broker_config import BrokerConfig
@@ -139,7 +139,7 @@ class BrokerNode:
         self._stalls = self._components.stalls
         self._replication = ReplicaBridge(self._components, emit=self._effects.append)
         self._shutdown = Shutdown(self._components, self._effects.append)
-        self._log_lane: Lane[Observed] = Lane()
+        self._log_lane: OrderedEffectQueue[ObservedEvent] = OrderedEffectQueue()
         self._list = ComponentList(self._list_components())
         self._dirty = True
         """Whether `process_pending` must run every component."""
@@ -189,7 +189,7 @@ class BrokerNode:
             Component(timers_of(self._transactions.hanging)),
             Component(timers_of(self._muted)),
             Component(wall_clock_timers_of(components.authenticator)),
-            Component(Timers(components.slices.run, components.slices.next_deadline_ms)),
+            Component(Timers(components.scheduler.run, components.scheduler.next_deadline_ms)),
             # `process_pending` advances the shutdown, so its deadline only has to wake the node.
             Component(Timers(tick=None, next_deadline_ms=self._shutdown.next_deadline_ms)),
         ]
@@ -215,7 +215,7 @@ class BrokerNode:
         for name in sorted(rule.value for rule in self.config.disabled_rules):
             self._effects.append(observed("rule-broken", rule=name))
         components.logs.identify()
-        components.slices.add(components.logs.loading())
+        components.scheduler.add(components.logs.loading())
         components.raft.start(now_ms)
         components.counts.commits.seen_end_offset = components.raft.state.log.end_offset
         components.counts.started_from_snapshot = components.raft.state.snapshot is not None
@@ -432,7 +432,7 @@ class BrokerNode:
         effects = self._effects[:]
         self._effects.clear()
         if self._components.logs.failure is not None:
-            return [*(effect for effect in effects if isinstance(effect, Observed)), Halt(self._components.logs.failure)]
+            return [*(effect for effect in effects if isinstance(effect, ObservedEvent)), Halt(self._components.logs.failure)]
         if self._to_flush:
             self._components.services.requests.count_responses(self._to_flush, now_ms)
             for connection in self._to_flush:
@@ -569,10 +569,10 @@ class BrokerNode:
         return moved
 
     def _raft_output(
-        self, output: Persist | Observed | raft_effects.LeaderChanged | raft_effects.VotersChanged | MetadataEffect, now_ms: int
+        self, output: Persist | ObservedEvent | raft_effects.LeaderChanged | raft_effects.VotersChanged | MetadataEffect, now_ms: int
     ) -> None:
         match output:
-            case Persist() | Observed():
+            case Persist() | ObservedEvent():
                 self._emit_mapped("raft", output)
             case raft_effects.LeaderChanged():
                 leader = output.leader if output.leader is not None else NO_NODE
@@ -596,7 +596,7 @@ class BrokerNode:
         if isinstance(output, raft_effects.LeadershipLost) and self._components.controller_host is not None:
             self._components.controller_host.voter_changes.lost_leadership()
 
-    def _emit_mapped(self, owner: str, output: Persist | Observed) -> None:
+    def _emit_mapped(self, owner: str, output: Persist | ObservedEvent) -> None:
         if isinstance(output, Persist):
             token = self._next_token
             self._next_token += 1

@@ -9,7 +9,7 @@ from typing import ParamSpec
 
 import click
 
-from raftkafka.base.advice import advised
+from raftkafka.base.advice import suggested_command
 from raftkafka.cli.help_sections import SectionedGroup
 from raftkafka.cluster import commands as cluster
 from raftkafka.cluster.hints import unusable
@@ -57,7 +57,9 @@ def reports_errors(command: Callable[P, None]) -> Callable[P, None]:
             click.echo(unusable(error), err=True)
             sys.exit(1)
         except KeyboardInterrupt:
-            click.echo(f"interrupted. Nodes that have started keep running; stop them with `{advised('cluster-down')}`.", err=True)
+            click.echo(
+                f"interrupted. Nodes that have started keep running; stop them with `{suggested_command('cluster-down')}`.", err=True
+            )
             sys.exit(1)
 
     return run

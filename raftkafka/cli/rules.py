@@ -9,7 +9,7 @@ from textwrap import fill, indent
 
 import click
 
-from raftkafka.base.advice import advised
+from raftkafka.base.advice import suggested_command
 from raftkafka.base.data_files import COUNTEREXAMPLES
 from raftkafka.base.rule_texts import RULE_TEXTS, Area
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule, UnknownRule, rule_named
@@ -95,7 +95,7 @@ def _list_lines() -> Iterator[str]:
         yield ""
     if any(not _counterexample(rule).exists() for rule in Rule):
         yield "* no counter-example is stored"
-    yield f"raftkafka rules NAME explains a rule; {advised('sim', BREAK='NAME')} runs a simulation without it."
+    yield f"raftkafka rules NAME explains a rule; {suggested_command('sim', BREAK='NAME')} runs a simulation without it."
 
 
 def _rule_lines(rule: Rule) -> Iterator[str]:
@@ -109,7 +109,7 @@ def _rule_lines(rule: Rule) -> Iterator[str]:
     if not path.exists():
         yield ""
         yield "No counter-example is stored. Look for one with"
-        yield f"  {advised('sim-many', BREAK=rule.value)}"
+        yield f"  {suggested_command('sim-many', BREAK=rule.value)}"
         return
     shown = _shown(path)
     yield ""
@@ -118,7 +118,7 @@ def _rule_lines(rule: Rule) -> Iterator[str]:
     yield indent(path.read_text(encoding="utf-8").rstrip(), "  ")
     yield ""
     yield "Repeat it with"
-    yield f"  {advised('sim', PLAN=shown)}"
+    yield f"  {suggested_command('sim', PLAN=shown)}"
 
 
 def _shown(path: Path) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import attrs
 import click
 
-from raftkafka.base.advice import advised
+from raftkafka.base.advice import suggested_command
 from raftkafka.base.rules import Rule, UnknownRule, rule_named
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.simulation.faults import FaultPlan
@@ -64,7 +64,7 @@ def repeat_command(
         variables["PLAN"] = plan_file
     if page is not None:
         variables["HTML"] = page
-    return advised(target, **variables)
+    return suggested_command(target, **variables)
 
 
 def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_file: str | None) -> RunInput:

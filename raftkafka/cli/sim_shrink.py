@@ -8,9 +8,9 @@ from pathlib import Path
 
 import attrs
 
-from raftkafka.base.advice import advised
+from raftkafka.base.advice import suggested_command
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.rules import Rule
-from raftkafka.base.whole_files import write_whole
 from raftkafka.cli.sim_input import RunInput
 from raftkafka.cli.sim_jobs import Workers
 from raftkafka.cli.simulate import failure_text, print_end_of_trace, run
@@ -43,8 +43,8 @@ def shrink_seed(given: RunInput, *, max_tries: int, processes: int, output: Path
     print(f"\n{failure_text(shrunk.violation)}\n")
     print(script)
     path = output or Path(f"seed-{given.seed}.plan")
-    write_whole(path, f"# {shrunk.violation.invariant}: {shrunk.violation.text.splitlines()[0]}\n{script}")
-    print(f"Repeat it with: {advised('sim', PLAN=path)}")
+    write_atomically(path, f"# {shrunk.violation.invariant}: {shrunk.violation.text.splitlines()[0]}\n{script}")
+    print(f"Repeat it with: {suggested_command('sim', PLAN=path)}")
     return 0
 
 

@@ -14,8 +14,8 @@ from pathlib import Path
 import attrs
 
 from jepsen_like.history import HistoryWriter
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.rule_texts import RULE_TEXTS
-from raftkafka.base.whole_files import write_whole
 from raftkafka.cli.sim_input import RunInput
 from raftkafka.cli.sim_trace import merged, print_trace, shown
 from raftkafka.simulation.events import US_PER_SECOND
@@ -109,7 +109,7 @@ def _write_history(result: Result, path: Path) -> None:
     for operation in result.history.operations:
         writer.write(operation)
     writer.close()
-    write_whole(path, file.getvalue())
+    write_atomically(path, file.getvalue())
     print(f"history: {path}; check it with: raftkafka check {path}")
 
 
@@ -117,7 +117,7 @@ def _write_page(given: RunInput, path: Path, plan_file: str | None) -> None:
     """Repeats the run with a trace recorder, and writes the HTML page."""
     recorder, result = _run_with_trace(given)
     names = [rule.value for rule in given.broken_rules]
-    write_whole(path, page_of(recorder, result, broken_rules=names, command=given.command(plan_file=plan_file)))
+    write_atomically(path, page_of(recorder, result, broken_rules=names, command=given.command(plan_file=plan_file)))
     print(f"page: {path}")
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Protocol
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.controller.decision import Decision
 from raftkafka.metadata.acls import CLUSTER_NAME, WILDCARD, AclResource, Operation, Pattern, Permission
 from raftkafka.metadata.image import MetadataImage
@@ -110,7 +110,7 @@ def acl_text(acl: Acl) -> str:
     return f"{acl.principal} {verb} {Operation(acl.operation).name} {what}{where}"
 
 
-def _event(record: AclRecord) -> Observed:
+def _event(record: AclRecord) -> ObservedEvent:
     return observed("acl-changed", rule=acl_text(record.acl), change="added" if record.present else "removed")
 
 

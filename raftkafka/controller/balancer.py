@@ -28,7 +28,7 @@ import attrs
 
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.controller.auto_reassignment import current_auto_move, decide_begin, decide_end
 from raftkafka.controller.balance_round import (
     BalanceRound,
@@ -257,7 +257,7 @@ class Balancer:
         should_log = self._is_lasting and not self._waits_for_cooldown(view, plan)
         return attrs.evolve(decision, observed=self._stuck_event(plan.verdict) if should_log else ())
 
-    def _stuck_event(self, verdict: str) -> list[Observed]:
+    def _stuck_event(self, verdict: str) -> list[ObservedEvent]:
         """Returns an event that explains why the overload persists, unless that reason was already logged."""
         reason = re.sub(r"[0-9.]+ %", "", verdict)
         if reason in self._logged_reasons or len(self._logged_reasons) >= MAX_LOGGED_REASONS:

@@ -27,7 +27,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
 from raftkafka.controller.acl_control import decide_create_acls, decide_delete_acls
 from raftkafka.controller.balance_report import decide_balance
@@ -150,7 +150,7 @@ class QuorumController:
         """The brokers that exited before this controller became active, each with its incarnation id and the time of detection."""
         self._unreachable: dict[NodeId, bytes] = {}
         """The incarnation ids of the processes that refuse connections and have none to this node."""
-        self._observed: list[Observed] = []
+        self._observed: list[ObservedEvent] = []
         self._unsafe_respond_before_commit = settings.unsafe_skips(Rule.RESPOND_AFTER_COMMIT)
         self._unsafe_keep_leader_epochs = settings.unsafe_skips(Rule.BUMP_LEADER_EPOCH)
         self._unsafe_delay_leader_moves = settings.unsafe_skips(Rule.FENCE_AND_MOVE_TOGETHER)
@@ -498,7 +498,7 @@ class QuorumController:
             self._unsafe_delayed_moves_ms,
         )
 
-    def drain(self) -> list[Observed]:
+    def drain(self) -> list[ObservedEvent]:
         """Returns the events since the last call."""
         drained, self._observed = self._observed, []
         return drained

@@ -11,7 +11,7 @@ from typing import Any
 
 import attrs
 
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.metadata.records import Record
 
 
@@ -25,6 +25,6 @@ class Decision:
 
     reply: Any = None
     records: Sequence[Record] = ()
-    observed: Sequence[Observed] = ()
+    observed: Sequence[ObservedEvent] = ()
     applied_by_ms: int | None = None
     late_reply: Any = None

@@ -13,7 +13,7 @@ import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
@@ -31,7 +31,7 @@ def decide_alter_partition(image: MetadataImage, request: AlterPartition, settin
     policy = TopicPolicy(image, settings)
     results: list[AlterPartitionResult] = []
     changes: list[PartitionChangeRecord] = []
-    observations: list[Observed] = []
+    observations: list[ObservedEvent] = []
     seen: set[PartitionKey] = set()
     for item in request.partitions:
         key = PartitionKey(item.topic_id, item.partition)
@@ -159,7 +159,7 @@ def why_ineligible(image: MetadataImage, member: IsrMember, disabled_rules: Rule
     return ""
 
 
-def _observe_isr_changes(image: MetadataImage, changes: list[PartitionChangeRecord]) -> list[Observed]:
+def _observe_isr_changes(image: MetadataImage, changes: list[PartitionChangeRecord]) -> list[ObservedEvent]:
     """Returns one event for each ISR shrink or expansion, and one for each completed reassignment."""
     events = []
     for change in changes:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 import attrs
 
 from raftkafka.base.ids import NO_NODE, DirectoryId, NodeId, PartitionKey
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.policy import TopicPolicy
 from raftkafka.controller.settings import ControllerSettings
@@ -147,7 +147,7 @@ def unsafe_without_epoch_bumps(image: MetadataImage, records: Sequence[Record]) 
     return kept
 
 
-def observe_changes(image: MetadataImage, changes: Sequence[PartitionChangeRecord]) -> Iterator[Observed]:
+def observe_changes(image: MetadataImage, changes: Sequence[PartitionChangeRecord]) -> Iterator[ObservedEvent]:
     """Yields one event per leader change, up to `MAX_LEADER_EVENTS`, and then one event with the number of remaining changes."""
     elected = [change for change in changes if change.leader != NO_LEADER_CHANGE]
     for change in elected[:MAX_LEADER_EVENTS]:

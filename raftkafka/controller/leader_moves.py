@@ -12,7 +12,7 @@ from collections.abc import Sequence
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
@@ -40,7 +40,7 @@ def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], se
     if Rule.MOVE_INSIDE_ISR in disabled_rules:  # Unsafe: lets the election below choose a replica outside the ISR.
         disabled_rules |= {Rule.ELECT_FROM_ISR}
     changes: list[PartitionChangeRecord] = []
-    events: list[Observed] = []
+    events: list[ObservedEvent] = []
     for each in wanted:
         topic = image.topics.by_id[each.key.topic_id]
         partition = topic.partitions[each.key.partition]

@@ -28,7 +28,7 @@ from collections.abc import Iterable
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
@@ -85,7 +85,7 @@ class _Alteration:
         self._live = active_brokers(image)
         self._seen: set[PartitionKey] = set()
         self.changes: dict[PartitionKey, PartitionChangeRecord] = {}
-        self.observed: list[Observed] = []
+        self.observed: list[ObservedEvent] = []
 
     def result(self, topic_name: str, wanted: ReassignablePartition) -> ReassignablePartitionResponse:
         """Adds one partition's change and returns its result, which may be an error."""

@@ -15,7 +15,7 @@ from functools import lru_cache
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, TopicId, random_id
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.repeated import repeated
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.leader_changes import is_active
@@ -78,7 +78,7 @@ class _Creation:
                 self._collision_keys.setdefault(_collision_key(name), name)
         self._partition_count = 0
         self.records: list[Record] = []
-        self.observed: list[Observed] = []
+        self.observed: list[ObservedEvent] = []
 
     def result(self, topic: CreatableTopic) -> CreatableTopicResult:
         try:
@@ -287,7 +287,7 @@ def decide_create_partitions(
     """Adds partitions to topics. A topic that appears twice in the request gets one error and no new partitions."""
     results = []
     records: list[Record] = []
-    observations: list[Observed] = []
+    observations: list[ObservedEvent] = []
     named_twice = set(repeated([topic.name for topic in request.topics]))
     for topic in {topic.name: topic for topic in request.topics}.values():
         result = CreatePartitionsTopicResult(name=topic.name)

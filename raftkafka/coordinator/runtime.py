@@ -39,9 +39,9 @@ from typing import Generic, Protocol, TypeVar
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from raftkafka.base.slices import Slices, Work
+from raftkafka.base.scheduler import CooperativeScheduler, CooperativeTask
 from raftkafka.coordinator.records import (
     NO_PRODUCER,
     BatchProducer,
@@ -122,7 +122,7 @@ class Shard(Protocol):
     def committed(self, high_watermark: int) -> None:
         """Tells the shard that all records below the high watermark are committed."""
 
-    def begin(self, instant: Instant) -> Work:
+    def begin(self, instant: Instant) -> CooperativeTask:
         """Starts the timers once all loaded records are committed. The shard serves no request until this task ends."""
 
     def release_parked(self, instant: Instant) -> None:
@@ -131,7 +131,7 @@ class Shard(Protocol):
     def end(self, instant: Instant) -> None:
         """Responds to parked requests with NOT_COORDINATOR because the term has ended. It must not change the replicated state."""
 
-    def free_memory(self) -> Work:
+    def free_memory(self) -> CooperativeTask:
         """Frees the memory of the replicated state after the term has ended."""
 
 
@@ -182,11 +182,11 @@ class ShardHandle:
         """Returns the time of the last call into the coordinator. Background tasks use it as the current time."""
         return self._runtime.now
 
-    def run_task(self, work: Work, *, at_once: bool = False) -> None:
+    def run_task(self, work: CooperativeTask, *, at_once: bool = False) -> None:
         """Runs a task for as long as the shard is active. With `at_once`, a short task completes before this returns."""
         self._runtime.run_task(self, work, at_once=at_once)
 
-    def send_responses(self, responses: Work) -> None:
+    def send_responses(self, responses: CooperativeTask) -> None:
         """Runs a task that sends responses that are already final. The task continues even if the shard's term ends."""
         self._runtime.send_responses(responses)
 
@@ -249,7 +249,7 @@ class _Term(Generic[S]):
         self.next_offset = 0
         self.record_count = 0
         self.high_watermark = 0
-        self.tasks: dict[Work, None] = {}
+        self.tasks: dict[CooperativeTask, None] = {}
 
 
 class _Lapse:
@@ -270,7 +270,7 @@ class CoordinatorRuntime(Generic[S]):
         topic: str,
         log: CoordinatorLog,
         open_shard: Callable[[ShardHandle], S],
-        slices: Slices,
+        scheduler: CooperativeScheduler,
         commit_timeout_ms: int,
         session_lost: Callable[[int], bool] = lambda now_ms: False,
         session_expired: Callable[[int], bool] = lambda now_ms: False,
@@ -282,7 +282,7 @@ class CoordinatorRuntime(Generic[S]):
         self._topic = topic
         self._log = log
         self._open_shard = open_shard
-        self._slices = slices
+        self._scheduler = scheduler
         self._commit_timeout_ms = commit_timeout_ms
         self._session_lost = session_lost
         self._session_expired = session_expired
@@ -292,12 +292,12 @@ class CoordinatorRuntime(Generic[S]):
         self._failures = failures or Failures()
         self._terms: dict[int, _Term[S]] = {}
         self._to_load: deque[_Term[S]] = deque()
-        self._loader: Work | None = None
+        self._loader: CooperativeTask | None = None
         self._deadlines: deque[_Waiting] = deque()
         self._wake_ms = NEVER_MS
         self.now = Instant(0, 0)
         """The time of the last call. Tasks that run between calls use it as the current time."""
-        self._observed: list[Observed] = []
+        self._observed: list[ObservedEvent] = []
 
     def elected(self, partition: int, leader_epoch: int, instant: Instant) -> None:
         """Starts loading a partition that this node now leads.
@@ -340,7 +340,7 @@ class CoordinatorRuntime(Generic[S]):
         else:
             self._to_load.append(term)
             if self._loader is None:
-                self._loader = self._slices.add(self._load_one_by_one())
+                self._loader = self._scheduler.add(self._load_one_by_one())
 
     def resigned(self, partition: int, instant: Instant) -> None:
         """Unloads a partition that this node no longer leads. Waiting requests get NOT_COORDINATOR."""
@@ -353,7 +353,7 @@ class CoordinatorRuntime(Generic[S]):
     def _end(self, term: _Term[S], instant: Instant) -> None:
         """Fails every waiting request, even if some callbacks raise, and cancels the term's tasks and timers."""
         for work in term.tasks:
-            self._slices.cancel(work)
+            self._scheduler.cancel(work)
         term.tasks.clear()
         rejection = ApiError(ErrorCode.NOT_COORDINATOR)
         while term.handle.waiting:
@@ -363,7 +363,7 @@ class CoordinatorRuntime(Generic[S]):
         except Exception as error:
             self._failures.refusal(error, part="coordinator", partition=term.handle.partition)
         term.handle.timers.clear()
-        self._slices.add(term.shard.free_memory())
+        self._scheduler.add(term.shard.free_memory())
 
     # --- lapses and stalls
 
@@ -393,7 +393,7 @@ class CoordinatorRuntime(Generic[S]):
         self._lapse = _Lapse(self.now.now_ms)
         for term in self._terms.values():
             for work in term.tasks:
-                self._slices.cancel(work)
+                self._scheduler.cancel(work)
         return self._lapse
 
     def _resume(self, lapse: _Lapse) -> None:
@@ -402,7 +402,7 @@ class CoordinatorRuntime(Generic[S]):
         self.wake_at(self.now.now_ms)
         for term in self._terms.values():
             for work in term.tasks:
-                self._slices.add(work)
+                self._scheduler.add(work)
         for partition in self.partitions():
             with contextlib.suppress(ApiError, DiskError):  # this node no longer leads the partition and is about to resign
                 self.high_watermark_advanced(partition, self._log.high_watermark(partition), self.now)
@@ -540,12 +540,12 @@ class CoordinatorRuntime(Generic[S]):
         """Returns the earliest time at which `tick` has work to do, or `NEVER_MS`."""
         return self._wake_ms
 
-    def drain(self) -> list[Observed]:
+    def drain(self) -> list[ObservedEvent]:
         """Returns the events that were reported since the last call."""
         drained, self._observed = self._observed, []
         return drained
 
-    def report(self, event: Observed) -> None:
+    def report(self, event: ObservedEvent) -> None:
         """Queues an event for `drain`."""
         self._observed.append(event)
 
@@ -647,7 +647,7 @@ class CoordinatorRuntime(Generic[S]):
 
     # --- background tasks
 
-    def run_task(self, handle: ShardHandle, work: Work, *, at_once: bool) -> None:
+    def run_task(self, handle: ShardHandle, work: CooperativeTask, *, at_once: bool) -> None:
         """See `ShardHandle.run_task`."""
         term = self._terms.get(handle.partition)
         if term is None or term.handle is not handle or term.phase is not _Phase.ACTIVE:
@@ -656,28 +656,28 @@ class CoordinatorRuntime(Generic[S]):
             term.tasks[self._isolated(term, work)] = None
         elif at_once:
             contained = self._isolated(term, work)
-            if self._slices.begin(contained):
+            if self._scheduler.begin(contained):
                 self._track_task(term, contained)
         else:
             self._add_task(term, work)
 
-    def send_responses(self, responses: Work) -> None:
+    def send_responses(self, responses: CooperativeTask) -> None:
         """See `ShardHandle.send_responses`."""
-        self._slices.begin(responses)
+        self._scheduler.begin(responses)
 
-    def _add_task(self, term: _Term[S], work: Work, *, at_once: bool = False) -> None:
+    def _add_task(self, term: _Term[S], work: CooperativeTask, *, at_once: bool = False) -> None:
         """Schedules a task of the term. With `at_once`, its first step runs now, which often completes it."""
         contained = self._isolated(term, work)
         if at_once and next(contained, None) is None:
             return
-        self._track_task(term, self._slices.add(contained))
+        self._track_task(term, self._scheduler.add(contained))
 
-    def _track_task(self, term: _Term[S], work: Work) -> None:
+    def _track_task(self, term: _Term[S], work: CooperativeTask) -> None:
         """Tracks a running task, so that it is cancelled when the term ends."""
-        term.tasks = {each: None for each in term.tasks if each in self._slices}
+        term.tasks = {each: None for each in term.tasks if each in self._scheduler}
         term.tasks[work] = None
 
-    def _isolated(self, term: _Term[S], work: Work) -> Work:
+    def _isolated(self, term: _Term[S], work: CooperativeTask) -> CooperativeTask:
         """Wraps a task so that an exception in it affects only its own shard."""
         try:
             yield from work
@@ -687,7 +687,7 @@ class CoordinatorRuntime(Generic[S]):
             else:
                 self._reload_after_failure(term.handle, error, self.now)
 
-    def _load_one_by_one(self) -> Work:
+    def _load_one_by_one(self) -> CooperativeTask:
         """Loads the logs one at a time. The first partitions are then served early, and other tasks compete with one loader instead of
         fifty.
         """
@@ -700,7 +700,7 @@ class CoordinatorRuntime(Generic[S]):
                         break
         self._loader = None
 
-    def _load(self, term: _Term[S]) -> Work:
+    def _load(self, term: _Term[S]) -> CooperativeTask:
         """Reads the log to its end. If the safety rule `LOAD_BEFORE_SERVING` is disabled, it reads only one small chunk."""
         partition, spent_us = term.handle.partition, 0
         while data := self._log.read(
@@ -738,7 +738,7 @@ class CoordinatorRuntime(Generic[S]):
             term.shard.committed(high_watermark)
             self._add_task(term, self._begin(term), at_once=True)
 
-    def _begin(self, term: _Term[S]) -> Work:
+    def _begin(self, term: _Term[S]) -> CooperativeTask:
         yield from term.shard.begin(self.now)
         handle = term.handle
         term.phase = _Phase.ACTIVE

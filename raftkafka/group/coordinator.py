@@ -16,8 +16,8 @@ from typing import TypeVar
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
-from raftkafka.base.observed import Observed
-from raftkafka.base.slices import ALONE, Slices, Work
+from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.scheduler import LONG_STEP_NEXT, CooperativeScheduler, CooperativeTask
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for as partition_for
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
@@ -94,7 +94,7 @@ class GroupCoordinator:
         *,
         log: CoordinatorLog,
         topics: TopicResolver,
-        slices: Slices,
+        scheduler: CooperativeScheduler,
         settings: GroupSettings,
         rng: random.Random,
         consumer_settings: ConsumerSettings | None = None,
@@ -127,7 +127,7 @@ class GroupCoordinator:
             topic=OFFSETS_TOPIC,
             log=log,
             open_shard=open_shard,
-            slices=slices,
+            scheduler=scheduler,
             commit_timeout_ms=settings.offset_commit_timeout_ms,
             session_lost=session_lost,
             session_expired=session_expired,
@@ -143,7 +143,7 @@ class GroupCoordinator:
         self.verifies = True
         """The config `transaction.partition.verification.enable`. It applies to producers that send AddOffsetsToTxn themselves."""
         self._topics = topics
-        self._slices = slices
+        self._scheduler = scheduler
         self._failures = failures or Failures()
         self._settings = settings
         self.committed_offsets = 0
@@ -178,7 +178,7 @@ class GroupCoordinator:
         """Returns the earliest time at which `tick` has work to do."""
         return self._runtime.next_deadline_ms()
 
-    def drain(self) -> list[Observed]:
+    def drain(self) -> list[ObservedEvent]:
         """Returns the events that were reported since the last call."""
         return self._runtime.drain()
 
@@ -571,7 +571,7 @@ class GroupCoordinator:
             done(ConsumerGroupDescribeResponse(groups=groups))
 
         self._runtime.check_session(Instant(now_ms, wall_ms))
-        self._slices.begin(self._describe(request, describing.describe, DescribedConsumerGroup, respond))
+        self._scheduler.begin(self._describe(request, describing.describe, DescribedConsumerGroup, respond))
 
     def share_group_describe(
         self,
@@ -588,7 +588,7 @@ class GroupCoordinator:
             done(ShareGroupDescribeResponse(groups=groups))
 
         self._runtime.check_session(Instant(now_ms, wall_ms))
-        self._slices.begin(self._describe(request, describing.describe, DescribedShareGroup, respond))
+        self._scheduler.begin(self._describe(request, describing.describe, DescribedShareGroup, respond))
 
     def _describe(
         self,
@@ -596,7 +596,7 @@ class GroupCoordinator:
         describe: Callable[[GroupTable, str], Generator[int, None, Described]],
         response_type: Callable[..., Described],
         respond: Callable[[list[Described]], None],
-    ) -> Work:
+    ) -> CooperativeTask:
         """Describes each group or gives its error. This is a task, because there may be many groups with many members."""
         found = []
         member_count = 0
@@ -616,7 +616,7 @@ class GroupCoordinator:
             member_count += len(described.members)
             yield US_PER_DESCRIBED_GROUP
         if member_count > MEMBERS_AT_ONCE:
-            yield ALONE
+            yield LONG_STEP_NEXT
         respond(found)
         yield US_PER_WRITTEN_MEMBER * member_count
 

@@ -17,7 +17,7 @@ import attrs
 
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import PartitionKey
-from raftkafka.base.slices import for_each
+from raftkafka.base.scheduler import for_each
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.coordinator.runtime import Committed, ShardHandle
 from raftkafka.coordinator.share_states import ShareStateRequests, ShareStateResult, StateApi

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.rules import Rule
-from raftkafka.base.slices import Work, for_each
+from raftkafka.base.scheduler import CooperativeTask, for_each
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, ClassicGroup, ClassicGroupState, Member, SendResponse
 from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key, join_key, sync_key
@@ -167,7 +167,7 @@ def schedule_heartbeat(table: GroupTable, group: ClassicGroup, member: Member, i
     )
 
 
-def start_session_timers(table: GroupTable, group: ClassicGroup) -> Work:
+def start_session_timers(table: GroupTable, group: ClassicGroup) -> CooperativeTask:
     """Starts the session of every member. Each session counts from the step that starts it, because a lapse may pause this task."""
 
     def watch(member: Member) -> None:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Union
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, TopicId, TopicPartition
-from raftkafka.base.slices import BIT_US, Work
+from raftkafka.base.scheduler import STEP_US, CooperativeTask
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.coordinator.timers import Instant
@@ -122,7 +122,7 @@ def _offset_deletion_error(group: AnyGroup, partition: TopicPartition, topics: T
     return ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC if group.is_subscribed_to(partition.topic) else ErrorCode.NONE
 
 
-def remove_offsets_of_topics(table: GroupTable, topics: Mapping[str, TopicId], now: Callable[[], Instant]) -> Work:
+def remove_offsets_of_topics(table: GroupTable, topics: Mapping[str, TopicId], now: Callable[[], Instant]) -> CooperativeTask:
     """Removes the offsets of deleted topics. Offsets of a newer topic with the same name are kept."""
 
     def is_gone(group: AnyGroup, partition: TopicPartition) -> bool:
@@ -134,7 +134,7 @@ def remove_offsets_of_topics(table: GroupTable, topics: Mapping[str, TopicId], n
     return _remove(table, is_gone, "offsets-removed-with-topics", now)
 
 
-def expire(table: GroupTable, now: Callable[[], Instant]) -> Work:
+def expire(table: GroupTable, now: Callable[[], Instant]) -> CooperativeTask:
     """Removes the offsets and the empty groups whose retention has ended."""
 
     def is_expired(group: AnyGroup, partition: TopicPartition) -> bool:
@@ -152,7 +152,7 @@ def _remove(
     now: Callable[[], Instant],
     *,
     empty_groups: bool = False,
-) -> Work:
+) -> CooperativeTask:
     """Removes every offset that `is_due` selects. With `empty_groups`, it also removes empty groups that have no offsets left.
 
     Clients can commit, join and leave between two steps of this task, so each step writes its tombstones before it yields.
@@ -166,7 +166,7 @@ def _remove(
             if group is not None and is_due(group, partition):
                 records.setdefault(group_id, []).append(offset_record(group_id, partition.topic, partition.partition, None))
             spent_us += US_PER_OFFSET
-            if spent_us >= BIT_US // 2 and index < len(partitions):
+            if spent_us >= STEP_US // 2 and index < len(partitions):
                 count += _write_in_background(table, records, now())
                 records = {}
                 yield spent_us
@@ -176,7 +176,7 @@ def _remove(
         if is_empty and len(records.get(group_id, ())) == len(table.state.partitions(group_id)):
             records.setdefault(group_id, []).extend(table.removal_of(group_id))
         spent_us += US_PER_GROUP
-        if spent_us >= BIT_US // 2:
+        if spent_us >= STEP_US // 2:
             count += _write_in_background(table, records, now())
             records = {}
             yield spent_us

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicId
-from raftkafka.base.slices import Work
+from raftkafka.base.scheduler import CooperativeTask
 from raftkafka.coordinator.records import KeyValue, LogEntry
 from raftkafka.coordinator.runtime import ShardHandle
 from raftkafka.coordinator.timers import Instant
@@ -65,7 +65,7 @@ class GroupShard:
         """See `GroupState.committed`."""
         self.table.state.committed(high_watermark)
 
-    def begin(self, instant: Instant) -> Work:
+    def begin(self, instant: Instant) -> CooperativeTask:
         """Gives every member a full session timeout, and rebalances each classic group that exceeds the maximum size."""
         table = self.table
         yield from table.state.finish_loading()
@@ -113,7 +113,7 @@ class GroupShard:
         self.table.upgrades.clear()
         self.table.guards.clear()
 
-    def free_memory(self) -> Work:
+    def free_memory(self) -> CooperativeTask:
         """See `GroupState.free_memory`."""
         return self.table.state.free_memory()
 

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING
 
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import TopicPartition
-from raftkafka.base.slices import BIT_US, Work
+from raftkafka.base.scheduler import STEP_US, CooperativeTask
 from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord, TransactionEnd
 from raftkafka.group.records import (
     CONSUMER_GROUP_TYPES,
@@ -207,7 +207,7 @@ class GroupState:
         except DecodeError:
             self.unreadable_count += 1
 
-    def finish_loading(self) -> Work:
+    def finish_loading(self) -> CooperativeTask:
         """Reads the metadata of the groups that were loaded. A cancelled call can be repeated: it continues with the unread records."""
         while self._unread:
             group_id, value = self._unread.popitem()
@@ -227,12 +227,12 @@ class GroupState:
             except DecodeError:
                 self.unreadable_count += 1
             spent_us += READ_CHANGE_US + len(value) // READ_BYTES_PER_US
-            if spent_us >= BIT_US // 2:
+            if spent_us >= STEP_US // 2:
                 yield spent_us
                 spent_us = 0
         self._known_partitions.clear()
 
-    def free_memory(self) -> Work:
+    def free_memory(self) -> CooperativeTask:
         """Frees the state's memory over several steps."""
         self._uncommitted.clear()
         self._committed_before.clear()

@@ -12,7 +12,7 @@ import attrs
 
 from raftkafka.base.disk import Persist
 from raftkafka.base.ids import NodeId
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.raft.messages import Entry, RaftMessage
 from raftkafka.raft.voters import VoterSet
 
@@ -137,6 +137,8 @@ class Barrier:
     """Wait until all earlier writes are durable before executing the effects that follow."""
 
 
-ApplicationEffect = SendMessage | Committed | SnapshotLoaded | LeadershipGained | LeadershipLost | LeaderChanged | VotersChanged | Observed
+ApplicationEffect = (
+    SendMessage | Committed | SnapshotLoaded | LeadershipGained | LeadershipLost | LeaderChanged | VotersChanged | ObservedEvent
+)
 NodeEffect = ApplicationEffect | SendAtOnce | WriteVote | WriteEntries | WriteSnapshot | Barrier
 DriverEffect = ApplicationEffect | Persist

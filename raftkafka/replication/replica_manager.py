@@ -21,7 +21,7 @@ from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import Rule
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.coordinator.timers import Instant
 from raftkafka.metadata.control_messages import AlterPartitionReply
 from raftkafka.metadata.image import MetadataDelta, MetadataImage
@@ -76,11 +76,11 @@ class ReplicaManager:
         settings: ReplicaSettings,
         topic_config: TopicConfig,
         rng: random.Random,
-        slices: Slices,
+        scheduler: CooperativeScheduler,
         failures: Failures | None = None,
     ) -> None:
         self._logs = logs
-        self._slices = slices
+        self._scheduler = scheduler
         self._settings = settings
         self._replicas = Replicas(
             node_id,
@@ -105,7 +105,7 @@ class ReplicaManager:
             acknowledgements=self._acknowledgements,
             deletions=self._deletions,
             fetchers=self._fetchers,
-            slices=slices,
+            scheduler=scheduler,
             lag_max_ms=settings.replica_lag_time_max_ms,
         )
         self._silent = SilentFollowers(self._fetches.sessions, silence_ms=settings.follower_silence_ms)
@@ -132,7 +132,7 @@ class ReplicaManager:
         for node_id in delta.changed_brokers:
             self.unreachable.forget(node_id)
         if delta.changed_brokers:
-            self._slices.begin(self._expand_all_isrs())
+            self._scheduler.begin(self._expand_all_isrs())
             self._deletions.brokers_changed()
         if self._next_isr_check_ms == NEVER_MS:
             self._next_isr_check_ms = now_ms + self._settings.replica_lag_time_max_ms // 2
@@ -451,7 +451,7 @@ class ReplicaManager:
             self._expand(leader)
         if now_ms >= self._next_isr_check_ms:
             self._next_isr_check_ms = now_ms + self._settings.replica_lag_time_max_ms // 2
-            self._slices.begin(self._shrink_all_isrs(now_ms))
+            self._scheduler.begin(self._shrink_all_isrs(now_ms))
         if now_ms >= self._silent.next_check_ms:
             self._remove_silent_followers(now_ms)
         if now_ms >= self._next_checkpoint_ms:
@@ -486,7 +486,7 @@ class ReplicaManager:
         excused_at_ms = excused_ms = 0
         for partition in list(self._replicas.by_key.values()):
             if partition.leader is not None:
-                now_ms = max(now_ms, self._slices.now_ms)
+                now_ms = max(now_ms, self._scheduler.now_ms)
                 if now_ms != excused_at_ms:
                     excused_at_ms, excused_ms = now_ms, self.grace_ms(now_ms - self._settings.replica_lag_time_max_ms, now_ms)
                 proposal = partition.leader.propose_shrink(now_ms - excused_ms)

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 
 import attrs
 
-from raftkafka.base.errors import ApiError, Flaw
+from raftkafka.base.errors import ApiError, BatchDefect
 from raftkafka.base.ids import NodeId
 from raftkafka.metadata.control_messages import PartitionTraffic
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
@@ -68,7 +68,7 @@ class TrafficMeter:
         """The share of the replicated bytes that went to replicas being added by a reassignment."""
         self.joining: dict[Partition, tuple[NodeId, ...]] = {}
         """The partitions that are being reassigned, with the brokers that are gaining a replica."""
-        self.rejections: Counter[Flaw] = Counter()
+        self.rejections: Counter[BatchDefect] = Counter()
         """The number of rejected records, by kind of defect."""
         self.rejected_bytes = 0
         """The total size of the batches that were rejected as too large."""
@@ -119,10 +119,10 @@ class TrafficMeter:
 
     def rejected(self, error: ApiError, size_bytes: int) -> None:
         """Counts a producer's batch that was rejected."""
-        if error.flaw is Flaw.SIZE:
+        if error.defect is BatchDefect.SIZE:
             self.rejected_bytes += size_bytes
-        elif error.flaw is not None:
-            self.rejections[error.flaw] += len(error.record_errors) or 1
+        elif error.defect is not None:
+            self.rejections[error.defect] += len(error.record_errors) or 1
 
     def take(self, now_ms: int) -> CountedTraffic:
         """Returns the traffic since the last acknowledged heartbeat. The first call returns nothing, because the interval is unknown."""

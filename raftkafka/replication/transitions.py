@@ -19,7 +19,7 @@ from raftkafka.base.errors import ApiError, DiskError
 from raftkafka.base.ids import NO_NODE, PartitionKey, TopicId
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
-from raftkafka.base.slices import AT_ONCE_US, Slices
+from raftkafka.base.scheduler import INLINE_BUDGET_US, CooperativeScheduler
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.metadata.image import MetadataDelta, MetadataImage, PartitionRegistration
 from raftkafka.metadata.topics import TopicImage
@@ -57,7 +57,7 @@ class Transitions:
         acknowledgements: Acknowledgements,
         deletions: DeleteRecordsService,
         fetchers: FetcherPool,
-        slices: Slices,
+        scheduler: CooperativeScheduler,
         lag_max_ms: int,
     ) -> None:
         self._replicas = replicas
@@ -67,7 +67,7 @@ class Transitions:
         self._deletions = deletions
         self._fetchers = fetchers
         self._lag_max_ms = lag_max_ms
-        self._slices = slices
+        self._scheduler = scheduler
         self._pending: deque[Generator[int, None, None]] = deque()
         """The metadata changes that are not yet applied, oldest first."""
         self._running = False
@@ -100,7 +100,7 @@ class Transitions:
             replicas.throttle.configure(image.configs, resource_type, name, now_ms)
         if self._pending and not self._running:
             self._running = True
-            self._slices.begin(self._apply_pending())
+            self._scheduler.begin(self._apply_pending())
 
     def _apply_pending(self) -> Generator[int, None, None]:
         """Applies all pending changes in order."""
@@ -114,7 +114,7 @@ class Transitions:
                     unsent_us = 0
                     self._fetchers.send_all(self._now_ms)
                 yield step_us
-                self._now_ms = max(self._now_ms, self._slices.now_ms)
+                self._now_ms = max(self._now_ms, self._scheduler.now_ms)
             self._pending.popleft()
         self._running = False
         self._fetchers.send_all(self._now_ms)
@@ -124,7 +124,7 @@ class Transitions:
 
     def _log_event(self, kind: str, partition: Partition, **fields: object) -> None:
         """Logs one event per partition while the change is small. In a large change, the remaining events are only counted."""
-        if self._spent_us < AT_ONCE_US:
+        if self._spent_us < INLINE_BUDGET_US:
             self._replicas.outputs.append(observed(kind, partition=str(partition), **fields))
         else:
             name = kind.replace("-", "_")

@@ -11,7 +11,7 @@ import attrs
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.ids import NodeId, PartitionKey
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import NO_RULES, Rules
 from raftkafka.metadata.control_messages import AlterPartition
 from raftkafka.protocol.fetch_codec import FetchPartitionResult, FetchRequestData
@@ -160,5 +160,12 @@ class LeadershipLost:
 
 
 ReplicaOutput = (
-    SendAlterPartition | OpenLeaderLink | CloseLeaderLink | SendFetch | HighWatermarkAdvanced | LeadershipGained | LeadershipLost | Observed
+    SendAlterPartition
+    | OpenLeaderLink
+    | CloseLeaderLink
+    | SendFetch
+    | HighWatermarkAdvanced
+    | LeadershipGained
+    | LeadershipLost
+    | ObservedEvent
 )

@@ -46,7 +46,7 @@ class PosixFile:
         self._path = path
         self._descriptor = _CLOSED
         self._size_bytes = 0
-        self._has_rest = False
+        self._has_partial_append = False
         """Whether a failed append has left something behind the end that could not be cut off yet."""
         self.recently_used = False
 
@@ -61,7 +61,7 @@ class PosixFile:
     def append(self, buffers: Sequence[Buffer]) -> None:
         descriptor = self._descriptor if self._descriptor >= 0 else self._reopen()
         self.recently_used = True
-        if self._has_rest:
+        if self._has_partial_append:
             self.truncate(self._size_bytes)
         try:
             if len(buffers) == 1:
@@ -71,9 +71,9 @@ class PosixFile:
                 wanted = sum(map(len, buffers))
                 written = write_buffers(descriptor, buffers, self._size_bytes)
             if written != wanted:
-                _write_whole(descriptor, memoryview(b"".join(buffers))[written:], self._size_bytes + written)
+                _write_fully(descriptor, memoryview(b"".join(buffers))[written:], self._size_bytes + written)
         except OSError as error:
-            self._has_rest = True
+            self._has_partial_append = True
             with contextlib.suppress(DiskError):
                 self.truncate(self._size_bytes)
             raise _disk_error(self._path, error) from error
@@ -82,7 +82,7 @@ class PosixFile:
     def read(self, position: int, length: int) -> bytes:
         descriptor = self._descriptor if self._descriptor >= 0 else self._reopen()
         self.recently_used = True
-        if self._has_rest:
+        if self._has_partial_append:
             length = max(min(length, self._size_bytes - position), 0)
         try:
             return os.pread(descriptor, length, position)
@@ -96,7 +96,7 @@ class PosixFile:
         except OSError as error:
             raise _disk_error(self._path, error) from error
         self._size_bytes = size_bytes
-        self._has_rest = False
+        self._has_partial_append = False
 
     def close(self) -> None:
         self.release_descriptor()
@@ -271,7 +271,7 @@ class PosixDisk:
             self._replace(write.path, write.data)
             self._sync_directories(write.path, sync)
         except OSError:
-            if not write.unless_gone or os.path.isdir(os.path.dirname(self.absolute(write.path))):
+            if not write.skip_if_directory_missing or os.path.isdir(os.path.dirname(self.absolute(write.path))):
                 raise
 
     def absolute(self, path: str) -> str:
@@ -323,7 +323,7 @@ class PosixDisk:
         try:
             try:
                 with open(temporary, "wb", buffering=0) as file:
-                    _write_whole(file.fileno(), memoryview(data), 0)
+                    _write_fully(file.fileno(), memoryview(data), 0)
                     sync_file(file.fileno())
                 os.replace(temporary, absolute)
             except OSError:
@@ -366,7 +366,7 @@ class PosixDisk:
             directory = parent
 
 
-def _write_whole(descriptor: int, data: memoryview, position: int) -> None:
+def _write_fully(descriptor: int, data: memoryview, position: int) -> None:
     """Writes all of the data, however often the kernel has to be asked; raises `OSError` when it takes no more."""
     while data:
         written = os.pwrite(descriptor, data, position)

@@ -18,7 +18,7 @@ import trio
 
 from raftkafka.base.disk import Disk, Persist
 from raftkafka.base.errors import DiskError
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.broker.effects import CloseConnection, CloseLink, Flush, Halt, LinkId, NodeEffect, OpenLink, SendOnLink
 from raftkafka.broker.node_port import NodePort
 from raftkafka.server.clock import NodeClock
@@ -27,9 +27,9 @@ from raftkafka.server.stream import FrameStream
 PERSIST_THREADS = 16
 """How many `Persist`s run at once; more wait for a thread."""
 
-HELD_UP_MS = 50
+STALL_MS = 50
 CATCH_UP_SECONDS = 0.01
-TOLD_HELD_UP_MS = 500
+LOGGED_STALL_MS = 500
 """Who is held up so long is taken for silent by others; the log says so, and what to look for."""
 
 LONGEST_SLEEP_MS = 1_000
@@ -59,7 +59,7 @@ class Usage:
         self._cpu_s = time.process_time()
         self._page_faults = resource.getrusage(resource.RUSAGE_SELF).ru_majflt
 
-    def held_up(self, late_ms: int) -> Observed:
+    def stall_event(self, late_ms: int) -> ObservedEvent:
         """Little CPU says that the process was stopped, had no core, or waited for the disk (page faults: for its own memory)."""
         return observed(
             "held-up",
@@ -72,7 +72,9 @@ class Usage:
 class NodeDriver:
     """Holds the node; everything that happens to it goes through here or is followed by `process_pending`."""
 
-    def __init__(self, *, node: NodePort, disk: Disk, clock: NodeClock, nursery: trio.Nursery, observe: Callable[[Observed], None]) -> None:
+    def __init__(
+        self, *, node: NodePort, disk: Disk, clock: NodeClock, nursery: trio.Nursery, observe: Callable[[ObservedEvent], None]
+    ) -> None:
         self.node = node
         self.clock = clock
         self.now_ms = clock.now_ms
@@ -121,7 +123,7 @@ class NodeDriver:
                     assert self.links is not None
                     self.links.send(effect)
                 else:
-                    self._carry_out(effect)
+                    self._execute(effect)
             deadline_ms = node.next_deadline_ms()
         except BaseException:
             self.failed = True
@@ -143,16 +145,16 @@ class NodeDriver:
                 await trio.sleep_forever()
             self.node.wall_offset_ms = self.clock.wall_offset_ms()
             now_ms = self.now_ms()
-            if now_ms - self._wakes_ms > HELD_UP_MS:
-                if now_ms - self._wakes_ms > TOLD_HELD_UP_MS:
-                    self._observe(usage.held_up(now_ms - self._wakes_ms))
+            if now_ms - self._wakes_ms > STALL_MS:
+                if now_ms - self._wakes_ms > LOGGED_STALL_MS:
+                    self._observe(usage.stall_event(now_ms - self._wakes_ms))
                 # The loop was held up. What others sent meanwhile is read before anybody is found silent.
                 await trio.sleep(CATCH_UP_SECONDS)
                 now_ms = self.now_ms()
             if self.node.next_deadline_ms() <= now_ms:
-                self.tell(self.node.tick)
+                self.deliver(self.node.tick)
 
-    def tell(self, event: Callable[[int], None]) -> None:
+    def deliver(self, event: Callable[[int], None]) -> None:
         """Gives the node one event and settles. The event gets `now_ms`; an exception out of it is a bug and stops the server."""
         if self.failed:
             return
@@ -164,11 +166,11 @@ class NodeDriver:
             raise
         self.process_pending(now_ms)
 
-    def _carry_out(self, effect: NodeEffect) -> None:
+    def _execute(self, effect: NodeEffect) -> None:
         match effect:
             case Persist():
                 self._nursery.start_soon(self._persist, effect)
-            case Observed():
+            case ObservedEvent():
                 self._observe(effect)
             case OpenLink():
                 assert self.links is not None
@@ -194,7 +196,7 @@ class NodeDriver:
             await trio.to_thread.run_sync(self._disk.persist, persist, limiter=self._persist_limiter)
         except DiskError as error:
             failure = error
-            self.tell(lambda now_ms: self.node.persist_failed(persist.token, failure, now_ms))
+            self.deliver(lambda now_ms: self.node.persist_failed(persist.token, failure, now_ms))
         else:
             self.persisted_count += 1
-            self.tell(lambda now_ms: self.node.persisted(persist.token, now_ms))
+            self.deliver(lambda now_ms: self.node.persisted(persist.token, now_ms))

@@ -27,7 +27,7 @@ from raftkafka.server.settings import ServerSettings
 from raftkafka.server.stream import BufferPool, FrameStream, StreamSocket
 
 if TYPE_CHECKING:  # loaded where it is configured
-    from raftkafka.server.link_logins import ExchangeOf
+    from raftkafka.server.link_authentication import ExchangeOf
     from raftkafka.server.tls import ListenerTls
 
 UNACKNOWLEDGED_TIMEOUT_MS = 5_000
@@ -128,13 +128,13 @@ class Links:
         refused = await self._connect(link, host, port)
         stream = link.stream
         if stream is not None and not link.abandoned:
-            self._driver.tell(lambda now_ms: self._driver.node.link_opened(link.link_id, now_ms))
+            self._driver.deliver(lambda now_ms: self._driver.node.link_opened(link.link_id, now_ms))
             await stream.run(link)
             if stream.hostile:
-                self._log.peer_trouble("link-closed", link=link.link_id, reason=stream.close_reason)
+                self._log.peer_warning("link-closed", link=link.link_id, reason=stream.close_reason)
         if not link.abandoned:
             del self.links[link.link_id]
-            self._driver.tell(lambda now_ms: self._driver.node.link_closed(link.link_id, refused=refused, now_ms=now_ms))
+            self._driver.deliver(lambda now_ms: self._driver.node.link_closed(link.link_id, refused=refused, now_ms=now_ms))
 
     async def _connect(self, link: Link, host: str, port: int) -> bool:
         """Connects and sets `link.stream`; or leaves it None and returns whether nobody listens there."""
@@ -143,13 +143,13 @@ class Links:
             with link.opening, trio.move_on_after(self._settings.connect_timeout_ms / 1000):
                 await self._faults.reachable(link.peer_id)
                 plain = await _connect(host, port)
-                sock = plain if self._tls is None and self._exchange_of is None else await self._let_in(plain, link, host)
+                sock = plain if self._tls is None and self._exchange_of is None else await self._authenticate(plain, link, host)
         except OSError as error:
             return error.errno == errno.ECONNREFUSED
         except (
             Exception
         ) as error:  # the address comes from another node or an administrator, and the responses from anything listening there
-            self._log.peer_trouble("link-closed", link=link.link_id, reason=f"cannot connect to {host}:{port}: {error!r}")
+            self._log.peer_warning("link-closed", link=link.link_id, reason=f"cannot connect to {host}:{port}: {error!r}")
             return False
         if sock is not None and link.abandoned:
             sock.close()
@@ -164,9 +164,9 @@ class Links:
             self._faults.delay(link.stream, link.peer_id)
         return False
 
-    async def _let_in(self, plain: socket.socket, link: Link, host: str) -> StreamSocket | None:
+    async def _authenticate(self, plain: socket.socket, link: Link, host: str) -> StreamSocket | None:
         """The connection with TLS and a login, as the listener wants it that it leads to; None when this node is not let in there."""
-        from raftkafka.server.link_logins import log_in_on
+        from raftkafka.server.link_authentication import authenticate_link
 
         secured = None if self._tls is None else self._tls.connected(plain, link.link_id, host)
         sock: StreamSocket = secured or plain
@@ -174,14 +174,14 @@ class Links:
             if secured is not None:
                 await secured.handshake()
             if self._exchange_of is not None:
-                await log_in_on(sock, link.link_id, self._exchange_of)
+                await authenticate_link(sock, link.link_id, self._exchange_of)
         except BaseException as error:
             sock.close()
             if not isinstance(error, LoginRefused):
                 raise
             if self._tls is not None:
                 self._tls.refused(link.link_id)
-            self._log.peer_trouble("link-closed", link=link.link_id, reason=str(error))
+            self._log.peer_warning("link-closed", link=link.link_id, reason=str(error))
             return None
         return sock
 

@@ -31,7 +31,7 @@ from raftkafka.server.driver import NodeDriver
 from raftkafka.server.faults import Faults
 from raftkafka.server.log import ServerLog
 from raftkafka.server.settings import ListenerAddress, ServerSettings
-from raftkafka.server.stream import BufferPool, FrameStream, SlowLane, Unsent
+from raftkafka.server.stream import BufferPool, FrameStream, SlowStreamQueue, Unsent
 
 if TYPE_CHECKING:  # loaded where it is configured
     from raftkafka.server.tls import ListenerTls, TlsSocket
@@ -43,16 +43,16 @@ MAX_OUTPUT_PER_TURN = 64 * 1024
 MAX_CLOSING_LATER = 100
 """So many refused connections are kept open for a while; more are closed at once."""
 OUT_OF_DESCRIPTORS_PAUSE_SECONDS = 0.1
-ANSWERS_IN_FREE_MEMORY = 16
+RESPONSES_IN_FREE_MEMORY = 16
 """An answer takes at most this part of what may still wait unsent."""
-SMALL_ANSWER_BYTES = 64 * 1024
+SMALL_RESPONSE_BYTES = 64 * 1024
 HANDSHAKE_SECONDS = 10
 
 Identify = Callable[[Connection, memoryview], NodeId | NotAPeer]
 """Tells from a request whether another node sent it (`broker.peer_identity`)."""
 
 
-class Door(Protocol):
+class AdmissionControl(Protocol):
     """Who is let in, as the node says (`broker.connection_limits`)."""
 
     def admit(self, address: str, *, listener: str, open_count: int, open_from_address: int, now_ms: int) -> Admission: ...
@@ -90,8 +90,8 @@ class InboundConnection:
         self.now_ms = driver.now_ms
         self._driver = driver
         self._pause_above_bytes = settings.pause_above_bytes
-        self._max_unanswered = settings.max_unanswered_requests
-        self._max_unanswered_bytes = settings.max_unanswered_bytes
+        self._max_pending_requests = settings.max_pending_requests
+        self._max_pending_bytes = settings.max_pending_bytes
         self._counted = 0
         self._unsent_now = 0
 
@@ -112,8 +112,8 @@ class InboundConnection:
             self._counted = len(out)
             return self._unsent_now < MAX_OUTPUT_PER_TURN and not connection.muted
         return (
-            len(connection.slots) < self._max_unanswered
-            and connection.pending_request_bytes <= self._max_unanswered_bytes
+            len(connection.slots) < self._max_pending_requests
+            and connection.pending_request_bytes <= self._max_pending_bytes
             and not connection.muted
         )
 
@@ -121,7 +121,7 @@ class InboundConnection:
         self._counted = self._unsent_now = 0
         self._driver.process_pending(now_ms)
         if self.connection.is_follower:
-            self.stream.lane = None  # the acknowledgements of all producers come on it
+            self.stream.slow_queue = None  # the acknowledgements of all producers come on it
 
     def must_pause(self) -> bool:
         connection = self.connection
@@ -129,13 +129,13 @@ class InboundConnection:
             connection.muted
             or connection.is_held
             or self.stream.unsent_bytes > self._pause_above_bytes
-            or len(connection.slots) >= self._max_unanswered
-            or connection.pending_request_bytes > self._max_unanswered_bytes
+            or len(connection.slots) >= self._max_pending_requests
+            or connection.pending_request_bytes > self._max_pending_bytes
         )
 
 
 @attrs.define(kw_only=True, eq=False)
-class Trial:
+class ProvisionalConnection:
     """A connection beyond a limit. It stays open only if it turns out to be another node's."""
 
     admission: Admission
@@ -157,7 +157,7 @@ class Listeners:
         log: ServerLog,
         faults: Faults,
         identify: Identify,
-        door: Door | None = None,
+        admission_control: AdmissionControl | None = None,
         tls: ListenerTls | None = None,
     ) -> None:
         self.connections: dict[InboundConnection, None] = {}
@@ -168,14 +168,14 @@ class Listeners:
         self._log = log
         self._faults = faults
         self._identify = identify
-        self._door = door
+        self._admission_control = admission_control
         self._tls = tls
-        self._on_trial: dict[InboundConnection, Trial] = {}
+        self._provisional: dict[InboundConnection, ProvisionalConnection] = {}
         """Those beyond a limit that have not shown yet that they are another node's, the oldest first."""
         self._per_host: dict[str, int] = {}
         self._sockets: list[socket.socket] = []
-        self._slow_lane = SlowLane()
-        self._unsent = Unsent(limit_bytes=settings.max_unsent_bytes, exceeded=self._close_greediest)
+        self._slow_queue = SlowStreamQueue()
+        self._unsent = Unsent(limit_bytes=settings.max_unsent_bytes, exceeded=self._close_slowest_readers)
 
     def bind(self) -> tuple[ListenerAddress, ...]:
         """Opens all listeners, without accepting yet; returns the addresses with the ports really taken. Raises `ListenError`."""
@@ -215,7 +215,7 @@ class Listeners:
                     break
                 except OSError as error:
                     if error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM):
-                        self._log.peer_trouble("accept-failed", listener=name, reason=error.strerror)
+                        self._log.peer_warning("accept-failed", listener=name, reason=error.strerror)
                         await trio.sleep(OUT_OF_DESCRIPTORS_PAUSE_SECONDS)
                     break
                 if not remote:  # macOS accepts a connection that the client has already reset, and gives no address for it
@@ -228,8 +228,8 @@ class Listeners:
     def _admit(self, sock: socket.socket, listener: str, host: str, port: int) -> int:
         """Lets a connection in, or closes it; returns how long no other is to be accepted, in ms."""
         admission = self._admission(listener, host)
-        if admission.error and not (admission.allows_nodes and self._has_room_for_trial(admission)):
-            self._log.peer_trouble("connection-refused", listener=listener, peer=f"{host}:{port}", reason=admission.error)
+        if admission.error and not (admission.allows_nodes and self._make_room_for_provisional(admission)):
+            self._log.peer_warning("connection-refused", listener=listener, peer=f"{host}:{port}", reason=admission.error)
             sock.close()
             return admission.pause_ms
         self._per_host[host] = self._per_host.get(host, 0) + 1
@@ -239,85 +239,85 @@ class Listeners:
             secured or sock,
             pool=self._pool,
             nursery=self._nursery,
-            max_frame_bytes=self._settings.max_frame_bytes_before_login.get(listener, self._settings.max_frame_bytes),
+            max_frame_bytes=self._settings.max_unauthenticated_frame_bytes.get(listener, self._settings.max_frame_bytes),
             now_ms=self._driver.now_ms(),
             unsent=self._unsent,
-            lane=self._slow_lane,
+            slow_queue=self._slow_queue,
         )
         connection = Connection(
             listener=listener,
             peer=f"{host}:{port}",
             handle=stream,
             room=partial(self._room, stream),
-            on_authenticated=partial(self._let_in, stream),
+            on_authenticated=partial(self._on_authenticated, stream),
         )
         inbound = InboundConnection(driver=self._driver, connection=connection, stream=stream, settings=self._settings, remote_host=host)
         self.connections[inbound] = None
         inbound.screen = self._screen
         if admission.error:
-            self._on_trial[inbound] = Trial(admission=admission, since_ms=self._driver.now_ms())
+            self._provisional[inbound] = ProvisionalConnection(admission=admission, since_ms=self._driver.now_ms())
         self._nursery.start_soon(self._run, inbound, secured)
         return admission.pause_ms
 
     def _screen(self, inbound: InboundConnection, frame: memoryview) -> bool:
         """Identifies the sender of a request. Returns whether the node gets the request, or raises `PeerError` to close the connection."""
-        trial = self._on_trial.get(inbound)
-        if inbound.stream.closed or (trial is not None and trial.failed):
+        provisional = self._provisional.get(inbound)
+        if inbound.stream.closed or (provisional is not None and provisional.failed):
             return False
         identity = self._identify(inbound.connection, frame)
         if not isinstance(identity, NotAPeer):
             self._peer_identified(inbound, identity)
-        elif trial is not None and identity is not NotAPeer.AUTHENTICATING:
-            if not trial.admission.close_after_ms:
-                raise PeerError(trial.admission.error)
-            trial.failed = True
-            self._nursery.start_soon(self._end_trial_later, inbound, trial)
+        elif provisional is not None and identity is not NotAPeer.AUTHENTICATING:
+            if not provisional.admission.close_after_ms:
+                raise PeerError(provisional.admission.error)
+            provisional.failed = True
+            self._nursery.start_soon(self._close_provisional_later, inbound, provisional)
             return False
         elif identity is NotAPeer.CLIENT:
             inbound.screen = None
         return True
 
     def _peer_identified(self, inbound: InboundConnection, node_id: NodeId) -> None:
-        if self._faults.cuts.touches(node_id):
+        if self._faults.injected.is_partitioned_from(node_id):
             raise PeerError(f"a network partition separates this node from node {node_id}")
         inbound.screen = None
         inbound.connection.node_id = node_id
-        self._on_trial.pop(inbound, None)
+        self._provisional.pop(inbound, None)
         self._uncount(inbound.remote_host)
         self._faults.delay(inbound.stream, node_id)
 
-    def _let_in(self, stream: FrameStream) -> None:
+    def _on_authenticated(self, stream: FrameStream) -> None:
         stream.max_frame_bytes = self._settings.max_frame_bytes
 
-    def _has_room_for_trial(self, admission: Admission) -> bool:
+    def _make_room_for_provisional(self, admission: Admission) -> bool:
         """Whether one more may be open beyond all limits. Who has been on trial for longest gives way: a node speaks at once."""
-        is_flood = admission.close_after_ms > 0 and len(self._on_trial) >= MAX_CLOSING_LATER
+        is_flood = admission.close_after_ms > 0 and len(self._provisional) >= MAX_CLOSING_LATER
         if not is_flood and len(self.connections) < self._settings.max_connections + self._settings.max_beyond_limits:
             return True
-        if not self._on_trial:
+        if not self._provisional:
             return False
-        self._end_trial(next(iter(self._on_trial)))
+        self._close_provisional(next(iter(self._provisional)))
         return True
 
-    async def _end_trial_later(self, inbound: InboundConnection, trial: Trial) -> None:
+    async def _close_provisional_later(self, inbound: InboundConnection, provisional: ProvisionalConnection) -> None:
         """Closes a client's connection when its address may connect again: a client that is rejected at once would retry at once."""
-        await trio.sleep(max(0, trial.since_ms + trial.admission.close_after_ms - self._driver.now_ms()) / 1_000)
-        if inbound in self._on_trial:
-            self._end_trial(inbound)
+        await trio.sleep(max(0, provisional.since_ms + provisional.admission.close_after_ms - self._driver.now_ms()) / 1_000)
+        if inbound in self._provisional:
+            self._close_provisional(inbound)
 
-    def _end_trial(self, inbound: InboundConnection) -> None:
-        reason = self._on_trial.pop(inbound).admission.error
-        self._log.peer_trouble("connection-refused", listener=inbound.connection.listener, peer=inbound.connection.peer, reason=reason)
+    def _close_provisional(self, inbound: InboundConnection) -> None:
+        reason = self._provisional.pop(inbound).admission.error
+        self._log.peer_warning("connection-refused", listener=inbound.connection.listener, peer=inbound.connection.peer, reason=reason)
         inbound.stream.close(reason)
 
     def _admission(self, listener: str, host: str) -> Admission:
         """Whether one more connection from this host is let in: by what this process can bear, and then by the node."""
         if len(self.connections) >= self._settings.max_connections:
             reason = f"the process can have {self._settings.max_connections} connections, by its file descriptors"
-            return Admission(reason, allows_nodes=self._door is not None)
-        if self._door is None:
+            return Admission(reason, allows_nodes=self._admission_control is not None)
+        if self._admission_control is None:
             return ADMITTED
-        return self._door.admit(
+        return self._admission_control.admit(
             host,
             listener=listener,
             open_count=len(self.connections),
@@ -327,20 +327,20 @@ class Listeners:
 
     async def _run(self, inbound: InboundConnection, secured: TlsSocket | None) -> None:
         connection, stream = inbound.connection, inbound.stream
-        if secured is not None and not await self._greeted(inbound, secured):
+        if secured is not None and not await self._tls_handshake(inbound, secured):
             self._forget(inbound)
             return
-        self._driver.tell(lambda now_ms: self._driver.node.connection_opened(connection))
+        self._driver.deliver(lambda now_ms: self._driver.node.connection_opened(connection))
         try:
             await stream.run(inbound)
         finally:
             connection.closed = True
             self._forget(inbound)
         if stream.hostile:
-            self._log.peer_trouble("connection-closed", listener=connection.listener, peer=connection.peer, reason=stream.close_reason)
-        self._driver.tell(lambda now_ms: self._driver.node.connection_closed(connection, now_ms))
+            self._log.peer_warning("connection-closed", listener=connection.listener, peer=connection.peer, reason=stream.close_reason)
+        self._driver.deliver(lambda now_ms: self._driver.node.connection_closed(connection, now_ms))
 
-    async def _greeted(self, inbound: InboundConnection, secured: TlsSocket) -> bool:
+    async def _tls_handshake(self, inbound: InboundConnection, secured: TlsSocket) -> bool:
         """Whether the TLS handshake succeeds in time; the node hears nothing of who fails. Sets whose connection it is."""
         from raftkafka.server.tls import HandshakeFailed
 
@@ -366,13 +366,13 @@ class Listeners:
             inbound.stream.close("the server stops")
             raise
         if not inbound.stream.closed:
-            self._log.peer_trouble("authentication-failed", listener=connection.listener, peer=connection.peer, reason=reason)
+            self._log.peer_warning("authentication-failed", listener=connection.listener, peer=connection.peer, reason=reason)
             inbound.stream.close(reason)
         return False
 
     def _forget(self, inbound: InboundConnection) -> None:
         del self.connections[inbound]
-        self._on_trial.pop(inbound, None)
+        self._provisional.pop(inbound, None)
         if inbound.connection.node_id < 0:
             self._uncount(inbound.remote_host)
 
@@ -386,31 +386,31 @@ class Listeners:
         while True:
             await trio.sleep(SWEEP_SECONDS)
             now_ms = self._driver.now_ms()
-            for inbound, trial in list(self._on_trial.items()):
-                if now_ms - trial.since_ms > self._settings.trial_ms:
-                    self._end_trial(inbound)
+            for inbound, provisional in list(self._provisional.items()):
+                if now_ms - provisional.since_ms > self._settings.provisional_timeout_ms:
+                    self._close_provisional(inbound)
             for inbound in list(self.connections):
                 stream = inbound.stream
                 reason = self._overdue(stream, now_ms)
                 if reason:
-                    self._log.peer_trouble("connection-closed", peer=inbound.connection.peer, reason=reason)
+                    self._log.peer_warning("connection-closed", peer=inbound.connection.peer, reason=reason)
                     stream.close(reason)
 
     def _room(self, stream: FrameStream) -> int:
         """What an answer on this stream may hold of records: less when much waits unsent, a little in any case for who takes it."""
         settings = self._settings
         free_bytes = settings.max_unsent_bytes - self._unsent.total_bytes
-        room = min(settings.max_answer_bytes - stream.unsent_bytes, free_bytes // ANSWERS_IN_FREE_MEMORY)
-        return room if stream.unsent_bytes else max(room, SMALL_ANSWER_BYTES)
+        room = min(settings.max_response_bytes - stream.unsent_bytes, free_bytes // RESPONSES_IN_FREE_MEMORY)
+        return room if stream.unsent_bytes else max(room, SMALL_RESPONSE_BYTES)
 
-    def _close_greediest(self) -> None:
+    def _close_slowest_readers(self) -> None:
         """Closes who takes least of what waits, until there is room."""
         while self._unsent.total_bytes > self._settings.max_unsent_bytes:
             worst = max(self.connections, key=lambda inbound: inbound.stream.unsent_bytes)
             if not worst.stream.unsent_bytes:
                 return
             reason = f"does not read: {worst.stream.unsent_bytes} bytes wait for it"
-            self._log.peer_trouble("connection-closed", peer=worst.connection.peer, reason=reason)
+            self._log.peer_warning("connection-closed", peer=worst.connection.peer, reason=reason)
             worst.stream.close(reason)
 
     def _overdue(self, stream: FrameStream, now_ms: int) -> str:

@@ -1,4 +1,4 @@
-"""The log: one line for each `Observed`, and for what the shell sees, on stderr, for people or as JSON.
+"""The log: one line for each `ObservedEvent`, and for what the shell sees, on stderr, for people or as JSON.
 
 Each line belongs to a logger of `base.log_levels`, whose level decides whether it is written. Lines about peers are limited to
 `PEER_LINES_PER_SECOND`, so that a hostile one cannot fill the disk; what was held back is counted.
@@ -12,9 +12,9 @@ import time
 from collections.abc import Mapping
 from typing import Any, Literal
 
-from raftkafka.base.failures import UNFORESEEN
+from raftkafka.base.failures import UNEXPECTED_FAILURE
 from raftkafka.base.log_levels import NODE, PEERS, SERVER, LogLevels
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 
 PEER_LINES_PER_SECOND = 10
 
@@ -22,7 +22,7 @@ LogFormat = Literal["console", "json"]
 
 
 class ServerLog:
-    """`event` names are kebab-case, as those of `Observed`."""
+    """`event` names are kebab-case, as those of `ObservedEvent`."""
 
     def __init__(self, *, node_id: int, log_format: LogFormat = "console") -> None:
         self._node_id = node_id
@@ -33,8 +33,8 @@ class ServerLog:
         self.levels = LogLevels()
         """Those of the node, once there is one: a client may change them."""
 
-    def observed(self, observed: Observed) -> None:
-        if observed.kind == UNFORESEEN:
+    def observed(self, observed: ObservedEvent) -> None:
+        if observed.kind == UNEXPECTED_FAILURE:
             if self.levels.passes(NODE, "ERROR"):
                 self._write("error", observed.kind, observed.fields)
         elif self.levels.passes(NODE, "INFO"):
@@ -52,7 +52,7 @@ class ServerLog:
         if self.levels.passes(SERVER, "ERROR"):
             self._write("error", event, fields)
 
-    def peer_trouble(self, event: str, **fields: Any) -> None:
+    def peer_warning(self, event: str, **fields: Any) -> None:
         """A warning about a peer, dropped when there were many within this second."""
         if not self.levels.passes(PEERS, "WARN"):
             return

@@ -24,7 +24,7 @@ import trio
 
 from raftkafka.base.errors import CorruptRecord, DecodeError, DiskError
 from raftkafka.base.formats import NewerFormat
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.bootstrap.formatting import FormatError, UnreadableDirectory, directories_of, required_identity
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.effects import LinkId
@@ -47,9 +47,9 @@ from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.storage.log_placement import ALL_CORDONED
 
 if TYPE_CHECKING:  # loaded where it is configured
-    from raftkafka.server.http_door import HttpDoor
-    from raftkafka.server.leash import Leash
-    from raftkafka.server.link_logins import ExchangeOf
+    from raftkafka.server.control_socket import ControlSocket
+    from raftkafka.server.http_server import HttpServer
+    from raftkafka.server.link_authentication import ExchangeOf
     from raftkafka.server.tls import ListenerTls
 
 LOCK_FILE = ".lock"
@@ -80,14 +80,14 @@ EXPECTED = (
 """What may end a process without being a bug."""
 
 
-def run_broker(config: BrokerConfig, *, leash: int | None = None) -> int:
-    """Runs the node until it has stopped; returns the exit code. `leash` is the descriptor of one (`server.leash`)."""
+def run_broker(config: BrokerConfig, *, control_socket: int | None = None) -> int:
+    """Runs the node until it has stopped; returns the exit code. `control_socket` is the descriptor of one (`server.control_socket`)."""
     signal.signal(signal.SIGUSR1, signal.SIG_IGN)  # until the server listens to it: it would end the process
     log = ServerLog(node_id=config.node_id, log_format="json" if os.environ.get(LOG_FORMAT_VARIABLE) == "json" else "console")
     for notice in config.notices:
         log.info("configuration", notice=notice)
     try:
-        _run(config, log, leash)
+        _run(config, log, control_socket)
     except EXPECTED as error:
         return _give_up(log, [error])
     except BaseExceptionGroup as group:
@@ -104,7 +104,7 @@ def server_settings(config: BrokerConfig, *, max_descriptors: int) -> ServerSett
     return ServerSettings(
         listeners=tuple(ListenerAddress(name=each.name, host=each.host, port=each.port) for each in config.listeners),
         max_frame_bytes=config.socket_request_max_bytes,
-        max_frame_bytes_before_login={
+        max_unauthenticated_frame_bytes={
             each.name: config.sasl_server_max_receive_size for each in config.listeners if each.security_protocol.startswith("SASL")
         },
         in_flight_bytes=config.queued_max_request_bytes if config.queued_max_request_bytes > 0 else None,
@@ -127,7 +127,7 @@ def with_absolute_directories(config: BrokerConfig) -> BrokerConfig:
     )
 
 
-def _run(config: BrokerConfig, log: ServerLog, leash_descriptor: int | None) -> None:
+def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -> None:
     config = with_absolute_directories(config)
     identity, failed = required_identity(config)
     for path, reason in failed.items():
@@ -148,43 +148,43 @@ def _run(config: BrokerConfig, log: ServerLog, leash_descriptor: int | None) -> 
             clock_ms=clock.now_ms,
         )
         log.levels = node.components.services.log_levels
-        leash = _leash(leash_descriptor, node)
+        control_socket = _control_socket(control_descriptor, node)
 
-        def observe(event: Observed) -> None:
+        def observe(event: ObservedEvent) -> None:
             node.components.counts.events.note(event)
             log.observed(event)
 
         async def serve() -> None:
             await run_server(
-                node=node if leash is None else leash.node,
+                node=node if control_socket is None else control_socket.node,
                 disk=disk,
                 settings=server_settings(config, max_descriptors=max_descriptors),
                 log=log,
                 clock=clock,
                 observe=observe,
-                door=node.components.services.connections,
+                admission_control=node.components.services.connections,
                 identify=lambda connection, frame: identify_peer(
                     connection, frame, controller_listener=config.controller_listener_name, authorizer=node.components.services.authorizer
                 ),
                 tls=_tls(config, node, log, clock),
                 exchange_of=_exchange_of(config),
-                keep_token_keys=_keep_token_keys(node, log),
-                open_http_door=_http_door(config, node, log),
+                refresh_jwks=_jwks_refresher(node, log),
+                make_http_server=_http_server(config, node, log),
                 faults_path=os.path.join(config.metadata_log_dir, FAULTS_FILE),
                 fail_directories=lambda paths: disk.fail([*refused, *paths]),
                 listening=lambda addresses: log.info("listening", addresses=",".join(map(str, addresses))),
-                obey=None if leash is None else leash.obey,
+                serve_commands=None if control_socket is None else control_socket.serve_commands,
             )
 
         trio.run(serve)
 
 
-def _leash(descriptor: int | None, node: BrokerNode) -> Leash | None:
+def _control_socket(descriptor: int | None, node: BrokerNode) -> ControlSocket | None:
     if descriptor is None:
         return None
-    from raftkafka.server.leash import Leash
+    from raftkafka.server.control_socket import ControlSocket
 
-    return Leash(descriptor, node)
+    return ControlSocket(descriptor, node)
 
 
 def _tls(config: BrokerConfig, node: BrokerNode, log: ServerLog, clock: NodeClock) -> ListenerTls | None:
@@ -254,7 +254,7 @@ def _exchange_of(config: BrokerConfig) -> ExchangeOf | None:
     return exchange_of
 
 
-def _keep_token_keys(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable[None]] | None:
+def _jwks_refresher(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable[None]] | None:
     """The task that refreshes the JWKS of every OAUTHBEARER listener; None if there is no such listener."""
     authenticator = node.components.authenticator
     if authenticator is None:
@@ -264,13 +264,13 @@ def _keep_token_keys(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable
     ]
     if not listeners:
         return None
-    from raftkafka.server.token_keys import keep_token_keys
+    from raftkafka.server.jwks import refresh_jwks
 
     async def refresh_all() -> None:
         async with trio.open_nursery() as nursery:
             for keys, each in listeners:
                 refresh = partial(
-                    keep_token_keys,
+                    refresh_jwks,
                     url=each.token_keys_url,
                     refresh_ms=each.token_keys_refresh_ms,
                     retry_backoff_ms=each.token_keys_backoff_ms,
@@ -282,16 +282,16 @@ def _keep_token_keys(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable
     return refresh_all
 
 
-def _http_door(config: BrokerConfig, node: BrokerNode, log: ServerLog) -> Callable[[NodeDriver], HttpDoor] | None:
+def _http_server(config: BrokerConfig, node: BrokerNode, log: ServerLog) -> Callable[[NodeDriver], HttpServer] | None:
     """How to make what answers HTTP requests; None where no address is configured."""
     address = config.http_listener
     if address is None:
         return None
-    from raftkafka.server.http_door import HttpDoor
+    from raftkafka.server.http_server import HttpServer
     from raftkafka.server.metrics_page import metrics_route
     from raftkafka.server.trace_route import trace_route
 
-    return lambda driver: HttpDoor(
+    return lambda driver: HttpServer(
         address=address,
         routes={"/metrics": metrics_route(node.components), "/film": trace_route(node, driver)},
         log=log,

@@ -12,7 +12,7 @@ from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.page import metrics_page
 from raftkafka.broker.metrics.text import Chunks, family, filter_families, gauge
 from raftkafka.operating_system import disk_io_bytes, open_file_limit, process_usage
-from raftkafka.server.http_door import Exchange, Route
+from raftkafka.server.http_server import Exchange, Route
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 PIECE_CHARACTERS = 32 * 1024
@@ -24,24 +24,24 @@ STARTED_SECONDS = time.time()
 def metrics_route(components: Components) -> Route:
     """Answers with the page, and lets others have their turn between its bits. Only the metrics named by `name[]` are there, if any is."""
 
-    async def answer(exchange: Exchange) -> None:
+    async def respond(exchange: Exchange) -> None:
         wanted = frozenset(parse_qs(exchange.query).get("name[]", ()))
-        bits = (
+        chunks = (
             filter_families(metrics_page(components, wanted), wanted)
             if wanted
             else itertools.chain(metrics_page(components), process_metrics())
         )
         await exchange.begin(content_type=CONTENT_TYPE)
         piece = ""
-        for bit in bits:
-            piece += bit
+        for chunk in chunks:
+            piece += chunk
             if len(piece) >= PIECE_CHARACTERS:
                 await exchange.send(piece)
                 piece = ""
             await trio.lowlevel.checkpoint()
         await exchange.send(piece)
 
-    return answer
+    return respond
 
 
 def process_metrics() -> Chunks:

@@ -6,9 +6,9 @@ told whole; an end that has more to do than the other tells a part of what that 
 
 from __future__ import annotations
 
-MOST_SHARE = 0.02
+MAX_TIME_SHARE = 0.02
 """Of its time a node spends about so much on being filmed."""
-MOST = 150
+MAX_SAMPLED_REQUESTS = 150
 """So many requests in one take at most, as when a quiet node is busy from one moment to the next."""
 _FINEST = (1 << 10) - 1
 
@@ -27,16 +27,16 @@ class Sampling:
 
     def has(self, key: int) -> bool:
         """Whether the request with this key, a checksum, is told. Each is asked for once."""
-        if key & self._mask or self._chosen >= MOST:
+        if key & self._mask or self._chosen >= MAX_SAMPLED_REQUESTS:
             return False
         self._chosen += 1
         return True
 
-    def next_take(self, share: float) -> None:
+    def end_interval(self, share: float) -> None:
         """A take has ended, of whose time this share was spent on filming."""
         self._chosen = 0
-        if share < MOST_SHARE / 4:
+        if share < MAX_TIME_SHARE / 4:
             self._mask >>= 1
-        while share > MOST_SHARE and self._mask < _FINEST:
+        while share > MAX_TIME_SHARE and self._mask < _FINEST:
             self._mask = self._mask << 1 | 1
             share /= 2

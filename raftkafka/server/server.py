@@ -25,21 +25,21 @@ from typing import TYPE_CHECKING
 import trio
 
 from raftkafka.base.disk import Disk
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.network.peer_identity import NotAPeer
 from raftkafka.broker.node_port import NodePort
 from raftkafka.server.clock import NodeClock
 from raftkafka.server.driver import NodeDriver
 from raftkafka.server.faults import Faults
 from raftkafka.server.links import Links
-from raftkafka.server.listeners import Door, Identify, Listeners
+from raftkafka.server.listeners import AdmissionControl, Identify, Listeners
 from raftkafka.server.log import ServerLog
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.stream import BufferPool
 
 if TYPE_CHECKING:  # loaded where it is configured
-    from raftkafka.server.http_door import HttpDoor
-    from raftkafka.server.link_logins import ExchangeOf
+    from raftkafka.server.http_server import HttpServer
+    from raftkafka.server.link_authentication import ExchangeOf
     from raftkafka.server.tls import ListenerTls
 
 LAST_FLUSH_SECONDS = 1.0
@@ -48,7 +48,7 @@ GC_THRESHOLDS = (20_000, 50, 100)
 """Young objects die by reference count here; a collection finds cycles only, so it may be rare. More frequent ones would be no
 shorter: what each connection waits with is made anew for every request, and is young at any threshold."""
 
-AT_REST_SECONDS = 0.5
+IDLE_POLL_SECONDS = 0.5
 """How often a node that has just started is asked whether it has come to rest."""
 
 
@@ -63,28 +63,36 @@ async def run_server(
     settings: ServerSettings,
     log: ServerLog,
     clock: NodeClock | None = None,
-    observe: Callable[[Observed], None] | None = None,
+    observe: Callable[[ObservedEvent], None] | None = None,
     faults_path: str | None = None,
     fail_directories: Callable[[Sequence[str]], None] = lambda directories: None,
     signals: bool = True,
-    door: Door | None = None,
+    admission_control: AdmissionControl | None = None,
     identify: Identify = lambda connection, frame: NotAPeer.CLIENT,
     tls: ListenerTls | None = None,
     exchange_of: ExchangeOf | None = None,
-    keep_token_keys: Callable[[], Awaitable[None]] | None = None,
-    open_http_door: Callable[[NodeDriver], HttpDoor] | None = None,
+    refresh_jwks: Callable[[], Awaitable[None]] | None = None,
+    make_http_server: Callable[[NodeDriver], HttpServer] | None = None,
     listening: Callable[[tuple[ListenerAddress, ...]], None] = lambda addresses: None,
-    obey: Callable[[Callable[[], None]], Awaitable[None]] | None = None,
+    serve_commands: Callable[[Callable[[], None]], Awaitable[None]] | None = None,
 ) -> None:
     """Runs the node until it has stopped cleanly. Raises, in an exception group, `ListenError`, `NodeHalted`, `ShutdownTimedOut`, what
-    `node.start` raises, or a bug. `listening` is told the addresses once connections are accepted; `obey`
+    `node.start` raises, or a bug. `listening` is told the addresses once connections are accepted; `serve_commands`
     runs beside the node of a test, and gets what makes it read its faults again."""
     async with trio.open_nursery() as nursery:
         driver = NodeDriver(node=node, disk=disk, clock=clock or NodeClock(), nursery=nursery, observe=observe or log.observed)
         pool = BufferPool(limit_bytes=settings.in_flight_bytes)
         faults = Faults(path=faults_path, log=log, fail_directories=fail_directories)
         listeners = Listeners(
-            driver=driver, settings=settings, pool=pool, nursery=nursery, log=log, faults=faults, door=door, identify=identify, tls=tls
+            driver=driver,
+            settings=settings,
+            pool=pool,
+            nursery=nursery,
+            log=log,
+            faults=faults,
+            admission_control=admission_control,
+            identify=identify,
+            tls=tls,
         )
         links = Links(
             driver=driver,
@@ -109,18 +117,18 @@ async def run_server(
             nursery.start_soon(_tune_garbage_collector, driver)
             nursery.start_soon(driver.run_timer)
             if signals:
-                await nursery.start(_obey_signals, driver, reload_faults, log)
+                await nursery.start(_handle_signals, driver, reload_faults, log)
                 reload_faults()  # a change that came before the signal was listened to was not heard of
             listeners.start_accepting()
-            if open_http_door is not None:
-                nursery.start_soon(open_http_door(driver).run)
-            if keep_token_keys is not None:
-                nursery.start_soon(keep_token_keys)
-            if obey is not None:
-                nursery.start_soon(obey, reload_faults)
+            if make_http_server is not None:
+                nursery.start_soon(make_http_server(driver).run)
+            if refresh_jwks is not None:
+                nursery.start_soon(refresh_jwks)
+            if serve_commands is not None:
+                nursery.start_soon(serve_commands, reload_faults)
             listening(addresses)
             await driver.stopping.wait()
-            await clean_stop(driver, settings)
+            await wait_for_shutdown(driver, settings)
             with trio.move_on_after(LAST_FLUSH_SECONDS):
                 await listeners.flush()
         finally:
@@ -128,7 +136,7 @@ async def run_server(
         nursery.cancel_scope.cancel()
 
 
-async def _obey_signals(
+async def _handle_signals(
     driver: NodeDriver, reload_faults: Callable[[], None], log: ServerLog, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
 ) -> None:
     stopping = False
@@ -145,7 +153,7 @@ async def _obey_signals(
                 driver.begin_shutdown()
 
 
-async def clean_stop(driver: NodeDriver, settings: ServerSettings) -> None:
+async def wait_for_shutdown(driver: NodeDriver, settings: ServerSettings) -> None:
     """Waits as long as the stop makes progress: what is cut short has to be recovered at the next start."""
     persisted_count = -1
     while not driver.stopped.is_set():
@@ -162,5 +170,5 @@ async def _tune_garbage_collector(driver: NodeDriver) -> None:
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
     while driver.node.next_deadline_ms() <= driver.now_ms():
-        await trio.sleep(AT_REST_SECONDS)
+        await trio.sleep(IDLE_POLL_SECONDS)
         gc.freeze()

@@ -29,7 +29,7 @@ class ServerSettings:
     listeners: tuple[ListenerAddress, ...]
     max_frame_bytes: int = 100 * MIB
     """`socket.request.max.bytes`"""
-    max_frame_bytes_before_login: Mapping[str, int] = attrs.field(factory=dict)
+    max_unauthenticated_frame_bytes: Mapping[str, int] = attrs.field(factory=dict)
     """`sasl.server.max.receive.size`, for each listener where one has to log in"""
     in_flight_bytes: int | None = None
     """`queued.max.request.bytes` (KIP-72): what frames that arrive in pieces may claim together; None for no bound"""
@@ -37,7 +37,7 @@ class ServerSettings:
     """Of clients: what the process can bear; the node may let in fewer (`max.connections`, `max.connections.per.ip`)"""
     max_beyond_limits: int = 128
     """How many more the process can bear: other nodes, and those that have yet to show that they are"""
-    trial_ms: int = 2_000
+    provisional_timeout_ms: int = 2_000
     """So soon a connection beyond a limit must show that it is another node's"""
     idle_ms: int = 600_000
     """`connections.max.idle.ms`; a reader that takes no byte of what waits for it is idle too"""
@@ -54,10 +54,10 @@ class ServerSettings:
     """`controller.quorum.request.timeout.ms`: how long a link to another node may take to open"""
     pause_above_bytes: int = MIB
     """A connection with more than this unsent is not read from"""
-    max_unanswered_requests: int = 1_000
-    max_unanswered_bytes: int = MIB
+    max_pending_requests: int = 1_000
+    max_pending_bytes: int = MIB
     """A connection with this many requests without their answer, or with more bytes of them, is not read from"""
-    max_answer_bytes: int = 4 * MIB
+    max_response_bytes: int = 4 * MIB
     """What an answer may hold of records, less what its connection has not taken yet. Who reads gets the rest with its next request"""
     max_unsent_bytes: int = 256 * MIB
     """Of all connections together; above it the connection with the most is closed at once. Answers get smaller long before"""

@@ -11,7 +11,7 @@ Invariants
 - With a limit on bytes in flight (KIP-72), a frame that arrives in pieces is received on only once it is admitted; an admitted frame is
   never held back, so that those who wait cannot wait for each other.
 - One turn of a stream handles at most `MAX_FRAMES_PER_TURN` frames or one receive, so that no peer hogs the loop. Streams whose turns take
-  long all the same go on one after the other (`SlowLane`), and leave half of the time to the others.
+  long all the same go on one after the other (`SlowStreamQueue`), and leave half of the time to the others.
 - While a frame has not arrived whole, `frame_since_ms` says since when it could have, however little of it has come.
 - `close` may be called at any time, by anybody, more than once; `run` then returns soon.
 """
@@ -95,7 +95,7 @@ class Unsent:
             self._exceeded()
 
 
-class SlowLane:
+class SlowStreamQueue:
     """Where streams wait whose turns take long. However many they are, one of them has a turn at a time, and as long as it took everybody
     else has the loop."""
 
@@ -219,7 +219,7 @@ class FrameStream:
         max_frame_bytes: int,
         now_ms: int,
         unsent: Unsent | None = None,
-        lane: SlowLane | None = None,
+        slow_queue: SlowStreamQueue | None = None,
     ) -> None:
         sock.setblocking(False)
         self._socket = sock
@@ -233,7 +233,7 @@ class FrameStream:
         self._writer_done = trio.Event()
         self._late: deque[tuple[float, tuple[Buffer, ...]]] = deque()
         self.unsent_bytes = 0
-        self.lane = lane
+        self.slow_queue = slow_queue
         self.took_ms = 0
         """How long the last turn has computed, if it and the one before took long: one that had no core is not its client's fault."""
         self._was_slow = False
@@ -247,14 +247,14 @@ class FrameStream:
         self.close_reason = ""
         self.hostile = False
         """Whether the peer broke the protocol."""
-        self.mute = self.deaf = False
+        self.drop_outbound = self.drop_inbound = False
         """A network fault on purpose (`server.faults`): what is sent is dropped; what arrives is dropped."""
         self.delay_s = 0.0
         """Another one: what is sent leaves so much later."""
 
     def send(self, buffers: Sequence[Buffer]) -> None:
         """Sends at once what the socket takes and keeps the rest, in order. The buffers must not change afterwards."""
-        if self.closed or self.mute:
+        if self.closed or self.drop_outbound:
             return
         if self.delay_s or self._late:
             self._send_late(buffers)
@@ -271,7 +271,7 @@ class FrameStream:
         while self._late and not self.closed:
             due, buffers = self._late[0]
             await trio.sleep_until(due)
-            if not (self.closed or self.mute):
+            if not (self.closed or self.drop_outbound):
                 self._send_now(buffers)
             self._late.popleft()
         self._late.clear()
@@ -291,7 +291,7 @@ class FrameStream:
         except BlockingIOError:
             sent = 0
         except OSError as error:
-            self.close(f"cannot send: {_words(error)}")
+            self.close(f"cannot send: {_reason(error)}")
             return
         if sent != size_bytes:
             self._unsent.extend(buffers)
@@ -357,8 +357,8 @@ class FrameStream:
                     await self._pause(sink)
                 if self.closed:
                     return
-                if self.took_ms >= SLOW_TURN_MS and self.lane is not None:
-                    await self.lane.wait(self.took_ms)
+                if self.took_ms >= SLOW_TURN_MS and self.slow_queue is not None:
+                    await self.slow_queue.wait(self.took_ms)
                     self.took_ms = 0
                 if more:
                     await trio.lowlevel.checkpoint()
@@ -399,7 +399,7 @@ class FrameStream:
         except trio.ClosedResourceError:
             pass  # by `close`, from another task
         except OSError as error:
-            self.close(_words(error))
+            self.close(_reason(error))
 
     def _receive_shared(self, sink: FrameSink) -> bool:
         """One receive into the shared buffer and a turn over it; whether there may be more to do at once."""
@@ -439,7 +439,7 @@ class FrameStream:
         except BlockingIOError:
             return 0
         except OSError as error:
-            self.close(_words(error))
+            self.close(_reason(error))
             return 0
         if count == 0:
             self.close("closed by the peer in the middle of a frame" if self._backlog else "closed by the peer")
@@ -453,7 +453,7 @@ class FrameStream:
         begun = time.thread_time() if self._was_slow else 0.0  # a system call, which the others need not pay for
         self.active_ms = now_ms
         self.frame_since_ms = 0
-        if self.deaf:
+        if self.drop_inbound:
             return end
         unpack, max_frame_bytes = _LENGTH.unpack_from, self.max_frame_bytes
         left = MAX_FRAMES_PER_TURN
@@ -503,7 +503,7 @@ class FrameStream:
         except trio.ClosedResourceError:
             pass  # by `close`, from another task
         except OSError as error:
-            self.close(f"cannot send: {_words(error)}")
+            self.close(f"cannot send: {_reason(error)}")
         finally:
             self._writer_done.set()
 
@@ -542,5 +542,5 @@ def _bad_length(size_bytes: int, max_frame_bytes: int) -> PeerError:
     return PeerError(f"a frame claims {size_bytes} bytes, more than the {max_frame_bytes} of {keys}")
 
 
-def _words(error: OSError) -> str:
+def _reason(error: OSError) -> str:
     return error.strerror or str(error)

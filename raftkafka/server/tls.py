@@ -33,11 +33,11 @@ from raftkafka.server.log import ServerLog
 
 RECORD_BYTES = 16 * 1024
 """The most that one record of TLS carries: smaller buffers are joined up to this."""
-LOOK_AGAIN_MS = 1_000
+RELOAD_CHECK_MS = 1_000
 READY_POLL_SECONDS = 0.02
 _HELLO = b"\x16"
 """How TLS begins. No frame does: it would have 369 MB."""
-_PLAIN_SPEECH = ("HTTP_REQUEST", "WRONG_VERSION_NUMBER", "HTTPS_PROXY_REQUEST", "UNKNOWN_PROTOCOL", "PACKET_LENGTH_TOO_LONG")
+_PLAINTEXT_PEER_REASONS = ("HTTP_REQUEST", "WRONG_VERSION_NUMBER", "HTTPS_PROXY_REQUEST", "UNKNOWN_PROTOCOL", "PACKET_LENGTH_TOO_LONG")
 
 
 class HandshakeFailed(LoginRefused):
@@ -166,7 +166,7 @@ def _joined(buffers: Sequence[Buffer]) -> Sequence[Buffer]:
 
 def _why(error: ssl.SSLError) -> str:
     reason = error.reason or ""
-    if reason in _PLAIN_SPEECH:
+    if reason in _PLAINTEXT_PEER_REASONS:
         return "it does not speak TLS, as this port does; a client needs security.protocol=SSL, or SASL_SSL"
     if isinstance(error, ssl.SSLEOFError):
         return "it hung up during the TLS handshake, as clients do that do not trust the certificate"
@@ -183,7 +183,7 @@ class _Contexts:
     stamps: tuple[object, ...]
     server: ssl.SSLContext | None
     client: ssl.SSLContext
-    looked_ms: int = 0
+    checked_ms: int = 0
     dynamic_keys: Mapping[str, str] = attrs.field(factory=dict, repr=False)
 
 
@@ -276,9 +276,9 @@ class ListenerTls:
 
     def _current(self, listener: str) -> _Contexts | None:
         contexts, dynamic_keys = self._contexts.get(listener), self._dynamic_keys()
-        if contexts is None or (self._now_ms() - contexts.looked_ms < LOOK_AGAIN_MS and dynamic_keys == contexts.dynamic_keys):
+        if contexts is None or (self._now_ms() - contexts.checked_ms < RELOAD_CHECK_MS and dynamic_keys == contexts.dynamic_keys):
             return contexts
-        contexts.looked_ms, contexts.dynamic_keys = self._now_ms(), dynamic_keys
+        contexts.checked_ms, contexts.dynamic_keys = self._now_ms(), dynamic_keys
         try:
             settings = self._settings_of(listener)
             stamps = _stamps(settings)

@@ -12,9 +12,9 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import NO_RULES, Rules
-from raftkafka.base.slices import Slices, Work
+from raftkafka.base.scheduler import CooperativeScheduler, CooperativeTask
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
@@ -65,7 +65,7 @@ class ShareShard:
     def committed(self, high_watermark: int) -> None:
         """Does nothing, because every response waits for its own commit."""
 
-    def begin(self, instant: Instant) -> Work:
+    def begin(self, instant: Instant) -> CooperativeTask:
         """Finishes loading. This shard has no timers to start."""
         yield from self.state.finish_loading()
         if self.state.unreadable_count:
@@ -77,7 +77,7 @@ class ShareShard:
     def end(self, instant: Instant) -> None:
         """Does nothing, because the runtime fails the waiting requests."""
 
-    def free_memory(self) -> Work:
+    def free_memory(self) -> CooperativeTask:
         """Frees all states in one step. They are small, and there is only one per group and partition."""
         self.state.states.clear()
         yield US_PER_STATE
@@ -102,7 +102,7 @@ class ShareShard:
         else:
             self._handle.append([state_record(key, decision.state)], committed, instant)
 
-    def remove_topics(self, topics: Collection[TopicId]) -> Work:
+    def remove_topics(self, topics: Collection[TopicId]) -> CooperativeTask:
         """Deletes the state of all partitions of these deleted topics."""
         for key in list(self.state.states):
             if key.partition.topic_id in topics and key in self.state.states:
@@ -110,7 +110,7 @@ class ShareShard:
                     self._handle.append([state_record(key, None)], _ignore_result, self._handle.now())
             yield US_PER_STATE
 
-    def run_task(self, work: Work) -> None:
+    def run_task(self, work: CooperativeTask) -> None:
         """Runs a background task for as long as the shard is active."""
         self._handle.run_task(work)
 
@@ -123,7 +123,7 @@ class ShareCoordinator:
         *,
         log: CoordinatorLog,
         partition_count: Callable[[], int],
-        slices: Slices,
+        scheduler: CooperativeScheduler,
         commit_timeout_ms: int,
         session_lost: Callable[[int], bool] = lambda now_ms: False,
         session_expired: Callable[[int], bool] = lambda now_ms: False,
@@ -138,7 +138,7 @@ class ShareCoordinator:
             topic=SHARE_STATE_TOPIC,
             log=log,
             open_shard=ShareShard,
-            slices=slices,
+            scheduler=scheduler,
             commit_timeout_ms=commit_timeout_ms,
             session_lost=session_lost,
             session_expired=session_expired,
@@ -168,7 +168,7 @@ class ShareCoordinator:
         """Returns the earliest time at which `tick` has work to do."""
         return self._runtime.next_deadline_ms()
 
-    def drain(self) -> list[Observed]:
+    def drain(self) -> list[ObservedEvent]:
         """Returns the events that were reported since the last call."""
         return self._runtime.drain()
 
@@ -199,7 +199,7 @@ class ShareCoordinator:
             if len(results) == len(state_requests):
                 on_results(results, later)
 
-        def handle_all() -> Work:
+        def handle_all() -> CooperativeTask:
             for partition, state_request in state_requests.items():
                 now = max(instant, self._runtime.now)
                 try:

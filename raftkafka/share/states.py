@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from raftkafka.base.errors import DecodeError
-from raftkafka.base.slices import Work
+from raftkafka.base.scheduler import CooperativeTask
 from raftkafka.coordinator.records import KeyValue, LogRecord
 from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.share.state_records import ShareState, decode_state, read_key
@@ -40,7 +40,7 @@ class ShareStates:
             if value is not None:
                 self._unread[key] = value
 
-    def finish_loading(self) -> Work:
+    def finish_loading(self) -> CooperativeTask:
         """Decodes the loaded records. A record stays in `_unread` until it is applied, so a cancelled call can be repeated."""
         for key in list(self._unread):
             self._apply(key, self._unread.pop(key))

@@ -10,7 +10,7 @@ Invariants
 
 from __future__ import annotations
 
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import EventHeap
 
@@ -24,10 +24,10 @@ BYTES_PER_US = 20
 class CpuTime:
     """Accumulates the estimated CPU time of one process."""
 
-    def __init__(self, *, heap: EventHeap, disk: SimDisk, slices: Slices | None) -> None:
+    def __init__(self, *, heap: EventHeap, disk: SimDisk, scheduler: CooperativeScheduler | None) -> None:
         self._heap = heap
         self._disk = disk
-        self._scheduler = slices
+        self._scheduler = scheduler
         self._cooperative_us = 0
         self._moved_bytes = disk.moved_bytes
         self.longest_cooperative_us = 0

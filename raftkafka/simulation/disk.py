@@ -301,7 +301,7 @@ class SimDisk:
         for path in (*(write.path for write in persist.writes), *persist.syncs):
             self.raise_if_failed(path)
         for write in persist.writes:
-            if write.unless_gone and not isinstance(self._find(write.path.rpartition("/")[0]), _Directory):
+            if write.skip_if_directory_missing and not isinstance(self._find(write.path.rpartition("/")[0]), _Directory):
                 continue
             self._replace(write.path, write.data)
         for path in persist.syncs:

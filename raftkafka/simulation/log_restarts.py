@@ -10,7 +10,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 from jepsen_like.checker.values import Anomaly
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 
 
 class LogRestarts:
@@ -19,7 +19,7 @@ class LogRestarts:
     def __init__(self) -> None:
         self._restarts: list[tuple[str, int]] = []
 
-    def observed(self, who: str, event: Observed) -> None:
+    def observed(self, who: str, event: ObservedEvent) -> None:
         """A listener for `Trace.listeners`."""
         if event.kind == "log-restarted":
             self._restarts.append((str(event.fields["partition"]), int(str(event.fields["log_start_offset"]))))

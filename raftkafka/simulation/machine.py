@@ -20,8 +20,8 @@ import attrs
 
 from raftkafka.base.disk import Disk, Persist
 from raftkafka.base.errors import CorruptRecord, DecodeError, DiskError, PeerError
-from raftkafka.base.failures import UNFORESEEN
-from raftkafka.base.observed import Observed
+from raftkafka.base.failures import UNEXPECTED_FAILURE
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.effects import CloseConnection, CloseLink, Flush, Halt, LinkId, NodeEffect, OpenLink, SendOnLink
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.node import BrokerNode
@@ -232,8 +232,8 @@ class SimProcess:
         self._link_of: dict[Side, LinkId] = {}
         self._link_attempts: dict[LinkId, int] = {}
         self._timer: Event | None = None
-        slices = node.components.slices if isinstance(node, BrokerNode) else None
-        self._cpu_time = CpuTime(heap=context.heap, disk=machine.disk, slices=slices)
+        scheduler = node.components.scheduler if isinstance(node, BrokerNode) else None
+        self._cpu_time = CpuTime(heap=context.heap, disk=machine.disk, scheduler=scheduler)
         self._busy = False
         self._busy_until_us = 0
         self._blocking_fsyncs = machine.disk.blocking_fsyncs
@@ -378,9 +378,9 @@ class SimProcess:
                     network.send(link, b"".join(effect.buffers))
             case Persist():
                 self._begin_persist(effect)
-            case Observed():
+            case ObservedEvent():
                 self._context.trace.observed(self._machine.name, effect)
-                if effect.kind == UNFORESEEN:  # the node contained the exception, but it is still a bug
+                if effect.kind == UNEXPECTED_FAILURE:  # the node contained the exception, but it is still a bug
                     self._context.report_violation(f"{self._machine.name}: {effect.fields['error']}\n{effect.fields['traceback']}")
             case OpenLink():
                 self._open_link(effect)

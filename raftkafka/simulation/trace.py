@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 import xxhash
 
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.events import US_PER_SECOND, EventHeap
 from raftkafka.simulation.watch import Watcher
 
@@ -23,7 +23,7 @@ class Trace:
     def __init__(self, heap: EventHeap, *, sink: Callable[[str], None] | None = None, detailed: bool = False) -> None:
         self.last_lines: deque[str] = deque(maxlen=KEPT_LINES)
         self.watcher: Watcher | None = None
-        self.listeners: list[Callable[[str, Observed], None]] = []
+        self.listeners: list[Callable[[str, ObservedEvent], None]] = []
         """Checkers that are called with the machine name for each event that a node logs. They may raise `Violation`."""
         self._heap = heap
         self._sink = sink
@@ -36,7 +36,7 @@ class Trace:
             self.watcher.line(who, text)
         self._write(who, text)
 
-    def observed(self, who: str, what: Observed) -> None:
+    def observed(self, who: str, what: ObservedEvent) -> None:
         """Writes an event that a node has logged, and passes it to the listeners."""
         if self.watcher is not None:
             self.watcher.observed(who, what)

@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Sequence
 from typing import Any
 
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.base.rules import Rule, rule_named
 from raftkafka.broker.node_port import NodePort
@@ -56,7 +56,7 @@ class RunRecorder:
                     self._buffer.machine(self._world.now_us, who, state)
         self._event_log.line(who, text)
 
-    def observed(self, who: str, what: Observed) -> None:
+    def observed(self, who: str, what: ObservedEvent) -> None:
         self._event_log.observed(who, what)
 
     def sent(self, connection: int, source: str, target: str, data: bytes | None) -> None:

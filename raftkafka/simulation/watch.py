@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.node_port import NodePort
 
 
@@ -17,7 +17,7 @@ class Watcher(Protocol):
     def line(self, who: str, text: str) -> None:
         """Receives a trace line about a machine, a client, a fault or the world."""
 
-    def observed(self, who: str, what: Observed) -> None:
+    def observed(self, who: str, what: ObservedEvent) -> None:
         """Receives an event that a node has logged."""
 
     def sent(self, connection: int, source: str, target: str, data: bytes | None) -> None:

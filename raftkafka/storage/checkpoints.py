@@ -13,7 +13,7 @@ from collections.abc import Generator, Iterable, Sequence
 
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import TopicId, TopicPartition, id_from_text, id_to_text
-from raftkafka.base.slices import run_through
+from raftkafka.base.scheduler import run_to_completion
 
 RECOVERY_POINT_FILE = "recovery-point-offset-checkpoint"
 HIGH_WATERMARK_FILE = "replication-offset-checkpoint"
@@ -42,7 +42,7 @@ def checkpoint_line(place: TopicPartition, offset: int) -> str:
 
 def decode_offsets(data: bytes) -> dict[TopicPartition, int]:
     """Parses an offset checkpoint file."""
-    return run_through(decoding_offsets(data))
+    return run_to_completion(decoding_offsets(data))
 
 
 def decoding_offsets(data: bytes) -> Generator[int, None, dict[TopicPartition, int]]:

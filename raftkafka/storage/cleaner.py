@@ -22,7 +22,7 @@ from raftkafka.base.disk import Disk
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rules
 from raftkafka.storage.cleaner_plan import CleaningPlan, plan_cleaning
 from raftkafka.storage.cleaner_round import CleaningRound, Step, Sync
@@ -57,7 +57,7 @@ class LogCleaner:
         limit: Callable[[PartitionLog], int],
         hosts: Callable[[PartitionLog], bool],
         persist: Callable[[Sequence[str]], int],
-        observe: Callable[[Observed], None],
+        observe: Callable[[ObservedEvent], None],
     ) -> None:
         """`limit` returns the offset (exclusive) below which a log may be cleaned. `hosts` returns whether a log is still in service."""
         self._disk = disk

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Sequence
 
 from raftkafka.base.errors import ApiError
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.log_directory import LogDirectory
 from raftkafka.storage.log_flushes import Flush, LogFlushes
 from raftkafka.storage.partition_log import PartitionLog
@@ -31,7 +31,7 @@ def closing_logs(
     *,
     unsafe_skip_sync: bool,
     report_offline: Callable[[PartitionLog, str], None],
-    observe: Callable[[Observed], None],
+    observe: Callable[[ObservedEvent], None],
     finish: Callable[[], None],
 ) -> Generator[int, None, None]:
     """Closes the logs in steps."""
@@ -66,7 +66,7 @@ class _Shutdown:
         flushes: LogFlushes,
         *,
         unsafe_skip_sync: bool,
-        observe: Callable[[Observed], None],
+        observe: Callable[[ObservedEvent], None],
         finish: Callable[[], None],
     ) -> None:
         self._directory = directory

@@ -19,7 +19,7 @@ import attrs
 from raftkafka.base.disk import Disk, FileWrite
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, TopicPartition
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.checkpoints import (
     CLEAN_SHUTDOWN_FILE,
     CLEANER_OFFSET_FILE,
@@ -91,7 +91,7 @@ class LogDirectory:
             disk.replace_file(self.file(CLEAN_SHUTDOWN_FILE), b"")
             self.is_marker_revoked = True
 
-    def loading_checkpoints(self, disk: Disk, observe: Callable[[Observed], None]) -> Generator[int, None, None]:
+    def loading_checkpoints(self, disk: Disk, observe: Callable[[ObservedEvent], None]) -> Generator[int, None, None]:
         """Reads the offset checkpoints in steps."""
         self.recovery_points = yield from self._loading_offsets(disk, RECOVERY_POINT_FILE, observe)
         self._possible_on_disk = [dict(self.recovery_points)]
@@ -167,7 +167,7 @@ class LogDirectory:
         self._written.pop(write.path.rpartition("/")[2], None)
 
     def _loading_offsets(
-        self, disk: Disk, name: str, observe: Callable[[Observed], None]
+        self, disk: Disk, name: str, observe: Callable[[ObservedEvent], None]
     ) -> Generator[int, None, dict[TopicPartition, int]]:
         path = self.file(name)
         if not disk.exists(path):

@@ -19,7 +19,7 @@ import attrs
 from raftkafka.base.disk import Disk, write_new_file
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rules
 from raftkafka.storage.checkpoints import GENERATION_FILE, PARTITION_METADATA_FILE, decode_partition_metadata
 from raftkafka.storage.config import LogConfig
@@ -85,7 +85,7 @@ class Found:
 
 
 def finding_logs(
-    disk: Disk, directory: LogDirectory, found: Found, observe: Callable[[Observed], None], *, with_generations: bool
+    disk: Disk, directory: LogDirectory, found: Found, observe: Callable[[ObservedEvent], None], *, with_generations: bool
 ) -> Generator[int, None, None]:
     """Scans one log directory in steps and adds the results to `found`. Also finishes pending deletions. Raises `DiskError`.
 
@@ -134,7 +134,7 @@ def opening_found(
     found: FoundLog,
     *,
     config: LogConfig,
-    observe: Callable[[Observed], None],
+    observe: Callable[[ObservedEvent], None],
     disabled_rules: Rules,
     nothing_lost: bool,
     before_loss: Callable[[], None],
@@ -202,7 +202,7 @@ def replace_generation(disk: Disk, directory: str, generation: Generation) -> No
 class LoadingProgress:
     """Reports the progress of log loading about once per second of work."""
 
-    def __init__(self, observe: Callable[[Observed], None]) -> None:
+    def __init__(self, observe: Callable[[ObservedEvent], None]) -> None:
         self.log_count = 0
         self._observe = observe
         self._opened = 0

@@ -27,9 +27,9 @@ from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicPartition
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from raftkafka.base.slices import run_through
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.checkpoints import (
     CLEAN_SHUTDOWN_FILE,
     PARTITION_METADATA_FILE,
@@ -106,7 +106,7 @@ class LogManager:
         self._rng = rng or random.Random(0)
         self.placement = LogPlacement(log_dirs)
         self._logs: dict[PartitionKey, PartitionLog] = {}
-        self._outputs: list[Persist | Observed] = []
+        self._outputs: list[Persist | ObservedEvent] = []
         self._flushes = LogFlushes(self._outputs_append)
         self._removal = LogRemoval(disk, self._rng, self._observe)
         self.moves = LogRelocation(
@@ -174,7 +174,7 @@ class LogManager:
         """Opens all logs synchronously, for callers that have nothing else to do. Serve only when `ready`."""
         del wall_ms
         self.identify()
-        run_through(self.loading())
+        run_to_completion(self.loading())
 
     def identify(self) -> None:
         """Reads the directory ids and how the previous process exited. The broker needs these to register before its logs are open."""
@@ -378,7 +378,7 @@ class LogManager:
         """Whether there are new outputs since the last `drain`, or a new flush request that may have moved the deadline."""
         return self._flushes.requested or bool(self._outputs)
 
-    def drain(self) -> list[Persist | Observed]:
+    def drain(self) -> list[Persist | ObservedEvent]:
         """Returns and clears the pending effects and events, in order."""
         outputs, self._outputs = self._outputs, []
         self._flushes.requested = False
@@ -413,7 +413,7 @@ class LogManager:
 
     def clean_shutdown(self, broker_epoch: int) -> None:
         """Runs `closing` synchronously."""
-        run_through(self.closing(broker_epoch))
+        run_to_completion(self.closing(broker_epoch))
 
     def closing(self, broker_epoch: int) -> Generator[int, None, None]:
         """Closes all logs permanently, in steps. Each directory is flushed, and then its clean shutdown marker is written.
@@ -585,7 +585,7 @@ class LogManager:
             self.previous_broker_epoch = CLEAN_EPOCH_UNKNOWN
         self._running.withdraw()
 
-    def _observe(self, event: Observed) -> None:
+    def _observe(self, event: ObservedEvent) -> None:
         self._outputs.append(event)
 
     def _outputs_append(self, persist: Persist) -> None:

@@ -22,7 +22,7 @@ from raftkafka.base.disk import Disk, write_new_file
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicPartition
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.checkpoints import PARTITION_METADATA_FILE, encode_partition_metadata
 from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.log_directory import LogDirectory
@@ -64,7 +64,7 @@ class LogMove:
 class LogMoves:
     """The moves in progress."""
 
-    def __init__(self, disk: Disk, rng: random.Random, observe: Callable[[Observed], None]) -> None:
+    def __init__(self, disk: Disk, rng: random.Random, observe: Callable[[ObservedEvent], None]) -> None:
         self._rate_bytes = LONG_MAX
         self._disk = disk
         self._rng = rng

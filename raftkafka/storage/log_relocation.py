@@ -20,7 +20,7 @@ import attrs
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import ApiError, DiskError, ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rules
 from raftkafka.storage.checkpoints import PARTITION_METADATA_FILE
 from raftkafka.storage.log_directory import LogDirectory
@@ -44,7 +44,7 @@ class Ports:
     high_watermark: Callable[[PartitionLog], int]
     replaced: Callable[[LogDirectory, PartitionLog], None]
     directory_failed: Callable[[LogDirectory, str], None]
-    observe: Callable[[Observed], None]
+    observe: Callable[[ObservedEvent], None]
 
 
 class LogRelocation:

@@ -21,7 +21,7 @@ from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.log_directory import LogDirectory
 from raftkafka.storage.log_names import MAX_NAME_LENGTH
 
@@ -33,7 +33,7 @@ STRAY_SUFFIX = "-stray"
 class LogRemoval:
     """The directories and files that are scheduled for deletion."""
 
-    def __init__(self, disk: Disk, rng: random.Random, observe: Callable[[Observed], None]) -> None:
+    def __init__(self, disk: Disk, rng: random.Random, observe: Callable[[ObservedEvent], None]) -> None:
         self._disk = disk
         self._rng = rng
         self._observe = observe

@@ -14,7 +14,7 @@ from collections.abc import Callable
 
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import Rules
 from raftkafka.storage.log_loading import replace_generation
 from raftkafka.storage.log_moves import LogMove
@@ -28,7 +28,7 @@ def replace_log(
     *,
     name: str,
     high_watermark: Callable[[PartitionLog], int],
-    observe: Callable[[Observed], None],
+    observe: Callable[[ObservedEvent], None],
     disabled_rules: Rules,
 ) -> PartitionLog:
     """Renames the copy into place and returns it, opened. If this raises `ApiError` or `DiskError`, the source log stays in use."""

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Mapping
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.log_removal import LogRemoval
 from raftkafka.storage.partition_log import PartitionLog
 
@@ -34,7 +34,7 @@ class LogRetention:
         *,
         interval_ms: int,
         high_watermark: Callable[[PartitionKey], int],
-        observe: Callable[[Observed], None],
+        observe: Callable[[ObservedEvent], None],
         report_offline: Callable[[PartitionLog, str], None],
     ) -> None:
         self.on_log_start_moved: Callable[[PartitionKey], None] | None = None

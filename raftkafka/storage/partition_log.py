@@ -21,7 +21,7 @@ from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from raftkafka.base.slices import run_through
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage import cleaner_swap, producer_snapshots, recovery_checkpoint
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.config import LogConfig, TimestampType
@@ -523,7 +523,7 @@ class PartitionLog:
                     syncs += [path for path in segment.paths if self._disk.exists(path)]
             syncs += producer_snapshots.paths_after(self._disk, self.directory, changed_from)
         if self.epochs.file_is_stale:
-            self._writes = (FileWrite(f"{self.directory}/{LEADER_EPOCH_FILE}", self.epochs.encode(), unless_gone=True),)
+            self._writes = (FileWrite(f"{self.directory}/{LEADER_EPOCH_FILE}", self.epochs.encode(), skip_if_directory_missing=True),)
         self._flush.planned(end_offset)
         return FlushPlan(end_offset=end_offset, syncs=tuple(syncs))
 
@@ -558,7 +558,7 @@ class PartitionLog:
 
     def reload_producers(self) -> None:
         """Runs `reloading_producers` synchronously."""
-        run_through(self.reloading_producers())
+        run_to_completion(self.reloading_producers())
 
     def reloading_producers(self, *, rebuild_index_from: int | None = None, end_offset: int | None = None) -> Generator[int, None, None]:
         """Rebuilds the producer state in steps, from the newest snapshot and the batches after it.

@@ -23,9 +23,9 @@ from itertools import pairwise
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError
 from raftkafka.base.ids import TopicId
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from raftkafka.base.slices import run_through
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage import producer_snapshots, recovery_checkpoint
 from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, decode_leader_epochs
 from raftkafka.storage.cleaner_swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
@@ -54,11 +54,11 @@ def open_log(
     log_start_offset: int,
     recovery_point: int,
     clean: bool,
-    observe: Callable[[Observed], None],
+    observe: Callable[[ObservedEvent], None],
     disabled_rules: Rules = NO_RULES,
 ) -> PartitionLog:
     """Runs `opening_log` synchronously."""
-    return run_through(
+    return run_to_completion(
         opening_log(
             disk,
             directory,
@@ -86,7 +86,7 @@ def opening_log(
     log_start_offset: int,
     recovery_point: int,
     clean: bool,
-    observe: Callable[[Observed], None],
+    observe: Callable[[ObservedEvent], None],
     disabled_rules: Rules = NO_RULES,
     nothing_lost: bool = False,
     before_loss: Callable[[], None] = lambda: None,
@@ -238,7 +238,7 @@ class _Recovery:
         directory: str,
         segments: list[LogSegment],
         recovery_point: int,
-        observe: Callable[[Observed], None],
+        observe: Callable[[ObservedEvent], None],
         config: LogConfig,
     ) -> None:
         self.epochs: list[tuple[int, int]] = []

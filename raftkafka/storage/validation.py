@@ -15,7 +15,7 @@ INVALID_RECORD.
 from __future__ import annotations
 
 from raftkafka.base.disk import Buffer
-from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode, Flaw, RecordError
+from raftkafka.base.errors import ApiError, BatchDefect, CorruptRecord, ErrorCode, RecordError
 from raftkafka.storage.compression import COMPRESSION_BY_NAME, Compression, compress, inflate
 from raftkafka.storage.config import LONG_MAX, LogConfig, TimestampType
 from raftkafka.storage.keyed_records import keyed_records, with_consecutive_offsets
@@ -63,10 +63,10 @@ def read_produced_batch(records: Buffer, config: LogConfig, origin: AppendOrigin
         _check_framing(records, header, whole)
     _check_size(whole, config)
     if not crc_matches(records, header):
-        raise ApiError(ErrorCode.CORRUPT_MESSAGE, "The checksum of the record batch is wrong", flaw=Flaw.CHECKSUM)
+        raise ApiError(ErrorCode.CORRUPT_MESSAGE, "The checksum of the record batch is wrong", defect=BatchDefect.CHECKSUM)
     if header.record_count <= 0 or header.last_offset_delta != header.record_count - 1:
         text = f"The batch has {header.record_count} records but its last offset delta is {header.last_offset_delta}"
-        raise ApiError(ErrorCode.INVALID_RECORD, text, flaw=Flaw.NUMBERS)
+        raise ApiError(ErrorCode.INVALID_RECORD, text, defect=BatchDefect.NUMBERS)
     if origin is AppendOrigin.CLIENT:
         _check_client_fields(header)
     return header
@@ -121,13 +121,13 @@ def _check_size(size_bytes: int, config: LogConfig) -> None:
         raise ApiError(
             ErrorCode.MESSAGE_TOO_LARGE,
             f"The record batch size is {size_bytes} bytes, which exceeds the maximum configured value of {config.max_message_bytes}",
-            flaw=Flaw.SIZE,
+            defect=BatchDefect.SIZE,
         )
     if size_bytes > config.segment_bytes:
         raise ApiError(
             ErrorCode.RECORD_LIST_TOO_LARGE,
             f"The record batch size is {size_bytes} bytes, which exceeds the maximum configured segment size of {config.segment_bytes}",
-            flaw=Flaw.SIZE,
+            defect=BatchDefect.SIZE,
         )
 
 
@@ -148,14 +148,16 @@ def _inflated(payload: Buffer, codec: Compression, record_count: int, config: Lo
 
 def _check_framing(records: Buffer, header: BatchHeader, whole: int) -> None:
     if whole < HEADER_SIZE or header.magic > MAGIC:
-        flaw = Flaw.MAGIC if header.magic > MAGIC else None
+        defect = BatchDefect.MAGIC if header.magic > MAGIC else None
         raise ApiError(
-            ErrorCode.CORRUPT_MESSAGE, f"Invalid record batch header: size {whole} bytes, magic version {header.magic}", flaw=flaw
+            ErrorCode.CORRUPT_MESSAGE, f"Invalid record batch header: size {whole} bytes, magic version {header.magic}", defect=defect
         )
     if whole > len(records):
         raise ApiError(ErrorCode.CORRUPT_MESSAGE, f"The record batch claims {whole} bytes, but there are {len(records)}")
     if header.magic != MAGIC:
-        raise ApiError(ErrorCode.INVALID_RECORD, f"Record batches must have magic version {MAGIC}, not {header.magic}", flaw=Flaw.MAGIC)
+        raise ApiError(
+            ErrorCode.INVALID_RECORD, f"Record batches must have magic version {MAGIC}, not {header.magic}", defect=BatchDefect.MAGIC
+        )
     if len(records) - whole >= HEADER_SIZE and read_header(records, whole).size_bytes <= len(records) - whole:
         raise ApiError(ErrorCode.INVALID_RECORD, "A partition's records must be exactly one record batch")
 
@@ -163,7 +165,7 @@ def _check_framing(records: Buffer, header: BatchHeader, whole: int) -> None:
 def _check_client_fields(header: BatchHeader) -> None:
     if header.base_offset != 0:
         text = f"The base offset of a produced batch must be 0, not {header.base_offset}"
-        raise ApiError(ErrorCode.INVALID_RECORD, text, flaw=Flaw.NUMBERS)
+        raise ApiError(ErrorCode.INVALID_RECORD, text, defect=BatchDefect.NUMBERS)
     if header.attributes & CONTROL_FLAG:
         raise ApiError(ErrorCode.INVALID_RECORD, "Clients are not allowed to write control records")
     if header.compression_id > Compression.ZSTD:
@@ -171,7 +173,7 @@ def _check_client_fields(header: BatchHeader) -> None:
     if header.producer_id >= 0:
         if header.base_sequence < 0:
             text = f"Invalid sequence {header.base_sequence} of producer {header.producer_id}"
-            raise ApiError(ErrorCode.INVALID_RECORD, text, flaw=Flaw.NUMBERS)
+            raise ApiError(ErrorCode.INVALID_RECORD, text, defect=BatchDefect.NUMBERS)
         if header.producer_epoch < NO_PRODUCER_EPOCH:
             raise ApiError(ErrorCode.INVALID_PRODUCER_EPOCH, f"Invalid epoch {header.producer_epoch} of producer {header.producer_id}")
     elif header.attributes & TRANSACTIONAL_FLAG:
@@ -219,7 +221,7 @@ def _check_records(plain: bytes, header: BatchHeader, config: LogConfig, *, wall
         first = ", ".join(f"RecordError(batchIndex={error.batch_index}, message='{error.message}')" for error in errors[:3])
         text = f"One or more records have been rejected due to {len(errors)} record errors in total, "
         text += f"and only showing the first three errors at most: [{first}]"
-        raise ApiError(ErrorCode.INVALID_RECORD, text, record_errors=errors, flaw=Flaw.NO_KEY)
+        raise ApiError(ErrorCode.INVALID_RECORD, text, record_errors=errors, defect=BatchDefect.NO_KEY)
 
 
 def _timestamp_error(timestamp: int, index: int, config: LogConfig, wall_ms: int, *, sets_append_time: bool) -> str | None:

@@ -14,7 +14,7 @@ from pathlib import Path
 import attrs
 import trio
 
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.node_files import http_address, settings_of
 from raftkafka.security.basic import authorization
@@ -66,7 +66,7 @@ class Recording:
         for _, line in lines:
             joined.take(json.loads(line))
         path.parent.mkdir(parents=True, exist_ok=True)
-        write_whole(path, page(title, joined.content(title=title, faults=self._faults, machines=self._machines)))
+        write_atomically(path, page(title, joined.content(title=title, faults=self._faults, machines=self._machines)))
         return path
 
     async def _follow(self, address: str, password: str | None) -> None:

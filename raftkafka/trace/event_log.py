@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator
 
 import attrs
 
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.node_port import NodePort
 from raftkafka.trace.messages import Kind, MessageReader
 from raftkafka.trace.phrases import Category, phrase
@@ -74,7 +74,7 @@ class EventLog:
         else:
             self._log(who, Category.MACHINE, "", text)
 
-    def observed(self, who: str, what: Observed) -> None:
+    def observed(self, who: str, what: ObservedEvent) -> None:
         description = phrase(what)
         if description is not None:
             self._log(who, description.what, description.where, description.text)

@@ -12,7 +12,7 @@ from typing import Any
 
 import attrs
 
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.trace.replica_states import QUORUM
 
 
@@ -139,7 +139,7 @@ REPEATED = ("metadata-leader",)
 """Event kinds that are omitted because another line has the same information."""
 
 
-def phrase(observed: Observed) -> Description | None:
+def phrase(observed: ObservedEvent) -> Description | None:
     """Returns the description of an event, or None if another line has the same information."""
     kind, fields = observed.kind, observed.fields
     if kind in REPEATED:

@@ -19,9 +19,9 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId, TopicPartition
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import Rule
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
@@ -84,7 +84,7 @@ class TransactionCoordinator:
         *,
         log: CoordinatorLog,
         topics: Topics,
-        slices: Slices,
+        scheduler: CooperativeScheduler,
         settings: TransactionSettings,
         cluster_version: Callable[[], int],
         allocate_producer_id: AllocateProducerId,
@@ -102,7 +102,7 @@ class TransactionCoordinator:
             topic=TRANSACTIONS_TOPIC,
             log=log,
             open_shard=open_shard,
-            slices=slices,
+            scheduler=scheduler,
             commit_timeout_ms=settings.commit_timeout_ms,
             session_lost=session_lost,
             session_expired=session_expired,
@@ -162,7 +162,7 @@ class TransactionCoordinator:
         """Handles a broker's WriteTxnMarkers response. None means that the outcome is unknown."""
         self._markers.on_markers_response(batch, response)
 
-    def drain(self) -> list[Observed]:
+    def drain(self) -> list[ObservedEvent]:
         """Returns the events that were reported since the last call."""
         return self._runtime.drain()
 

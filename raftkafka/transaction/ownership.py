@@ -19,7 +19,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.slices import Work
+from raftkafka.base.scheduler import CooperativeTask
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.runtime import CoordinatorRuntime
 from raftkafka.coordinator.timers import Instant
@@ -70,7 +70,7 @@ class OwnerSearch:
 
         shard.write_barrier(committed, instant)
 
-    def _scan(self, partition: int, snapshot: Sequence[Transaction]) -> Work:
+    def _scan(self, partition: int, snapshot: Sequence[Transaction]) -> CooperativeTask:
         for count, transaction in enumerate(snapshot, start=1):
             if transaction.producer_id in self._producer_ids and _owes_markers(transaction):
                 self._owned += [

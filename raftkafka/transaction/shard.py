@@ -16,7 +16,7 @@ import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.rules import Rule
-from raftkafka.base.slices import BIT_US, Work
+from raftkafka.base.scheduler import STEP_US, CooperativeTask
 from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
 from raftkafka.coordinator.runtime import Committed, ShardHandle
 from raftkafka.coordinator.timers import Instant
@@ -84,14 +84,14 @@ class TransactionShard:
             if self._is_active:
                 self._start_markers(transactional_id)
 
-    def begin(self, instant: Instant) -> Work:
+    def begin(self, instant: Instant) -> CooperativeTask:
         """Resumes the transactions that an earlier coordinator decided but did not complete, and starts the periodic checks."""
         yield from self.state.finish_loading()
         self._is_active = True
         for count, transactional_id in enumerate(list(self.state.transactions)):
             self._start_markers(transactional_id)
-            if count % (BIT_US // US_PER_ID // 2) == 0:
-                yield BIT_US // 2
+            if count % (STEP_US // US_PER_ID // 2) == 0:
+                yield STEP_US // 2
         if self.state.unreadable_count:
             self._handle.observe("transaction-records-unreadable", count=self.state.unreadable_count)
         self._repeat(_TIMEOUTS_KEY, self._settings.timeout_check_interval_ms, self._abort_timed_out, instant)
@@ -112,7 +112,7 @@ class TransactionShard:
                 self._handle.timers.cancel(each)
                 each.reject(ApiError(ErrorCode.NOT_COORDINATOR))
 
-    def free_memory(self) -> Work:
+    def free_memory(self) -> CooperativeTask:
         """See `TransactionStates.free_memory`."""
         return self.state.free_memory()
 
@@ -196,14 +196,14 @@ class TransactionShard:
 
     # --- periodic checks
 
-    def _repeat(self, key: tuple[str], interval_ms: int, work: Callable[[], Work], instant: Instant) -> None:
+    def _repeat(self, key: tuple[str], interval_ms: int, work: Callable[[], CooperativeTask], instant: Instant) -> None:
         def run(later: Instant) -> None:
             self._handle.run_task(work())
             self._repeat(key, interval_ms, work, later)
 
         self._handle.timers.schedule(key, instant.now_ms + interval_ms, run, is_fixed=True)
 
-    def _abort_timed_out(self) -> Work:
+    def _abort_timed_out(self) -> CooperativeTask:
         """Aborts the transactions that have been open for longer than their `transaction.timeout.ms`."""
         for transactional_id in list(self.state.ongoing):
             transaction, instant = self.find(transactional_id), self._handle.now()
@@ -217,7 +217,7 @@ class TransactionShard:
                     self._handle.observe("transaction-timed-out", id=transactional_id, producer=transaction.producer_id)
             yield US_PER_ID
 
-    def _expire(self) -> Work:
+    def _expire(self) -> CooperativeTask:
         """Removes the transactional ids that have been idle for longer than `transactional.id.expiration.ms`."""
         for transactional_id in list(self.state.transactions):
             transaction, instant = self.find(transactional_id), self._handle.now()

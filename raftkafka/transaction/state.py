@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Sequence
 
 from raftkafka.base.errors import DecodeError
-from raftkafka.base.slices import Work
+from raftkafka.base.scheduler import CooperativeTask
 from raftkafka.coordinator.records import KeyValue, LogRecord
 from raftkafka.transaction.records import decode_transaction, read_key
 from raftkafka.transaction.values import Transaction, TransactionStatus
@@ -53,7 +53,7 @@ class TransactionStates:
             if value is not None:
                 self._unread[key] = value
 
-    def finish_loading(self) -> Work:
+    def finish_loading(self) -> CooperativeTask:
         """Decodes the loaded records. A record stays in `_unread` until it is applied, so a cancelled call can be repeated."""
         for key in list(self._unread):
             try:
@@ -91,7 +91,7 @@ class TransactionStates:
         """Returns whether this id has an uncommitted record."""
         return transactional_id in self._last_offsets
 
-    def free_memory(self) -> Work:
+    def free_memory(self) -> CooperativeTask:
         """Frees the state's memory over several steps."""
         self._uncommitted.clear()
         self._last_offsets.clear()

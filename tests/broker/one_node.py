@@ -10,7 +10,7 @@ import attrs
 
 from raftkafka.base.disk import Persist
 from raftkafka.base.ids import DirectoryId, NodeId
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.broker.effects import CloseConnection, Flush, Halt, OpenLink
 from raftkafka.broker.network.connection import Connection
@@ -46,7 +46,7 @@ class OneNode:
         settings = {**PROPERTIES, **{key.replace("_", "."): value for key, value in properties.items()}}
         self.disk = SimDisk()
         self.now_ms = START_MS
-        self.observed: list[Observed] = []
+        self.observed: list[ObservedEvent] = []
         self.closed: list[tuple[Connection, str]] = []
         self._sent: dict[Connection, bytearray] = {}
         self._next_correlation_id = 1
@@ -161,7 +161,7 @@ class OneNode:
                     self._take_sent(effect.connection)  # the responses to earlier requests
                     self.closed.append((effect.connection, effect.reason))
                     self.node.connection_closed(effect.connection, self.now_ms)
-                case Observed():
+                case ObservedEvent():
                     self.observed.append(effect)
                     self.node.components.counts.events.note(effect)
                 case OpenLink():

@@ -9,8 +9,8 @@ from typing import Any, NoReturn
 import pytest
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.failures import TOLD_EACH, UNFORESEEN, Failures
-from raftkafka.base.observed import Observed
+from raftkafka.base.failures import ALWAYS_LOGGED_COUNT, UNEXPECTED_FAILURE, Failures
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.handlers import describe_cluster, handler
 from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request
@@ -59,8 +59,8 @@ def node() -> OneNode:
     return node
 
 
-def logged_failures(node: OneNode) -> list[Observed]:
-    return [observed for observed in node.observed if observed.kind == UNFORESEEN]
+def logged_failures(node: OneNode) -> list[ObservedEvent]:
+    return [observed for observed in node.observed if observed.kind == UNEXPECTED_FAILURE]
 
 
 @contextmanager
@@ -320,11 +320,11 @@ def test_exception_in_a_group_timer_is_contained(coordinator: OneNode, monkeypat
 
 
 def test_repeated_exception_does_not_flood_the_log() -> None:
-    lines: list[Observed] = []
+    lines: list[ObservedEvent] = []
     failures = Failures(lines.append)
     for _ in range(1_000):
         with pytest.raises(InjectedError) as caught:
             fail()
         assert failures.refusal(caught.value).code is ErrorCode.UNKNOWN_SERVER_ERROR
     assert failures.count == 1_000
-    assert TOLD_EACH < len(lines) < 2 * TOLD_EACH
+    assert ALWAYS_LOGGED_COUNT < len(lines) < 2 * ALWAYS_LOGGED_COUNT

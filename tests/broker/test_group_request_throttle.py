@@ -41,7 +41,7 @@ def test_producers_are_served_during_a_burst_of_heartbeats() -> None:
     assert produce_values(node, "orders", b"a").error_code == 0
     node.node.connection_closed(connections[-1], node.now_ms)
     steps = 0
-    while node.node.components.slices:
+    while node.node.components.scheduler:
         node.tick()
         steps += 1
     assert steps > MEMBERS // MAX_BURST // 2, "a few at a time"

@@ -8,7 +8,7 @@ import pytest
 
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
-from raftkafka.base.slices import BIT_US
+from raftkafka.base.scheduler import STEP_US
 from raftkafka.broker.membership.lifecycle import BrokerState
 from raftkafka.broker.services import Services
 from raftkafka.protocol.framing import encode_request
@@ -55,8 +55,8 @@ def test_logs_are_opened_and_closed_in_short_steps() -> None:
     node.node.begin_shutdown(node.now_ms)
     node.run(5_000)
     assert node.node.stopped
-    assert node.node.components.slices.spent_us > BATCHES
-    assert node.node.components.slices.longest_bit_us <= BIT_US
+    assert node.node.components.scheduler.spent_us > BATCHES
+    assert node.node.components.scheduler.longest_step_us <= STEP_US
     kinds = [event.kind for event in node.observed]
     assert "closing-logs" in kinds
 
@@ -64,7 +64,7 @@ def test_logs_are_opened_and_closed_in_short_steps() -> None:
 def test_log_without_idempotent_batches_is_scanned_once() -> None:
     node, _ = killed_with_a_large_log()
     node.run(5_000)
-    assert node.node.components.slices.spent_us < 1.3 * BATCHES * BATCH_US
+    assert node.node.components.scheduler.spent_us < 1.3 * BATCHES * BATCH_US
 
 
 def test_shutdown_does_not_wait_for_log_recovery() -> None:
@@ -83,7 +83,7 @@ def test_client_waits_for_long_recovery_if_there_is_no_other_broker(monkeypatch:
     node, _ = killed_with_a_large_log()
     client = node.connect()
     node.send(client, encode_request(3, 4, 1, "test", MetadataRequest(topics=[]))[4:])
-    monkeypatch.setattr("raftkafka.base.slices.BUDGET_US", 0)  # simulates a very long recovery
+    monkeypatch.setattr("raftkafka.base.scheduler.BUDGET_US", 0)  # simulates a very long recovery
     for _ in range(2_000):
         node.tick()
     assert node.closed == []
@@ -92,7 +92,7 @@ def test_client_waits_for_long_recovery_if_there_is_no_other_broker(monkeypatch:
 def test_client_is_disconnected_during_long_recovery_if_other_brokers_exist(monkeypatch: pytest.MonkeyPatch) -> None:
     """The client would otherwise wait until its request times out. A closed connection makes it try another broker."""
     node, _ = killed_with_a_large_log()
-    monkeypatch.setattr("raftkafka.base.slices.BUDGET_US", 0)  # simulates a very long recovery
+    monkeypatch.setattr("raftkafka.base.scheduler.BUDGET_US", 0)  # simulates a very long recovery
     monkeypatch.setattr(Services, "alive_brokers", lambda _: [SimpleNamespace(node_id=NodeId(2))])
     early, late = node.connect(), node.connect()
     request = encode_request(3, 4, 1, "test", MetadataRequest(topics=[]))[4:]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-from raftkafka.base.slices import BUDGET_US
+from raftkafka.base.scheduler import BUDGET_US
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest

@@ -8,9 +8,9 @@ from typing import TypeVar
 
 import pytest
 
-from raftkafka.base import slices
+from raftkafka.base import scheduler as scheduler
 from raftkafka.base.ids import NodeId, TopicId
-from raftkafka.base.slices import BIT_US, run_through
+from raftkafka.base.scheduler import STEP_US, run_to_completion
 from raftkafka.broker.quorum.metadata_replay import load_snapshot, replay_entries, write_snapshot
 from raftkafka.metadata.image import ImageEntry, MetadataImage, to_snapshot
 from raftkafka.metadata.records import PartitionRecord, Record, TopicRecord, encode_batch
@@ -48,7 +48,7 @@ def test_long_log_is_replayed_in_steps() -> None:
     expected = empty.apply_entries([*(ImageEntry(offset, 1, records) for offset, records in enumerate(topics)), ImageEntry(TOPICS, 2, ())])
     assert replayed == expected
     assert len(steps_us) > TOPICS
-    assert max(steps_us) <= BIT_US
+    assert max(steps_us) <= STEP_US
 
 
 def test_one_large_entry_is_replayed_in_steps() -> None:
@@ -64,7 +64,7 @@ def test_snapshot_is_written_and_read_in_steps() -> None:
     loaded, more = run_in_steps(load_snapshot(data))
     assert loaded == image
     assert min(len(steps_us), len(more)) > TOPICS
-    assert max(*steps_us, *more) <= BIT_US
+    assert max(*steps_us, *more) <= STEP_US
 
 
 def test_replica_roles_are_applied_in_steps() -> None:
@@ -82,7 +82,7 @@ def test_replica_roles_are_applied_in_steps() -> None:
         assert hosted[-1] == 600 or not node.node.components.services.has_assumed_roles
     assert len(set(hosted)) > 5
     assert len(set(led)) > 5
-    assert node.node.components.slices.longest_bit_us <= BIT_US
+    assert node.node.components.scheduler.longest_step_us <= STEP_US
 
 
 @pytest.mark.slow
@@ -90,14 +90,14 @@ def test_snapshot_may_interrupt_the_replay_and_the_writing_of_a_snapshot_at_any_
     """A snapshot from the leader cancels both tasks. The image must end up complete, and no older snapshot may be saved afterwards."""
     topics = [records_of_topic(number) for number in range(8)]
     entries = [Entry(offset, 1, EntryKind.DATA, encode_batch(records), True) for offset, records in enumerate(topics)]
-    snapshot, _ = run_through(replay_entries(MetadataImage(cluster_id="c"), entries[:7]))
-    expected, _ = run_through(replay_entries(snapshot, entries[7:]))
+    snapshot, _ = run_to_completion(replay_entries(MetadataImage(cluster_id="c"), entries[:7]))
+    expected, _ = run_to_completion(replay_entries(snapshot, entries[7:]))
     saved: list[int] = []
     monkeypatch.setattr(RaftDriver, "save_snapshot", lambda raft, end_offset, epoch, data, now_ms: saved.append(end_offset))
-    monkeypatch.setattr(slices, "BUDGET_US", 1)
+    monkeypatch.setattr(scheduler, "BUDGET_US", 1)
     for steps in itertools.count():
         node = OneNode(is_up=False, **{"metadata.log.max.record.bytes.between.snapshots": "1"}).node
-        publisher, tasks = node._metadata, node.components.slices
+        publisher, tasks = node._metadata, node.components.scheduler
         publisher.take(Committed(tuple(entries[:6])), 0)
         publisher.process_pending(0)
         for _ in range(steps):

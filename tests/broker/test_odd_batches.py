@@ -11,7 +11,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.failures import UNFORESEEN
+from raftkafka.base.failures import UNEXPECTED_FAILURE
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from raftkafka.protocol.messages.fetch import PartitionData as FetchPartitionData
 from raftkafka.storage.compression import Compression
@@ -182,4 +182,4 @@ def test_log_stays_readable_after_any_sequence_of_batches(sent: list[str], confi
             assert (data.error_code, bool(data.records)) == (ErrorCode.NONE, offset < end_offset)
         node.run(3_000)  # segments are rolled, cleaned and expire
         produce(node, "events", build_batch([Record(0, TIME, b"key", b"next")]))
-    assert not [event for event in node.observed if event.kind in (UNFORESEEN, "log-offline", "log-not-cleaned")]
+    assert not [event for event in node.observed if event.kind in (UNEXPECTED_FAILURE, "log-offline", "log-not-cleaned")]

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.failures import UNFORESEEN
+from raftkafka.base.failures import UNEXPECTED_FAILURE
 from raftkafka.broker.handlers import CUSTOM_APIS, SUPPORTED_APIS
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
@@ -57,7 +57,7 @@ def test_unusual_requests_cause_no_unexpected_error(api_key: int, data: st.DataO
         node.send(node.connect(), encode_request(api_key, version, 1, "odd", request)[4:])
         node.run(30)
     node.run(40_000)
-    assert [failure.fields["traceback"] for failure in node.observed if failure.kind == UNFORESEEN] == []
+    assert [failure.fields["traceback"] for failure in node.observed if failure.kind == UNEXPECTED_FAILURE] == []
     assert node.request(MetadataRequest(), MetadataResponse, version=9).cluster_id
 
 

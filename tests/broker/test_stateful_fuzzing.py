@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from raftkafka.base.failures import UNFORESEEN
+from raftkafka.base.failures import UNEXPECTED_FAILURE
 from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -82,4 +82,4 @@ def await_response(node: OneNode, connection: Connection, request: Any) -> bytes
 
 
 def failures(node: OneNode) -> list[str]:
-    return [each.fields["traceback"] for each in node.observed if each.kind == UNFORESEEN]
+    return [each.fields["traceback"] for each in node.observed if each.kind == UNEXPECTED_FAILURE]

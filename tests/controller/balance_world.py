@@ -7,7 +7,7 @@ from typing import Any
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.controller.load_balance import PartitionLoad
 from raftkafka.controller.settings import BalanceSettings
 from raftkafka.metadata.control_messages import PartitionTraffic
@@ -28,7 +28,7 @@ class BalanceWorld(World):
         super().__init__(balance=BalanceSettings(**(balance or {})), **settings)
         self.traffic: dict[PartitionKey, Traffic] = {}
         self.begun_ms = self.now_ms
-        self.observed: list[Observed] = []
+        self.observed: list[ObservedEvent] = []
         self.silent: set[int] = set()
         self.copy_ms: int | None = None
         """The time that a new replica needs to catch up. None means that it never does."""
@@ -40,7 +40,7 @@ class BalanceWorld(World):
         rate = bytes_per_second
         self.traffic[self.key(topic, partition)] = rate if callable(rate) else lambda _: rate
 
-    def pass_time(self, ms: int) -> list[Observed]:
+    def pass_time(self, ms: int) -> list[ObservedEvent]:
         """Runs heartbeats and ticks for `ms`, and returns the controller's events from that time."""
         before = len(self.observed)
         for _ in range(ms // HEARTBEAT_MS):
@@ -80,7 +80,7 @@ class BalanceWorld(World):
                 )
         return {"interval_ms": HEARTBEAT_MS, "traffic": tuple(traffic)}
 
-    def moves(self, events: list[Observed]) -> list[Observed]:
+    def moves(self, events: list[ObservedEvent]) -> list[ObservedEvent]:
         """Returns the leader moves among these events."""
         return [line for line in events if line.kind == "leader-moved"]
 

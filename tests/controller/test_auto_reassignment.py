@@ -8,7 +8,7 @@ from collections.abc import Mapping
 import pytest
 
 from raftkafka.base.ids import NodeId
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.controller.auto_reassignment import FOLLOWER_RATE, FOLLOWER_REPLICAS, MARKER_CONFIG
 from raftkafka.controller.controller import QuorumController
 from raftkafka.controller.settings import BalanceSettings, ControllerSettings
@@ -38,7 +38,7 @@ def world() -> BalanceWorld:
     return world
 
 
-def of_kind(events: list[Observed], kind: str) -> list[Observed]:
+def of_kind(events: list[ObservedEvent], kind: str) -> list[ObservedEvent]:
     return [line for line in events if line.kind == kind]
 
 
@@ -46,7 +46,7 @@ def configs(world: BalanceWorld, resource_type: ResourceType, name: str) -> Mapp
     return world.image.configs.get(resource_type, name)
 
 
-def until_moving(world: BalanceWorld) -> Observed:
+def until_moving(world: BalanceWorld) -> ObservedEvent:
     for _ in range(40):
         moving = of_kind(world.pass_time(500), "replica-moving")
         if moving:

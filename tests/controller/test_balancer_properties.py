@@ -6,7 +6,7 @@ import attrs
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from tests.controller.balance_world import MB, BalanceWorld, fluctuating
 
 COOLDOWN_MS = 4_000
@@ -63,9 +63,9 @@ FADED_MS = 60_000
 """After this time, earlier traffic no longer affects the smoothed loads."""
 
 
-def run_until_stable(world: BalanceWorld, *, at_most_ms: int = 90_000, quiet_for_ms: int = 3 * COOLDOWN_MS) -> list[Observed]:
+def run_until_stable(world: BalanceWorld, *, at_most_ms: int = 90_000, quiet_for_ms: int = 3 * COOLDOWN_MS) -> list[ObservedEvent]:
     """Runs until nothing has moved for `quiet_for_ms`, and returns the moves."""
-    moves: list[Observed] = []
+    moves: list[ObservedEvent] = []
     quiet_ms = 0
     while quiet_ms < quiet_for_ms:
         new = [line for line in world.pass_time(1_000) if line.kind in ("leader-moved", "replica-moving")]

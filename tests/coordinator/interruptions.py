@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 import pytest
 
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 
 COORDINATOR_PACKAGES = ("coordinator", "group", "transaction", "share")
 
@@ -22,14 +22,14 @@ COORDINATOR_PACKAGES = ("coordinator", "group", "transaction", "share")
 class Run(NamedTuple):
     """A system under test whose tasks have been scheduled."""
 
-    slices: Slices
+    scheduler: CooperativeScheduler
     interrupt: Callable[[], None]
     result: Callable[[], object]
     """Returns the result, which must not depend on the interruption. It is called when no task is left."""
 
 
 def use_smallest_steps(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Makes `Slices.run` do one step, and makes tasks treat a handful of items as a large amount."""
+    """Makes `CooperativeScheduler.run` do one step, and makes tasks treat a handful of items as a large amount."""
     for package in COORDINATOR_PACKAGES:  # a module imported later would keep the patched values
         for found in pkgutil.walk_packages(importlib.import_module(f"raftkafka.{package}").__path__, f"raftkafka.{package}."):
             importlib.import_module(found.name)
@@ -40,26 +40,26 @@ def use_smallest_steps(monkeypatch: pytest.MonkeyPatch) -> None:
                 monkeypatch.setattr(module, constant, smallest[constant])
 
 
-def finish(slices: Slices) -> None:
+def finish(scheduler: CooperativeScheduler) -> None:
     """Runs all tasks to their end."""
-    while slices:
-        slices.run(slices.now_ms)
+    while scheduler:
+        scheduler.run(scheduler.now_ms)
 
 
 def interrupt_at_every_step(start: Callable[[], Run]) -> object:
     """Calls `start` once for each step of its tasks, and interrupts them before that step. Returns the common result."""
     undisturbed = start()
-    finish(undisturbed.slices)
+    finish(undisturbed.scheduler)
     expected = undisturbed.result()
     for steps in itertools.count():
         run = start()
         for _ in range(steps):
-            run.slices.run(run.slices.now_ms)
-        if not run.slices:
+            run.scheduler.run(run.scheduler.now_ms)
+        if not run.scheduler:
             assert steps > 1, "the task has too few steps to be interrupted in the middle"
             break
         run.interrupt()
-        finish(run.slices)
+        finish(run.scheduler)
         assert run.result() == expected, f"interrupted after {steps} steps"
     return expected
 

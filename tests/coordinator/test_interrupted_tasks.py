@@ -17,7 +17,7 @@ import pytest
 import raftkafka
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.coordinator.records import LogRecord, decode_batches
 from raftkafka.coordinator.share_states import ShareKey, ShareStateRequest, StateApi
 from raftkafka.coordinator.timers import Instant
@@ -55,12 +55,12 @@ class ShareStateWorld:
     """A share coordinator with the attributes that the other two worlds have."""
 
     def __init__(self) -> None:
-        self.log, self.slices, self.session, self.now_ms = FakeLog(), Slices(), FakeSession(), 1_000
+        self.log, self.scheduler, self.session, self.now_ms = FakeLog(), CooperativeScheduler(), FakeSession(), 1_000
         self.coordinator = ShareCoordinator(
-            log=self.log, partition_count=lambda: 1, slices=self.slices, commit_timeout_ms=5_000, **self.session.arguments()
+            log=self.log, partition_count=lambda: 1, scheduler=self.scheduler, commit_timeout_ms=5_000, **self.session.arguments()
         )
         self.coordinator.elected(0, 1, *self.time)
-        finish(self.slices)
+        finish(self.scheduler)
 
     @property
     def time(self) -> tuple[int, int]:
@@ -83,7 +83,7 @@ def lapse(world: AnyWorld) -> None:
     """Lets the broker session lapse and expire for longer than any member's session timeout."""
     world.session.lapse(expired=True)
     world.coordinator.tick(*world.time)
-    finish(world.slices)
+    finish(world.scheduler)
     world.now_ms += 100_000
     world.session.renew()
     world.coordinator.tick(*world.time)
@@ -336,7 +336,7 @@ def find_transaction_owners() -> Scenario:
 def with_share_states() -> ShareStateWorld:
     world = ShareStateWorld()
     world.initialize()
-    finish(world.slices)
+    finish(world.scheduler)
     return world
 
 
@@ -396,10 +396,10 @@ def test_interrupted_task_loses_nothing(build: Callable[[], Scenario], interrupt
         def interrupt() -> None:
             interruption(scenario.world)
             if interruption is reelect:
-                finish(scenario.world.slices)
+                finish(scenario.world.scheduler)
                 scenario.retry()
 
-        return Run(scenario.world.slices, interrupt, scenario.result)
+        return Run(scenario.world.scheduler, interrupt, scenario.result)
 
     assert interrupt_at_every_step(start) == build().expected
 
@@ -412,15 +412,15 @@ def test_cancelled_finish_loading_can_be_repeated(build: Callable[[], Scenario],
     records = [(entry.key, entry.value) for entry in entries if isinstance(entry, LogRecord)]
 
     def start() -> Run:
-        state, slices = state_type(), Slices()
+        state, scheduler = state_type(), CooperativeScheduler()
         state.load(records)
-        task = slices.add(state.finish_loading())
+        task = scheduler.add(state.finish_loading())
 
         def restart() -> None:
-            slices.cancel(task)
-            slices.add(state.finish_loading())
+            scheduler.cancel(task)
+            scheduler.add(state.finish_loading())
 
-        return Run(slices, restart, lambda: {name: value for name, value in vars(state).items() if isinstance(value, dict)})
+        return Run(scheduler, restart, lambda: {name: value for name, value in vars(state).items() if isinstance(value, dict)})
 
     interrupt_at_every_step(start)
 
@@ -467,9 +467,9 @@ def test_every_background_task_is_run_by_a_scenario() -> None:
     for build in SCENARIOS:
         # A generator that only runs while the scenario is set up is never interrupted, so it does not count.
         with functions_called(generators=False) as factories:
-            slices = build().world.slices
+            scheduler = build().world.scheduler
         with functions_called(generators=True) as called:
-            finish(slices)
+            finish(scheduler)
         covered |= factories | called
     tasks = {f"{module}:{name}" for module, text in sources() if module not in OUTSIDE_COORDINATORS for name in tasks_in(ast.parse(text))}
     assert not tasks - covered, f"no scenario interrupts {sorted(tasks - covered)}"

@@ -10,7 +10,7 @@ import pytest
 
 from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.slices import BIT_US, Slices, Work
+from raftkafka.base.scheduler import STEP_US, CooperativeScheduler, CooperativeTask
 from raftkafka.coordinator.records import CoordinatorRecord, KeyValue, LogEntry
 from raftkafka.coordinator.runtime import CoordinatorRuntime, ShardHandle
 from raftkafka.coordinator.timers import Instant
@@ -39,7 +39,7 @@ class RecordingShard:
     def committed(self, high_watermark: int) -> None:
         self.high_watermark = high_watermark
 
-    def begin(self, instant: Instant) -> Work:
+    def begin(self, instant: Instant) -> CooperativeTask:
         yield 1
         self.events.append("begun")
 
@@ -49,7 +49,7 @@ class RecordingShard:
     def end(self, instant: Instant) -> None:
         self.events.append("ended")
 
-    def free_memory(self) -> Work:
+    def free_memory(self) -> CooperativeTask:
         yield 1
         self.events.append("forgotten")
 
@@ -58,13 +58,15 @@ class Runtime(CoordinatorRuntime[RecordingShard]):
     """A runtime with its own scheduler."""
 
     def __init__(self, log: FakeLog, **settings: Any) -> None:
-        self.slices = Slices()
-        super().__init__(topic="numbers", log=log, open_shard=RecordingShard, slices=self.slices, **{"commit_timeout_ms": 100, **settings})
+        self.scheduler = CooperativeScheduler()
+        super().__init__(
+            topic="numbers", log=log, open_shard=RecordingShard, scheduler=self.scheduler, **{"commit_timeout_ms": 100, **settings}
+        )
 
     def work(self) -> Runtime:
         """Runs all background tasks to completion."""
-        while self.slices:
-            self.slices.run(0)
+        while self.scheduler:
+            self.scheduler.run(0)
         return self
 
 
@@ -180,13 +182,13 @@ def test_long_log_loads_in_steps_and_requests_get_load_in_progress() -> None:
     other = Runtime(log)
     other.elected(3, 2, at(5))
     runs = 0
-    while other.slices:
+    while other.scheduler:
         with pytest.raises(ApiError, match="COORDINATOR_LOAD_IN_PROGRESS"):
             other.shard(3)
-        other.slices.run(5)
+        other.scheduler.run(5)
         runs += 1
     assert runs > 3
-    assert other.slices.longest_bit_us <= BIT_US
+    assert other.scheduler.longest_step_us <= STEP_US
     assert other.shard(3).records == expected
 
 
@@ -202,9 +204,9 @@ def test_logs_are_loaded_one_at_a_time() -> None:
     other = Runtime(log)
     other.elected(3, 2, at(5))
     other.elected(4, 2, at(5))
-    assert len(other.slices) == 1
+    assert len(other.scheduler) == 1
     while True:
-        other.slices.run(5)
+        other.scheduler.run(5)
         with contextlib.suppress(ApiError):
             assert len(other.shard(3).records) == 1_000
             break
@@ -228,13 +230,13 @@ def test_resigning_cancels_background_tasks() -> None:
     runtime = started(FakeLog())
     done: list[int] = []
 
-    def work() -> Work:
+    def work() -> CooperativeTask:
         for number in range(1_000):
             done.append(number)
-            yield BIT_US
+            yield STEP_US
 
     runtime.shard(3).handle.run_task(work())
-    runtime.slices.run(1)
+    runtime.scheduler.run(1)
     runtime.resigned(3, at(2))
     runtime.work()
     assert 0 < len(done) < 1_000

@@ -9,7 +9,7 @@ from typing import Any, Generic, TypeVar
 import attrs
 
 from raftkafka.base.ids import TopicId
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.group.coordinator import OFFSETS_TOPIC, GroupCoordinator
 from raftkafka.group.settings import ConsumerGroupSettings, GroupSettings
 from raftkafka.protocol.framing import read_message, write_message, write_versioned
@@ -128,7 +128,7 @@ class World:
         self.consumer = consumer or ConsumerGroupSettings()
         self.now_ms = 1_000
         self.seed = seed
-        self.slices = Slices()
+        self.scheduler = CooperativeScheduler()
         self.session = FakeSession()
         self.coordinator = self._new_coordinator()
         for partition in range(partitions):
@@ -144,7 +144,7 @@ class World:
         return GroupCoordinator(
             log=self.log,
             topics=self.topics,
-            slices=self.slices,
+            scheduler=self.scheduler,
             settings=self.settings,
             consumer_settings=lambda group_id: self.consumer,
             rng=random.Random(self.seed),
@@ -153,8 +153,8 @@ class World:
 
     def work(self) -> None:
         """Runs all background tasks to completion."""
-        while self.slices:
-            self.slices.run(self.now_ms)
+        while self.scheduler:
+            self.scheduler.run(self.now_ms)
 
     def fail_over(self) -> None:
         """Replaces the coordinator with a new one, which loads all partitions from the log."""

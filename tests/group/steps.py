@@ -56,7 +56,7 @@ def counted_steps(world: World) -> Iterator[dict[str, int]]:
 
         return run
 
-    steps = [(world.coordinator, name) for name in (*REQUESTS, "tick", "high_watermark_advanced")] + [(world.slices, "run")]
+    steps = [(world.coordinator, name) for name in (*REQUESTS, "tick", "high_watermark_advanced")] + [(world.scheduler, "run")]
     for part, name in steps:
         setattr(part, name, counted(name, getattr(part, name)))
     try:

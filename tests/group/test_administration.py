@@ -211,7 +211,7 @@ def test_join_during_offset_expiry_succeeds_and_keeps_the_remaining_offsets() ->
     world.fail_over()
     world.now_ms += 8 * DAY_MS
     world.coordinator.tick(*world.time)
-    world.slices.run(world.now_ms)
+    world.scheduler.run(world.now_ms)
     joined = world.join(world.new_id())
     world.work()
     assert (world.offset(partition=0), world.offset(partition=partitions[-1])) == (-1, 1)

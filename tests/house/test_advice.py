@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.base.advice import COMMANDS, FLAGS, advised
+from raftkafka.base.advice import COMMANDS, FLAGS, suggested_command
 from raftkafka.cluster.hints import advise
 
 ROOT = Path(__file__).parents[2]
@@ -40,13 +40,13 @@ def options(words: list[str]) -> dict[str, str]:
 def test_the_advised_command_is_what_make_calls(target: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     variables = {variable: VALUES.get(variable, "x") for variable in COMMANDS[target][1]}
     monkeypatch.chdir(ROOT)
-    typed = advised(target, **variables)
+    typed = suggested_command(target, **variables)
     assert typed.startswith(f"make {target}")
     called = subprocess.run([*shlex.split(typed), "-n", "-o", ".venv/.runtime", "-o", ".venv/.dev"], capture_output=True, text=True)
     _, main, by_make = called.stdout.replace("\\\n", " ").partition("raftkafka.cli.main ")
     assert main, called.stderr
     monkeypatch.chdir(tmp_path)
-    _, *own = shlex.split(advised(target, **variables))
+    _, *own = shlex.split(suggested_command(target, **variables))
     command = COMMANDS[target][0].split()
     assert own[: len(command)] == shlex.split(by_make)[: len(command)] == command
     assert options(own).items() <= options(shlex.split(by_make)).items()
@@ -54,5 +54,5 @@ def test_the_advised_command_is_what_make_calls(target: str, monkeypatch: pytest
 
 def test_a_path_with_a_blank_can_be_pasted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.chdir(tmp_path)
-    assert advised("sim", PLAN="my plan").endswith(" sim --plan 'my plan'")
+    assert suggested_command("sim", PLAN="my plan").endswith(" sim --plan 'my plan'")
     assert advise("other", "start", NODE=2).endswith(" cluster start --node 2 --name other")

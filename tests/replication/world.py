@@ -11,8 +11,8 @@ import attrs
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId
-from raftkafka.base.observed import Observed
-from raftkafka.base.slices import Slices
+from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.metadata.control_messages import AlterPartition, AlterPartitionReply, AlterPartitionResult
 from raftkafka.metadata.image import MetadataDelta, MetadataImage
 from raftkafka.metadata.records import (
@@ -84,16 +84,16 @@ class Node:
     image: MetadataImage = attrs.field(factory=lambda: MetadataImage(cluster_id="test"))
     applied: int = 0
     publishing: bool = False
-    observed: list[Observed] = attrs.field(factory=list)
+    observed: list[ObservedEvent] = attrs.field(factory=list)
     outputs: list[values.ReplicaOutput] = attrs.field(factory=list)
     links: dict[NodeId, int] = attrs.field(factory=dict)
-    slices: Slices = attrs.field(init=False)
+    scheduler: CooperativeScheduler = attrs.field(init=False)
     logs: LogManager = attrs.field(init=False)
     manager: ReplicaManager = attrs.field(init=False)
 
     def start(self) -> None:
         """Starts a new process on the existing disk."""
-        self.slices = Slices()
+        self.scheduler = CooperativeScheduler()
         self.logs = LogManager(disk=self.disk, log_dirs=["data"], rng=random.Random(self.node_id))
         self.logs.load(START_MS)
         self.manager = ReplicaManager(
@@ -102,7 +102,7 @@ class Node:
             settings=self.settings,
             topic_config=lambda image, topic: TopicReplicationConfig(min_insync_replicas=self.min_insync_replicas, log=self.log_config),
             rng=random.Random(self.node_id),
-            slices=self.slices,
+            scheduler=self.scheduler,
         )
         self.image = MetadataImage(cluster_id="test")
         self.applied = 0
@@ -390,8 +390,8 @@ class World:
             self.run()
 
     def process_pending(self, node: Node) -> None:
-        while len(node.slices):
-            node.slices.run(self.now_ms)
+        while len(node.scheduler):
+            node.scheduler.run(self.now_ms)
         node.manager.process_pending(self.now_ms)
         for output in node.manager.drain():
             self._execute(node, output)
@@ -412,7 +412,7 @@ class World:
                 if self.controller_responds:
                     entry = self.alter_requests[-1]
                     self.queue.append((node.node_id, node.node_id, lambda: self._respond(entry)))
-            case Observed():
+            case ObservedEvent():
                 node.observed.append(output)
             case _:
                 node.outputs.append(output)

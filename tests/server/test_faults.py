@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.server.faults import Cuts, Faults
+from raftkafka.server.faults import Faults, InjectedFaults
 from raftkafka.server.log import ServerLog
 
 
@@ -20,7 +20,7 @@ def test_a_damaged_file_changes_nothing(tmp_path: Path, damaged: str, capfd: pyt
     faults.load()
     path.write_text(damaged)
     faults.load()
-    assert faults.cuts == Cuts(cut_to=frozenset({2}))
+    assert faults.injected == InjectedFaults(cut_to=frozenset({2}))
     assert "faults-not-read" in "".join(capfd.readouterr())
 
 
@@ -29,5 +29,5 @@ def test_faults_of_a_newer_version_are_refused_by_name(tmp_path: Path, capfd: py
     path.write_text('{"version": 3, "cut_to": [2]}')
     faults = Faults(path=str(path), log=ServerLog(node_id=1), fail_directories=lambda directories: None)
     faults.load()
-    assert faults.cuts == Cuts()
+    assert faults.injected == InjectedFaults()
     assert "faults.json was written by a newer version of raftkafka (format 3; this one reads up to 1)" in "".join(capfd.readouterr())

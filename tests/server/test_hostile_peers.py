@@ -127,7 +127,7 @@ async def test_many_that_do_not_read_are_bounded_together_and_others_are_served(
 
 
 async def test_an_answer_has_less_room_the_more_its_client_leaves_unread(tmp_path: Path) -> None:
-    async with served(tmp_path, max_unsent_bytes=64_000_000, max_answer_bytes=2_000_000) as server:
+    async with served(tmp_path, max_unsent_bytes=64_000_000, max_response_bytes=2_000_000) as server:
         client = await server.connect()
         await client.ask(b"e")
         (connection,) = server.node.connections
@@ -201,9 +201,9 @@ def identify(connection: Connection, frame: memoryview) -> NodeId | NotAPeer:
 
 @pytest.mark.parametrize("by_descriptors", [True, False])
 async def test_clients_up_to_the_limit_do_not_keep_other_nodes_out(tmp_path: Path, by_descriptors: bool) -> None:
-    door = FakeDoor(Admission() if by_descriptors else Admission("max.connections reached", allows_nodes=True))
+    admission_control = FakeDoor(Admission() if by_descriptors else Admission("max.connections reached", allows_nodes=True))
     limits = {"max_connections": 1 if by_descriptors else 1_000, "trial_ms": 100}
-    async with served(tmp_path, door=door, identify=identify, **limits) as server:
+    async with served(tmp_path, admission_control=admission_control, identify=identify, **limits) as server:
         first, silent, client, node = [await server.connect() for _ in range(4)]
         await client.send(b"s")
         assert await client.closed_by_server()
@@ -215,7 +215,9 @@ async def test_clients_up_to_the_limit_do_not_keep_other_nodes_out(tmp_path: Pat
 
 
 async def test_a_login_is_answered_on_trial_and_does_not_end_it(tmp_path: Path) -> None:
-    async with served(tmp_path, door=FakeDoor(Admission()), identify=identify, max_connections=1, trial_ms=60_000) as server:
+    async with served(
+        tmp_path, admission_control=FakeDoor(Admission()), identify=identify, max_connections=1, provisional_timeout_ms=60_000
+    ) as server:
         _, client, node = [await server.connect() for _ in range(3)]
         assert await client.ask(b"entering") == await node.ask(b"entering") == b"entering"
         await client.send(b"s")
@@ -225,7 +227,12 @@ async def test_a_login_is_answered_on_trial_and_does_not_end_it(tmp_path: Path) 
 
 async def test_who_is_on_trial_for_longest_gives_way(tmp_path: Path) -> None:
     async with served(
-        tmp_path, door=FakeDoor(Admission()), identify=identify, max_connections=1, max_beyond_limits=3, trial_ms=60_000
+        tmp_path,
+        admission_control=FakeDoor(Admission()),
+        identify=identify,
+        max_connections=1,
+        max_beyond_limits=3,
+        provisional_timeout_ms=60_000,
     ) as server:
         clients = [await server.connect() for _ in range(20)]
         node = await server.connect()
@@ -235,7 +242,9 @@ async def test_who_is_on_trial_for_longest_gives_way(tmp_path: Path) -> None:
 
 
 async def test_an_unauthorized_claim_to_be_a_node_does_not_get_past_a_limit(tmp_path: Path) -> None:
-    async with served(tmp_path, door=FakeDoor(Admission()), identify=identify, max_connections=1, trial_ms=60_000) as server:
+    async with served(
+        tmp_path, admission_control=FakeDoor(Admission()), identify=identify, max_connections=1, provisional_timeout_ms=60_000
+    ) as server:
         first, second = [await server.connect() for _ in range(2)]
         assert await first.ask(b"e unauthorized") == b"e unauthorized"
         await second.send(b"e unauthorized")
@@ -244,8 +253,8 @@ async def test_an_unauthorized_claim_to_be_a_node_does_not_get_past_a_limit(tmp_
 
 
 async def test_nodes_do_not_use_up_the_connections_of_their_address(tmp_path: Path) -> None:
-    door = FakeDoor(Admission("max.connections.per.ip reached", allows_nodes=True))
-    async with served(tmp_path, door=door, identify=identify) as server:
+    admission_control = FakeDoor(Admission("max.connections.per.ip reached", allows_nodes=True))
+    async with served(tmp_path, admission_control=admission_control, identify=identify) as server:
         node = await server.connect()
         assert await node.ask(b"e") == b"e"
         client = await server.connect()
@@ -258,8 +267,8 @@ async def test_nodes_do_not_use_up_the_connections_of_their_address(tmp_path: Pa
 
 
 async def test_beyond_the_connection_rate_a_client_is_closed_after_the_wait_and_a_node_is_served(tmp_path: Path) -> None:
-    door = FakeDoor(Admission("too fast", allows_nodes=True, close_after_ms=200))
-    async with served(tmp_path, door=door, identify=identify, trial_ms=60_000) as server:
+    admission_control = FakeDoor(Admission("too fast", allows_nodes=True, close_after_ms=200))
+    async with served(tmp_path, admission_control=admission_control, identify=identify, provisional_timeout_ms=60_000) as server:
         first = await server.connect()
         assert await first.ask(b"e client") == b"e client"
         begun = trio.current_time()

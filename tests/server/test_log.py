@@ -35,9 +35,9 @@ def test_a_hostile_peer_does_not_fill_the_disk(capsys: pytest.CaptureFixture[str
     log, now_s = ServerLog(node_id=3), 100.0
     monkeypatch.setattr("time.monotonic", lambda: now_s)
     for _ in range(PEER_LINES_PER_SECOND + 7):
-        log.peer_trouble("bad-frame")
+        log.peer_warning("bad-frame")
     now_s += 1
-    log.peer_trouble("bad-frame")
+    log.peer_warning("bad-frame")
     lines = capsys.readouterr().err.splitlines()
     assert len(lines) == PEER_LINES_PER_SECOND + 2
     assert lines[-2].endswith("peer-lines-held-back count=7")

@@ -4,37 +4,37 @@ from __future__ import annotations
 
 from zlib import crc32
 
-from raftkafka.server.sampling import MOST, MOST_SHARE, Sampling
+from raftkafka.server.sampling import MAX_SAMPLED_REQUESTS, MAX_TIME_SHARE, Sampling
 
-KEYS = [crc32(b"%d" % number) for number in range(MOST)]
+KEYS = [crc32(b"%d" % number) for number in range(MAX_SAMPLED_REQUESTS)]
 
 
 def chosen(sampling: Sampling, share: float) -> set[int]:
     """What is told of a take that costs so much."""
     found = {key for key in KEYS if sampling.has(key)}
-    sampling.next_take(share)
+    sampling.end_interval(share)
     return found
 
 
 def test_all_requests_are_told_while_that_costs_little() -> None:
     sampling = Sampling()
     for _ in range(3):
-        assert len(chosen(sampling, MOST_SHARE)) == MOST
+        assert len(chosen(sampling, MAX_TIME_SHARE)) == MAX_SAMPLED_REQUESTS
     assert not sampling.is_partial
 
 
 def test_from_the_next_take_on_only_so_many_are_told_that_it_costs_little_and_all_again_when_all_would() -> None:
     sampling = Sampling()
-    chosen(sampling, 8 * MOST_SHARE)
+    chosen(sampling, 8 * MAX_TIME_SHARE)
     assert sampling.is_partial
-    assert MOST / 16 < len(chosen(sampling, MOST_SHARE / 2)) < MOST / 4
+    assert MAX_SAMPLED_REQUESTS / 16 < len(chosen(sampling, MAX_TIME_SHARE / 2)) < MAX_SAMPLED_REQUESTS / 4
     for _ in range(3):
-        chosen(sampling, MOST_SHARE / 10)
-    assert len(chosen(sampling, MOST_SHARE)) == MOST
+        chosen(sampling, MAX_TIME_SHARE / 10)
+    assert len(chosen(sampling, MAX_TIME_SHARE)) == MAX_SAMPLED_REQUESTS
 
 
 def test_who_has_more_to_do_tells_a_part_of_what_the_other_end_tells() -> None:
     quiet, busy = Sampling(), Sampling()
-    chosen(quiet, 2 * MOST_SHARE)
-    chosen(busy, 8 * MOST_SHARE)
+    chosen(quiet, 2 * MAX_TIME_SHARE)
+    chosen(busy, 8 * MAX_TIME_SHARE)
     assert chosen(busy, 0) < chosen(quiet, 0)

@@ -22,7 +22,7 @@ from raftkafka.server.clock import NodeClock
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.driver import NodeDriver, NodeHalted
 from raftkafka.server.listeners import ListenError
-from raftkafka.server.server import ShutdownTimedOut, clean_stop, run_server
+from raftkafka.server.server import ShutdownTimedOut, run_server, wait_for_shutdown
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.stream import SHARED_BYTES
 
@@ -89,7 +89,7 @@ async def test_reading_stops_while_too_much_waits_unsent(tmp_path: Path) -> None
 
 async def test_reading_stops_at_too_many_unanswered_requests_and_goes_on_with_the_answers(tmp_path: Path) -> None:
     node = FakeNode()
-    async with served(tmp_path, node=node, max_unanswered_requests=10) as server:
+    async with served(tmp_path, node=node, max_pending_requests=10) as server:
         client = await server.connect()
         for _ in range(15):
             await client.send(b"later")
@@ -177,10 +177,10 @@ async def test_stop_that_makes_progress_is_waited_for_and_one_that_is_stuck_is_n
 
         nursery.start_soon(goes_on, 5)
         with pytest.raises(ShutdownTimedOut):
-            await clean_stop(driver, settings)
+            await wait_for_shutdown(driver, settings)
         assert trio.current_time() >= 5 * 0.9 + 1
         driver.stopped.set()
-        await clean_stop(driver, settings)
+        await wait_for_shutdown(driver, settings)
 
 
 @pytest.mark.parametrize(("payload", "kind"), [(b"halt", NodeHalted), (b"bug", AssertionError)])

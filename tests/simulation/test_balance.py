@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import attrs
 import pytest
 
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.simulation.events import US_PER_MS, EventHeap
 from raftkafka.simulation.invariants.balance_checker import BalanceChecker
 from raftkafka.simulation.profiles import Profile, load_profile
@@ -45,7 +45,7 @@ def test_leaders_that_never_rest_are_noticed(monkeypatch: pytest.MonkeyPatch) ->
     assert [violation.invariant for violation in result.violations] == ["B5 balance-converges"]
 
 
-def moved(name: str, why: str = "broker 1 has a load of 0.5 MB/s, 92 % above the mean") -> Observed:
+def moved(name: str, why: str = "broker 1 has a load of 0.5 MB/s, 92 % above the mean") -> ObservedEvent:
     return observed("leader-moved", partition=name, source=1, target=2, leader_epoch=1, why=why)
 
 

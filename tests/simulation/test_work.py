@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import attrs
 import pytest
 
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.broker.node import BrokerNode
 from raftkafka.simulation.cluster_queries import newest_image
 from raftkafka.simulation.cpu_time import BYTES_PER_US, MIN_BUSY_US, CpuTime
@@ -25,24 +25,24 @@ def test_work_in_slices_takes_time() -> None:
         for _ in range(bits):
             yield MIN_BUSY_US
 
-    heap, disk, slices = EventHeap(), SimDisk(), Slices()
-    work = CpuTime(heap=heap, disk=disk, slices=slices)
+    heap, disk, scheduler = EventHeap(), SimDisk(), CooperativeScheduler()
+    work = CpuTime(heap=heap, disk=disk, scheduler=scheduler)
     assert work.take(1) == 0
-    slices.add(long(3))
-    slices.run(0)
+    scheduler.add(long(3))
+    scheduler.run(0)
     assert work.take(10) == 30 * MIN_BUSY_US
     heap.now_us += 30 * MIN_BUSY_US
-    slices.add(long(1))
-    slices.run(0)
+    scheduler.add(long(1))
+    scheduler.run(0)
     assert work.take(1) == MIN_BUSY_US
-    slices.add(long(1))
-    slices.run(0)
+    scheduler.add(long(1))
+    scheduler.run(0)
     assert work.take(1) == 2 * MIN_BUSY_US, "the work before is not over"
 
 
 def test_bytes_at_the_disk_take_time() -> None:
     disk = SimDisk()
-    work = CpuTime(heap=EventHeap(), disk=disk, slices=None)
+    work = CpuTime(heap=EventHeap(), disk=disk, scheduler=None)
     disk.replace_file("file", bytes(2 * BYTES_PER_US * MIN_BUSY_US))
     assert work.take(1) == 2 * MIN_BUSY_US
     disk.open("file").read(0, BYTES_PER_US * MIN_BUSY_US)
@@ -50,11 +50,11 @@ def test_bytes_at_the_disk_take_time() -> None:
 
 
 def test_little_work_takes_no_time_until_it_adds_up() -> None:
-    slices = Slices()
-    work = CpuTime(heap=EventHeap(), disk=SimDisk(), slices=slices)
+    scheduler = CooperativeScheduler()
+    work = CpuTime(heap=EventHeap(), disk=SimDisk(), scheduler=scheduler)
     taken = []
     for _ in range(4):
-        slices.spent_us += MIN_BUSY_US // 4
+        scheduler.spent_us += MIN_BUSY_US // 4
         taken.append(work.take(1))
     assert taken == [0, 0, 0, MIN_BUSY_US]
 
@@ -75,7 +75,7 @@ def test_a_node_that_computes_for_longer_than_its_session_lasts_is_fenced() -> N
     assert not fenced()
     assert isinstance(machine.process.node, BrokerNode)
     machine.slowness = 1_000
-    machine.process.node.components.slices.spent_us += 5_000
+    machine.process.node.components.scheduler.spent_us += 5_000
     assert world.run_until(fenced, timeout_ms=4_500)
     assert world.run_until(lambda: not fenced(), timeout_ms=4_500)
 
@@ -87,7 +87,7 @@ def test_a_step_that_does_more_than_its_budget_is_a_fault() -> None:
     process = run.world.machines["n2"].process
     assert process is not None
     assert isinstance(process.node, BrokerNode)
-    process.node.components.slices.spent_us += 50_000
+    process.node.components.scheduler.spent_us += 50_000
     with pytest.raises(Violation, match="one step did 50000 µs of cooperative work"):
         run.world.run_for(1_000)
 

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from raftkafka.base.disk import Buffer, DiskFile, Persist
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.read_committed import read_committed
 from raftkafka.storage.cleaner import CleanerSettings
@@ -119,7 +119,7 @@ class CompactWorld:
         self.disk.make_dir("data")
         self.now_ms = 0
         self.high_watermark: int | None = None
-        self.observed: list[Observed] = []
+        self.observed: list[ObservedEvent] = []
         self.restart()
 
     @property

@@ -7,7 +7,7 @@ import random
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
@@ -39,7 +39,7 @@ def replicated(base_offset: int, leader_epoch: int, *values: bytes) -> bytes:
     return build_batch([Record(0, 1000, None, value) for value in values], base_offset=base_offset, leader_epoch=leader_epoch)
 
 
-def execute_effects(manager: LogManager, disk: SimDisk, seen: list[Observed]) -> None:
+def execute_effects(manager: LogManager, disk: SimDisk, seen: list[ObservedEvent]) -> None:
     """Executes the manager's effects immediately, and appends its events to `seen`."""
     while outputs := manager.drain():
         for output in outputs:
@@ -61,7 +61,7 @@ class LogWorld:
         self.config = config
         self.disk = SimDisk()
         self.disk.make_dir("data")
-        self.observed: list[Observed] = []
+        self.observed: list[ObservedEvent] = []
         self.manager = self._new_manager()
         self.log: PartitionLog = self.manager.create(KEY, "events", config, 0)
 

@@ -9,7 +9,7 @@ import pytest
 
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, TopicPartition
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.meta_properties import MetaProperties, write_meta_properties
@@ -49,7 +49,7 @@ class Broker:
         self.disk = disk
         self.log_dirs = list(log_dirs)
         self.keys: dict[str, PartitionKey] = {}
-        self.events: list[Observed] = []
+        self.events: list[ObservedEvent] = []
         self.now_ms = 0
         self.rng = random.Random(0)
         for path in log_dirs:

@@ -12,7 +12,7 @@ import pytest
 
 from raftkafka.base.disk import Persist, write_new_file
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.base.slices import run_through
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage import cleaner
 from raftkafka.storage.cleaner import CleanerSettings
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
@@ -87,7 +87,7 @@ def lose_power(world: CompactWorld) -> None:
 
 
 def shut_down(world: CompactWorld) -> None:
-    run_through(world.manager.closing(5))
+    run_to_completion(world.manager.closing(5))
     world.process_pending()
     world.lose_power(world.disk.operations)
 
@@ -124,7 +124,7 @@ def test_a_power_failure_at_any_disk_operation_of_a_merge_or_of_its_recovery_los
         world.disk.crash(rng)
         world.disk.left = rng.randrange(12)
         with contextlib.suppress(PowerFailure):
-            run_through(loading(world))
+            run_to_completion(loading(world))
         world.lose_power(rng.randrange(1000))
         assert_nothing_is_lost(world)
     assert operation > 30

@@ -11,7 +11,7 @@ import pytest
 from raftkafka.base.disk import FileWrite, Persist
 from raftkafka.base.errors import ApiError, DiskError
 from raftkafka.base.ids import DirectoryId, NodeId, TopicPartition
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.meta_properties import MetaProperties, write_meta_properties
@@ -100,7 +100,7 @@ class World:
             if isinstance(output, Persist):
                 self.disk.persist(output)
                 self.manager.persisted(output.token)
-            elif isinstance(output, Observed):
+            elif isinstance(output, ObservedEvent):
                 self.moved += output.kind == "log-moved"
 
     def append(self) -> None:

@@ -44,7 +44,7 @@ def test_new_coordinator_completes_only_committed_decisions() -> None:
 
 def test_transaction_completes_if_its_markers_are_written_while_the_shard_starts(monkeypatch: pytest.MonkeyPatch) -> None:
     """A shard with many ids starts over several steps, and completes no transaction until it is active."""
-    monkeypatch.setattr("raftkafka.base.slices.BUDGET_US", 1)
+    monkeypatch.setattr("raftkafka.base.scheduler.BUDGET_US", 1)
     world = World()
     producer = world.init()
     world.add(producer, ORDERS)

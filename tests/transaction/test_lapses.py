@@ -16,8 +16,8 @@ def lapse(world: World, duration_ms: int, *, expired: bool = False) -> None:
     world.session.renew()
     world.advance(0)
     world.coordinator.tick(*world.time)
-    while world.slices:
-        world.slices.run(world.now_ms)
+    while world.scheduler:
+        world.scheduler.run(world.now_ms)
 
 
 @pytest.mark.parametrize("expired", [False, True])

@@ -8,7 +8,7 @@ from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, TopicPartition
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from raftkafka.protocol.messages.write_txn_markers import (
     WritableTxnMarkerPartitionResult,
@@ -34,7 +34,7 @@ class World:
         self.log = log or FakeLog()
         self.now_ms = 1_000
         self.leaders: dict[TopicPartition, NodeId] = {ORDERS: NodeId(1), CLICKS: NodeId(2)}
-        self.slices = Slices()
+        self.scheduler = CooperativeScheduler()
         self.session = FakeSession()
         self.sent: list[MarkerBatch] = []
         self.epoch = 1
@@ -46,15 +46,15 @@ class World:
         self.coordinator = TransactionCoordinator(
             log=self.log,
             topics=self,
-            slices=self.slices,
+            scheduler=self.scheduler,
             settings=self._settings,
             cluster_version=lambda: 2,
             allocate_producer_id=lambda done, now_ms: done(next(self._producer_ids)),
             **self.session.arguments(),
         )
         self.coordinator.elected(0, self.epoch, *self.time)
-        while self.slices:
-            self.slices.run(self.now_ms)
+        while self.scheduler:
+            self.scheduler.run(self.now_ms)
             if writes_markers_while_starting:
                 self.write_markers()
 
@@ -86,8 +86,8 @@ class World:
         while self.coordinator.next_deadline_ms() <= end_ms:
             self.now_ms = max(self.now_ms, self.coordinator.next_deadline_ms())
             self.coordinator.tick(*self.time)
-            while self.slices:
-                self.slices.run(self.now_ms)
+            while self.scheduler:
+                self.scheduler.run(self.now_ms)
             self.process_pending()
         self.now_ms = end_ms
 

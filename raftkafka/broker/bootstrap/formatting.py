@@ -15,10 +15,10 @@ from pathlib import Path
 
 import attrs
 
+from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import DirectoryId, NodeId, random_id
-from raftkafka.base.whole_files import write_whole
 from raftkafka.broker.bootstrap.initial_users import INITIAL_USERS_FILE
 from raftkafka.broker.bootstrap.initial_voters import InitialVoters
 from raftkafka.broker.config.broker_config import BrokerConfig
@@ -84,7 +84,7 @@ def format_directories(
         is_metadata_dir = path == config.metadata_log_dir
         _format_directory(config, cluster_id, Path(path), initial if is_metadata_dir else None)
         if is_metadata_dir and users:
-            write_whole(Path(path) / INITIAL_USERS_FILE, encode_batch(users))
+            write_atomically(Path(path) / INITIAL_USERS_FILE, encode_batch(users))
     return fresh
 
 
@@ -97,8 +97,8 @@ def _format_directory(config: BrokerConfig, cluster_id: str, directory: Path, in
         directory.mkdir(parents=True, exist_ok=True)
         if initial is not None:
             (directory / METADATA_DIRECTORY).mkdir(exist_ok=True)
-            write_whole(directory / METADATA_DIRECTORY / INITIAL_VOTERS_FILE, encode_initial_voters(initial.voters))
-        write_whole(directory / META_PROPERTIES_FILE, encode_meta_properties(meta))
+            write_atomically(directory / METADATA_DIRECTORY / INITIAL_VOTERS_FILE, encode_initial_voters(initial.voters))
+        write_atomically(directory / META_PROPERTIES_FILE, encode_meta_properties(meta))
     except OSError as error:
         raise FormatError(f"{directory} cannot be formatted: {error.strerror}. Check log.dirs and its permissions.") from None
 

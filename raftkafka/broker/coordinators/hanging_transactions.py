@@ -25,7 +25,7 @@ import attrs
 
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicPartition
 from raftkafka.base.observed import observed
-from raftkafka.base.slices import Work
+from raftkafka.base.scheduler import CooperativeTask
 from raftkafka.broker.components import Components
 from raftkafka.broker.coordinators.marker_writes import write_markers
 from raftkafka.coordinator.timers import Instant
@@ -104,12 +104,12 @@ class HangingTransactions:
             return
         is_first, self._next_scan_ms = self._next_scan_ms == 0, now_ms + self._interval_ms
         if not is_first:
-            self._components.slices.begin(self._scan(now_ms))
+            self._components.scheduler.begin(self._scan(now_ms))
 
     def next_deadline_ms(self) -> int:
         return self._next_scan_ms
 
-    def _scan(self, now_ms: int) -> Work:
+    def _scan(self, now_ms: int) -> CooperativeTask:
         """Tracks the open transactions, and starts a check if some are late."""
         found: dict[_Open, _Tracked] = {}
         for key, partition in list(self._components.replicas.hosted.items()):

@@ -18,7 +18,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.broker.coordinators.coordinator_log import ReplicaCoordinatorLog
 from raftkafka.broker.coordinators.end_offsets import EndOffsetServices, fetch_end_offsets
 from raftkafka.broker.coordinators.group_configs import EffectiveGroupSettings, share_settings
@@ -52,7 +52,7 @@ class ShareGroups:
         services: ShareServices,
         *,
         peers: InterBrokerClient,
-        scheduler: Slices,
+        scheduler: CooperativeScheduler,
         session_lost: Callable[[int], bool],
         session_expired: Callable[[int], bool],
         emit: Callable[[NodeEffect], None],
@@ -100,7 +100,7 @@ class ShareGroups:
             self._coordinator = ShareCoordinator(
                 log=self.log,
                 partition_count=self._partition_count,
-                slices=self._scheduler,
+                scheduler=self._scheduler,
                 commit_timeout_ms=services.config.share_coordinator_write_timeout_ms,
                 session_lost=self._session_lost,
                 session_expired=self._session_expired,

@@ -26,7 +26,7 @@ import attrs
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.membership.session import ControllerSession, SessionState
 from raftkafka.broker.quorum.control_frames import ControlReply
@@ -113,7 +113,7 @@ class BrokerLifecycle:
         self.state = BrokerState.STARTING
         self.broker_epoch = -1
         self.fenced = self._last_reply_said_fenced = True
-        self.outputs: list[Observed] = []
+        self.outputs: list[ObservedEvent] = []
         self.failure: str | None = None
         """The reason why the process must exit. It is set when no controller accepts the registration in time."""
         self.session = session

@@ -13,7 +13,7 @@ import enum
 from collections.abc import Callable
 
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.broker.components import Components
 from raftkafka.broker.membership.lifecycle import BrokerState
 
@@ -35,7 +35,7 @@ class Step(enum.Enum):
 class Shutdown:
     """Runs the shutdown. After `begin`, the node calls `advance` whenever it processes pending work, and at `next_deadline_ms`."""
 
-    def __init__(self, components: Components, observe: Callable[[Observed], None]) -> None:
+    def __init__(self, components: Components, observe: Callable[[ObservedEvent], None]) -> None:
         self.step = Step.SERVING
         self._components = components
         self._observe = observe
@@ -84,5 +84,5 @@ class Shutdown:
         self._components.replicas.checkpoint_high_watermarks()
         # A process that never got a broker epoch has not modified any log, so the previous process's clean shutdown marker is still valid.
         broker_epoch = lifecycle.broker_epoch if lifecycle is not None else -1
-        self._components.slices.add(logs.closing(broker_epoch if broker_epoch >= 0 else logs.previous_broker_epoch))
+        self._components.scheduler.add(logs.closing(broker_epoch if broker_epoch >= 0 else logs.previous_broker_epoch))
         self._observe(observed("closing-logs", left=len(logs)))

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 
-from raftkafka.base.failures import UNFORESEEN
+from raftkafka.base.failures import UNEXPECTED_FAILURE
 from raftkafka.base.ids import NO_NODE
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 
 COUNTED = frozenset({"isr-refused", "group-assigned", "group-stable", "share-group-assigned", "snapshot-installed"})
 """The event kinds that are counted without looking at their fields."""
@@ -37,11 +37,11 @@ class NodeEvents:
         self.snapshot_ms: int | None = None
         """The time at which this node last wrote a metadata snapshot."""
         self.without_leader_since_ms: int | None = None
-        self.last_cleaning: Observed | None = None
+        self.last_cleaning: ObservedEvent | None = None
         self._clock = clock
         self._election_since_ms: int | None = None
 
-    def note(self, event: Observed) -> None:
+    def note(self, event: ObservedEvent) -> None:
         """Updates the counts for an event. Most kinds of event are only logged, and are ignored here."""
         kind, fields = event.kind, event.fields
         if kind in COUNTED:
@@ -52,7 +52,7 @@ class NodeEvents:
             self._led_by(fields["leader"])
         elif kind == "broker-fenced":
             self.timed_out_brokers += fields["why"] == SESSION_TIMED_OUT
-        elif kind == UNFORESEEN:
+        elif kind == UNEXPECTED_FAILURE:
             self.controller_failures += fields.get("part") in CONTROLLER_COMPONENTS
         elif kind == "offsets-expired":
             self.expired_offsets += fields["tombstones"]

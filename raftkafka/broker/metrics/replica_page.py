@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import NamedTuple
 
-from raftkafka.base.errors import Flaw
+from raftkafka.base.errors import BatchDefect
 from raftkafka.broker.components import Components
 from raftkafka.broker.metrics.text import Chunks, Sample, counter, gauge, gauges
 from raftkafka.replication.partition import Partition
@@ -69,10 +69,10 @@ REPLICA_SUMS: tuple[tuple[str, str, Callable[[ReplicaRow], int]], ...] = (
 )
 
 INVALID_BATCH_METRICS = (
-    (Flaw.CHECKSUM, "invalidmessagecrcrecords", "Batches rejected for an invalid checksum."),
-    (Flaw.NUMBERS, "invalidoffsetorsequencerecords", "Batches rejected for invalid offsets or sequence numbers."),
-    (Flaw.MAGIC, "invalidmagicnumberrecords", "Batches rejected for an unsupported record format version."),
-    (Flaw.NO_KEY, "nokeycompactedtopicrecords", "Records without a key that a compacted topic rejected."),
+    (BatchDefect.CHECKSUM, "invalidmessagecrcrecords", "Batches rejected for an invalid checksum."),
+    (BatchDefect.NUMBERS, "invalidoffsetorsequencerecords", "Batches rejected for invalid offsets or sequence numbers."),
+    (BatchDefect.MAGIC, "invalidmagicnumberrecords", "Batches rejected for an unsupported record format version."),
+    (BatchDefect.NO_KEY, "nokeycompactedtopicrecords", "Records without a key that a compacted topic rejected."),
 )
 
 
@@ -175,6 +175,6 @@ def _traffic(components: Components) -> Chunks:
         ("replicationbytesout", "Bytes that followers have fetched.", meter.replicated_out_bytes),
         ("reassignmentbytesin", "Bytes fetched from leaders for replicas that are being reassigned here.", meter.moved_in_bytes),
         ("reassignmentbytesout", "Bytes fetched by replicas that a reassignment is adding.", meter.moved_out_bytes),
-        *((name, text, meter.rejections[flaw]) for flaw, name, text in INVALID_BATCH_METRICS),
+        *((name, text, meter.rejections[defect]) for defect, name, text in INVALID_BATCH_METRICS),
     ):
         yield from counter(f"{prefix}_{name}", text, [("", value)])

@@ -22,7 +22,7 @@ import attrs
 
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.broker.network.authentication_state import MIN_REAUTH_MS, SaslState
 from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.protocol.api_keys import ApiKey
@@ -78,7 +78,7 @@ class Authenticator:
         rng: random.Random,
         delay_ms: int,
         max_bytes: int,
-        emit: Callable[[Observed], None],
+        emit: Callable[[ObservedEvent], None],
         schedule_flush: Callable[[Connection], None],
         close: Callable[[Connection, str], None],
         mute: Callable[[Connection, int], None],

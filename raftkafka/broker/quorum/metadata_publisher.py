@@ -20,7 +20,7 @@ import attrs
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
-from raftkafka.base.slices import Work
+from raftkafka.base.scheduler import CooperativeTask
 from raftkafka.broker.components import Components
 from raftkafka.broker.config.dynamic import DynamicSettings
 from raftkafka.broker.coordinators.transaction_bridge import TransactionBridge
@@ -53,13 +53,13 @@ class MetadataPublisher:
         self._entries: list[Entry] = []
         self._snapshot: bytes | None = None
         """A snapshot that replaces the whole image. The collected entries follow it."""
-        self._replaying: Work | None = None
+        self._replaying: CooperativeTask | None = None
         self._replayed: tuple[MetadataImage, MetadataDelta | None] | None = None
-        self._writing: Work | None = None
+        self._writing: CooperativeTask | None = None
         self._gained: effects.LeadershipGained | None = None
         self._active = False
         self._publishing = False
-        self._role_tasks: dict[Work, None] = {}
+        self._role_tasks: dict[CooperativeTask, None] = {}
         """The running tasks that apply leader and follower roles."""
         self._applied_late: dict[PartitionKey, None] = {}
         """Partitions that changed while logs were still being created. Their directories are known only afterwards."""
@@ -81,7 +81,7 @@ class MetadataPublisher:
                 self._replayed = None
                 for work in (self._replaying, self._writing):
                     if work is not None:
-                        self._components.slices.cancel(work)
+                        self._components.scheduler.cancel(work)
                 self._replaying = self._writing = None
             case effects.LeadershipGained():
                 self._gained = effect
@@ -142,7 +142,7 @@ class MetadataPublisher:
 
     def _replay(self) -> None:
         """Replays the collected snapshot or entries: at once if they are small, and otherwise as a task."""
-        work: Work
+        work: CooperativeTask
         if self._snapshot is not None:
             size_bytes = len(self._snapshot)
             work = self._replay_snapshot(self._snapshot)
@@ -156,13 +156,13 @@ class MetadataPublisher:
             for _ in work:
                 pass
         else:
-            self._replaying = self._components.slices.add(work)
+            self._replaying = self._components.scheduler.add(work)
 
-    def _replay_snapshot(self, data: bytes) -> Work:
+    def _replay_snapshot(self, data: bytes) -> CooperativeTask:
         image = yield from load_snapshot(data)
         self._replayed, self._replaying = (image, None), None
 
-    def _replay_entries(self, entries: Sequence[Entry]) -> Work:
+    def _replay_entries(self, entries: Sequence[Entry]) -> CooperativeTask:
         image, delta = yield from replay_entries(self._components.services.image, entries)
         self._replayed, self._replaying = (image, delta), None
 
@@ -190,15 +190,15 @@ class MetadataPublisher:
     def _apply_roles(self, keys: Iterable[PartitionKey]) -> None:
         """Starts a task that gives these replicas the roles that they have in the newest image."""
 
-        def work() -> Work:
+        def work() -> CooperativeTask:
             for some in batched(keys, ROLES_PER_STEP):
-                image, now_ms = self._components.services.image, self._components.slices.now_ms
+                image, now_ms = self._components.services.image, self._components.scheduler.now_ms
                 self._components.replicas.apply_metadata(image, attrs.evolve(EMPTY_DELTA, changed_partitions=dict.fromkeys(some)), now_ms)
                 self._check_directories(dict.fromkeys(some))
                 yield US_PER_ROLE * len(some)
             del self._role_tasks[added]
 
-        added = self._components.slices.add(work())
+        added = self._components.scheduler.add(work())
         self._role_tasks[added] = None
 
     def _publish_to_broker(self, image: MetadataImage, delta: MetadataDelta, now_ms: int) -> None:
@@ -251,12 +251,12 @@ class MetadataPublisher:
         image = self._components.services.image
         self._bytes_since_snapshot = 0
         self._snapshot_ms = now_ms
-        self._writing = self._components.slices.add(self._write_snapshot(image))
+        self._writing = self._components.scheduler.add(self._write_snapshot(image))
 
-    def _write_snapshot(self, image: MetadataImage) -> Work:
+    def _write_snapshot(self, image: MetadataImage) -> CooperativeTask:
         data = yield from write_snapshot(image)
         self._writing = None
-        self._components.raft.save_snapshot(image.offset + 1, image.epoch, data, self._components.slices.now_ms)
+        self._components.raft.save_snapshot(image.offset + 1, image.epoch, data, self._components.scheduler.now_ms)
         self._components.emit(observed("metadata-snapshot", end_offset=image.offset + 1))
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterable, Sequence
 
-from raftkafka.base.slices import BIT_US
+from raftkafka.base.scheduler import STEP_US
 from raftkafka.metadata.image import (
     ImageReplay,
     MetadataDelta,
@@ -49,8 +49,8 @@ def write_snapshot(image: MetadataImage) -> Generator[int, None, bytes]:
     encoded: list[bytes] = []
     for record in records_of(image):
         encoded.append(encode(record))
-        if len(encoded) % (BIT_US // 2 // US_PER_RECORD) == 0:
-            yield BIT_US // 2
+        if len(encoded) % (STEP_US // 2 // US_PER_RECORD) == 0:
+            yield STEP_US // 2
     return join_snapshot(image, encoded)
 
 
@@ -59,6 +59,6 @@ def _replay(replay: ImageReplay, records: Iterable[tuple[Record, int]]) -> Gener
     for record, offset in records:
         replay.record(record, offset)
         spent_us += US_PER_ACL_RECORD if isinstance(record, AclRecord) else US_PER_RECORD
-        if spent_us >= BIT_US // 2:
+        if spent_us >= STEP_US // 2:
             yield spent_us
             spent_us = 0

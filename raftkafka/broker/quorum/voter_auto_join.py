@@ -22,7 +22,7 @@ import attrs
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
-from raftkafka.base.observed import Observed, observed
+from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.broker.quorum.control_frames import NODE, ControlReply, Forward, ForwardReply
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.protocol.framing import read_message, write_message
@@ -67,7 +67,9 @@ class VoterAutoJoin:
     `next_deadline_ms`.
     """
 
-    def __init__(self, settings: AutoJoinSettings, raft: RaftDriver, channel: ControllerChannel, emit: Callable[[Observed], None]) -> None:
+    def __init__(
+        self, settings: AutoJoinSettings, raft: RaftDriver, channel: ControllerChannel, emit: Callable[[ObservedEvent], None]
+    ) -> None:
         self._settings = settings
         self._raft = raft
         self._channel = channel

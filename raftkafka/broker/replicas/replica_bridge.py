@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol, assert_never
 
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.components import Components
 from raftkafka.broker.effects import LinkId, NodeEffect
 from raftkafka.broker.quorum.control_frames import ControlReply
@@ -97,7 +97,7 @@ class ReplicaBridge:
                     resigned.resigned(output.key.partition, now_ms=now_ms, wall_ms=wall_ms)
                 else:
                     self._components.services.share.leadership_lost(output.key, now_ms, wall_ms)
-            case Observed():
+            case ObservedEvent():
                 self._emit(output)
             case _:
                 assert_never(output)

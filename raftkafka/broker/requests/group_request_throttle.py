@@ -12,7 +12,7 @@ import importlib
 from collections import deque
 from collections.abc import Callable
 
-from raftkafka.base.slices import ALONE, Slices, Work
+from raftkafka.base.scheduler import LONG_STEP_NEXT, CooperativeScheduler, CooperativeTask
 from raftkafka.broker.network.connection import Connection
 from raftkafka.protocol.api_keys import ApiKey
 
@@ -63,8 +63,8 @@ Begin = Callable[[int], None]
 class GroupRequestThrottle:
     """The queue of delayed group requests on one node."""
 
-    def __init__(self, slices: Slices, *, loading_takes_time: bool) -> None:
-        self._slices = slices
+    def __init__(self, scheduler: CooperativeScheduler, *, loading_takes_time: bool) -> None:
+        self._scheduler = scheduler
         self._unloaded = dict(LAZY_MODULES) if loading_takes_time else {}
         self._waiting: deque[tuple[int, Connection, Begin]] = deque()
         self._since_ms = self._count = 0
@@ -83,22 +83,22 @@ class GroupRequestThrottle:
     def wait(self, api_key: int, connection: Connection, begin: Begin) -> None:
         """Queues a request. It is dropped if its connection closes before it starts."""
         if not self._waiting:
-            self._slices.add(self._process_queue())
+            self._scheduler.add(self._process_queue())
         self._waiting.append((api_key, connection, begin))
 
-    def _process_queue(self) -> Work:
+    def _process_queue(self) -> CooperativeTask:
         while self._waiting:
             api_key, connection, begin = self._waiting[0]
             if api_key in self._unloaded:
                 yield from self._load(api_key)
             if not connection.closed:
-                begin(self._slices.now_ms)
+                begin(self._scheduler.now_ms)
             self._waiting.popleft()
             yield US_PER_REQUEST
 
-    def _load(self, api_key: int) -> Work:
+    def _load(self, api_key: int) -> CooperativeTask:
         for module in self._unloaded[api_key]:
             with contextlib.suppress(Exception):  # the handler hits the same error again, and it is reported there
                 importlib.import_module(f"raftkafka.{module}")
-            yield ALONE
+            yield LONG_STEP_NEXT
         del self._unloaded[api_key]

@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from raftkafka.base.errors import ApiError, DecodeError, PeerError
-from raftkafka.base.slices import Slices
+from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.broker.authorization.api_table import authorize_and_handle
 from raftkafka.broker.handlers import CUSTOM_APIS, SUPPORTED_APIS, handler
 from raftkafka.broker.handlers.api_versions import unsupported_version
@@ -77,9 +77,9 @@ def is_produce_or_fetch(frame: memoryview) -> bool:
 class Router:
     """Dispatches requests to their handlers, and calls `schedule_flush` with each connection that has output to flush."""
 
-    def __init__(self, services: Services, schedule_flush: ScheduleFlush, slices: Slices) -> None:
+    def __init__(self, services: Services, schedule_flush: ScheduleFlush, scheduler: CooperativeScheduler) -> None:
         self.order = RequestOrder()
-        self._group_throttle = GroupRequestThrottle(slices, loading_takes_time=services.request_timer is not None)
+        self._group_throttle = GroupRequestThrottle(scheduler, loading_takes_time=services.request_timer is not None)
         self._services = services
         self._schedule_flush = schedule_flush
 

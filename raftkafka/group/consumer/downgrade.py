@@ -17,7 +17,7 @@ from collections.abc import Generator
 import attrs
 
 from raftkafka.base.errors import ApiError
-from raftkafka.base.slices import ALONE, AT_ONCE_US, Work, for_each, run_through
+from raftkafka.base.scheduler import INLINE_BUDGET_US, LONG_STEP_NEXT, CooperativeTask, for_each, run_to_completion
 from raftkafka.coordinator.records import EncodedRecords
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
@@ -63,7 +63,7 @@ def _common_protocols(group: ConsumerGroup) -> set[str]:
 
 def is_large_downgrade(group: ConsumerGroup) -> bool:
     """Returns whether the conversion is too slow for a single step."""
-    return (US_PER_MEMBER + 3 * US_PER_REMOVAL) * len(group.members) > AT_ONCE_US
+    return (US_PER_MEMBER + 3 * US_PER_REMOVAL) * len(group.members) > INLINE_BUDGET_US
 
 
 def start_downgrade_task(table: GroupTable, group: ConsumerGroup, reason: str) -> None:
@@ -73,12 +73,12 @@ def start_downgrade_task(table: GroupTable, group: ConsumerGroup, reason: str) -
         table.run_task(_downgrade_in_steps(table, group, reason))
 
 
-def _downgrade_in_steps(table: GroupTable, group: ConsumerGroup, reason: str) -> Work:
+def _downgrade_in_steps(table: GroupTable, group: ConsumerGroup, reason: str) -> CooperativeTask:
     try:
         while table.consumers.get(group.group_id) is group and can_downgrade(table, group):
             seen = group.copy()
             successor = yield from _prepare_downgrade(seen, seen, table.topics, table.now())
-            yield ALONE
+            yield LONG_STEP_NEXT
             if group == seen:
                 _write_downgrade(table, group, successor, reason, table.reporting(group.group_id), table.now())
                 yield US_PER_WRITTEN * len(seen.members)
@@ -93,7 +93,7 @@ def convert_to_classic(
     table: GroupTable, group: ConsumerGroup, after: ConsumerGroup, reason: str, committed: Committed, instant: Instant
 ) -> None:
     """Converts the remaining members (`after`) to a classic group, which then rebalances. Raises `ApiError` if the append fails."""
-    _write_downgrade(table, group, run_through(_prepare_downgrade(group, after, table.topics, instant)), reason, committed, instant)
+    _write_downgrade(table, group, run_to_completion(_prepare_downgrade(group, after, table.topics, instant)), reason, committed, instant)
 
 
 @attrs.frozen
@@ -118,7 +118,7 @@ def _prepare_downgrade(
 
     yield from for_each(group.removal(), remove, us_each=US_PER_REMOVAL)
     yield from for_each(sorted(after.members), add, us_each=US_PER_MEMBER)
-    yield ALONE
+    yield LONG_STEP_NEXT
     draft.protocol = draft.select_protocol()
     draft.state_timestamp_ms = instant.wall_ms
     metadata = draft.metadata({member.member_id: member.assignment for member in draft.members.values()})

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from raftkafka.base.slices import Work, for_each
+from raftkafka.base.scheduler import CooperativeTask, for_each
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.consumer_group import ConsumerGroup, ConsumerGroupState
 from raftkafka.group.consumer.leaving import remove_expired_member
@@ -60,7 +60,7 @@ def _schedule(table: GroupTable, key: TimerKey, timeout_ms: int, reason: str, in
     table.timers.schedule(key, instant.now_ms + timeout_ms, partial(remove_expired_member, table, group_id, member_id, reason))
 
 
-def start_timers_after_upgrade(table: GroupTable, group: ConsumerGroup) -> Work:
+def start_timers_after_upgrade(table: GroupTable, group: ConsumerGroup) -> CooperativeTask:
     """Gives every member of a group that was just upgraded a full session timeout."""
 
     def watch(member_id: str) -> None:
@@ -70,7 +70,7 @@ def start_timers_after_upgrade(table: GroupTable, group: ConsumerGroup) -> Work:
     return for_each(sorted(group.members), watch, us_each=US_PER_TIMER)
 
 
-def start_timers_after_load(table: GroupTable, group: ConsumerGroup) -> Work:
+def start_timers_after_load(table: GroupTable, group: ConsumerGroup) -> CooperativeTask:
     """Starts the timers of all members after the group was loaded. Every member gets a full session timeout."""
 
     def watch(member_id: str) -> None:

@@ -13,7 +13,7 @@ from functools import partial
 
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.patterns import compiled_pattern
-from raftkafka.base.slices import AT_ONCE_US
+from raftkafka.base.scheduler import INLINE_BUDGET_US
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.assignors import ASSIGNORS, MemberSubscription
 from raftkafka.group.consumer.changes import RegexChange
@@ -99,7 +99,7 @@ def _targets(group: ConsumerGroup, settings: ConsumerGroupSettings, topics: Topi
 
 def is_large(group: ConsumerGroup, topics: TopicResolver) -> bool:
     """Returns whether the target assignment is too slow to compute in a single step."""
-    return US_PER_TARGET * len(group.members) + sum(map(topics.partition_count, group.topics)) > AT_ONCE_US
+    return US_PER_TARGET * len(group.members) + sum(map(topics.partition_count, group.topics)) > INLINE_BUDGET_US
 
 
 def assign_nothing(draft: ConsumerDraft, instant: Instant) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
 from raftkafka.base.ids import PartitionKey, partition_keys
-from raftkafka.base.slices import Work, for_each
+from raftkafka.base.scheduler import CooperativeTask, for_each
 from raftkafka.coordinator.records import EncodedRecords
 from raftkafka.group.classic_group import ClassicGroup
 from raftkafka.group.classic_group import Member as ClassicMember
@@ -60,7 +60,7 @@ class Upgrade:
         protocols, assignment = self._seen.get(member.member_id, (None, b""))
         return protocols is member.protocols and assignment is member.assignment
 
-    def convert_members(self) -> Work:
+    def convert_members(self) -> CooperativeTask:
         """Converts all members, and repeats this for members that change in the meantime."""
         self.is_running = True
         try:

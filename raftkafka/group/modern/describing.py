@@ -6,7 +6,7 @@ from collections.abc import Callable, Generator, Iterable
 from typing import TypeVar
 
 from raftkafka.base.ids import PartitionKey
-from raftkafka.base.slices import for_each
+from raftkafka.base.scheduler import for_each
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.modern.changes import by_topic
 from raftkafka.group.modern.group import G

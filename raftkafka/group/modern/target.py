@@ -9,7 +9,7 @@ from typing import Any
 import xxhash
 
 from raftkafka.base.errors import ApiError
-from raftkafka.base.slices import Work, run_through
+from raftkafka.base.scheduler import CooperativeTask, run_to_completion
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
@@ -51,7 +51,7 @@ def metadata_hash(wanted: Iterable[str], topics: TopicResolver) -> int:
 
 def assign_now(draft: Draft[G, Any], assigning: Assigning, instant: Instant) -> None:
     """Runs an assignor to completion, and adds its result to the draft as the target assignment of the current group epoch."""
-    draft.put(*_changed(draft.group, run_through(assigning)), TargetEpochChange(draft.group.epoch, instant.wall_ms))
+    draft.put(*_changed(draft.group, run_to_completion(assigning)), TargetEpochChange(draft.group.epoch, instant.wall_ms))
 
 
 def assign_in_background(
@@ -70,7 +70,7 @@ def assign_in_background(
 
 def _assign_in_steps(
     table: GroupTable, group: ModernGroup, assignor: Callable[[], Assigning], report: Callable[[], None], overhead_us: int
-) -> Work:
+) -> CooperativeTask:
     epoch, pacing = group.epoch, group.pacing
     try:
         targets = yield from assignor()

@@ -14,7 +14,7 @@ from functools import partial
 import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.slices import Work, for_each
+from raftkafka.base.scheduler import CooperativeTask, for_each
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import RequestContext
@@ -182,7 +182,7 @@ def _expire(table: GroupTable, group_id: str, member_id: str, instant: Instant) 
     expire_member(table, table.shares, group_id, member_id, remove_member, instant)
 
 
-def start_timers_after_load(table: GroupTable, group: ShareGroup) -> Work:
+def start_timers_after_load(table: GroupTable, group: ShareGroup) -> CooperativeTask:
     """Starts the session timers after the group was loaded. Every member gets a full session timeout."""
 
     def watch(member_id: str) -> None:

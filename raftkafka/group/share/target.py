@@ -11,7 +11,7 @@ from itertools import count
 import attrs
 
 from raftkafka.base.ids import TopicId
-from raftkafka.base.slices import AT_ONCE_US
+from raftkafka.base.scheduler import INLINE_BUDGET_US
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
@@ -57,7 +57,7 @@ def is_large(group: ShareGroup) -> bool:
     initialized yet.
     """
     readable = sum(len(topic.partitions) for topic in group.states.initialized.values())
-    return group.target_epoch > INITIAL_GROUP_EPOCH and US_PER_TARGET * len(group.members) + US_PER_PARTITION * readable > AT_ONCE_US
+    return group.target_epoch > INITIAL_GROUP_EPOCH and US_PER_TARGET * len(group.members) + US_PER_PARTITION * readable > INLINE_BUDGET_US
 
 
 def start_assignment_task(table: GroupTable, group: ShareGroup) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import attrs
 
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.node import BrokerNode
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.invariants import balance
@@ -34,7 +34,7 @@ class BalanceChecker:
         self._controllers: dict[str, _Controller] = {}
         world.trace.listeners.append(self.observed)
 
-    def observed(self, who: str, what: Observed) -> None:
+    def observed(self, who: str, what: ObservedEvent) -> None:
         """Handles an event that a node has logged."""
         if what.kind == BEGAN:
             self._controllers[who] = _Controller()

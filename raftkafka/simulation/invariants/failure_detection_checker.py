@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.metadata.session_timeouts import granted_timeout_ms
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.values import REFUSALS, Fault, FaultKind
@@ -56,7 +56,7 @@ class FailureDetectionChecker:
             fenced_for_ms = (sent_us - since_us) // US_PER_MS
             failure_detection.fenced_leaders_stop(key_of(slot), node_id, fenced_for_ms=fenced_for_ms, session_ms=session_ms)
 
-    def _observed(self, who: str, event: Observed) -> None:
+    def _observed(self, who: str, event: ObservedEvent) -> None:
         if event.kind not in (FENCED, ELECTED, LAPSED):
             return
         world = self._world

@@ -15,7 +15,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.protocol.api_keys import ApiKey
@@ -96,7 +96,7 @@ class DeadClients:
         process = machine.process
         return process is not None and process.is_running and self._lapsed.get(machine.name) is not process
 
-    def _note_lapse(self, who: str, event: Observed) -> None:
+    def _note_lapse(self, who: str, event: ObservedEvent) -> None:
         if event.kind == "session-lost":
             self._lapsed[who] = self._world.machines[who].process
         elif event.kind == "session-regained":

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_partition_reassignments import (
@@ -183,7 +183,7 @@ class Reassigner:
             else:
                 self._late.setdefault(slot, {})[frozenset(replicas)] = None
 
-    def heard(self, who: str, what: Observed) -> None:
+    def heard(self, who: str, what: ObservedEvent) -> None:
         """A controller moves replicas by itself, too: where they are then nobody has asked for."""
         if what.kind == "replica-moving":
             topic, _, partition = str(what.fields["partition"]).rpartition("-")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.base.slices import run_through
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.group.consumer import assignors
 from raftkafka.group.consumer.assignors import ASSIGNORS, MemberSubscription
 from raftkafka.group.modern.values import Partitions
@@ -33,11 +33,11 @@ def group(wishes: Mapping[str, tuple[TopicId, ...]], previous: Mapping[str, Part
 
 
 def assign_uniform(subscriptions: list[MemberSubscription], counts: Mapping[TopicId, int]) -> dict[str, Partitions]:
-    return run_through(assignors.assign_uniform(subscriptions, counts))
+    return run_to_completion(assignors.assign_uniform(subscriptions, counts))
 
 
 def assign_range(subscriptions: list[MemberSubscription], counts: Mapping[TopicId, int]) -> dict[str, Partitions]:
-    return run_through(assignors.assign_range(subscriptions, counts))
+    return run_to_completion(assignors.assign_range(subscriptions, counts))
 
 
 def test_uniform_is_sticky() -> None:
@@ -93,7 +93,7 @@ def test_results_match_apache_kafka() -> None:
                     )
                     for member, given in json.loads(oracle.stdout.readline()).items()
                 }
-                previous = run_through(ASSIGNORS[name](subscriptions, wanted))
+                previous = run_to_completion(ASSIGNORS[name](subscriptions, wanted))
                 assert previous == response, f"seed {seed}: {name} {subscriptions} {wanted}"
                 if rng.random() < 0.5:
                     counts = {topic: count + rng.randrange(3) for topic, count in counts.items()}

@@ -40,7 +40,7 @@ def held(members: list[Classic], *others: Member) -> list[int]:
 def begin_to_join(world: World, member: Member) -> None:
     """Sends the first heartbeat, which starts the upgrade of a large group."""
     assert member.join() == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-    assert world.slices
+    assert world.scheduler
 
 
 def test_large_group_upgrades_and_downgrades_in_short_steps(world: World) -> None:
@@ -75,7 +75,7 @@ def test_members_that_change_during_an_upgrade_are_converted_again(world: World)
     old, new = classic_group(world), Member(world, "N")
     begin_to_join(world, new)
     while len(world.coordinator.table("g").upgrades["g"].group.members) < MEMBERS // 2:
-        world.slices.run(world.now_ms)
+        world.scheduler.run(world.now_ms)
     world.leave(MemberIdentity(member_id=old[0].member_id))
     assert [member.beat() for member in old[1:10]] == [None] * 9, "they wait for the others"
     world.work()

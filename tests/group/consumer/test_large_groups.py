@@ -10,7 +10,7 @@ import pytest
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
-from raftkafka.base.slices import BIT_US
+from raftkafka.base.scheduler import STEP_US
 from raftkafka.coordinator.records import decode_batches
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.group.heartbeat_scheduler import MS_PER_SLOT
@@ -58,7 +58,7 @@ def test_five_hundred_members_become_stable_in_short_steps(topics: tuple[str, ..
                 if member.partitions != before:
                     member.confirm()
     assert described(world).group_state == "Stable"
-    assert world.slices.longest_bit_us <= BIT_US
+    assert world.scheduler.longest_step_us <= STEP_US
     held = [partition for member in members for partition in member.partitions]
     assert len(held) == len(set(held)) == sum(world.topics.counts[topic] for topic in topics)
     sizes = {len(member.partitions) for member in members}
@@ -120,8 +120,8 @@ def test_new_coordinator_recomputes_a_partly_written_target() -> None:
     world.now_ms += 2_000
     members[0].beat()
     group = world.coordinator.table("g").consumers["g"]
-    while world.slices and len(group.targets) < MEMBERS // 2:
-        world.slices.run(world.now_ms)
+    while world.scheduler and len(group.targets) < MEMBERS // 2:
+        world.scheduler.run(world.now_ms)
     assert MEMBERS // 2 <= len(group.targets) < MEMBERS
     assert group.epoch > group.target_epoch
     world.fail_over()

@@ -24,7 +24,7 @@ POLL_SECONDS = 0.25
 COOLDOWN_SECONDS = 10.0
 
 
-async def keep_token_keys(
+async def refresh_jwks(
     keys: TokenKeys, *, url: str, refresh_ms: int, log: ServerLog, retry_backoff_ms: int = 100, retry_backoff_max_ms: int = 10_000
 ) -> None:
     """Runs until it is cancelled. The pause after a failed fetch doubles from `retry_backoff_ms` up to `retry_backoff_max_ms`."""

@@ -38,7 +38,7 @@ IDLE_SECONDS = 180.0
 """So long a connection waits for its next request; who scrapes comes every minute at least."""
 SEND_SECONDS = 30.0
 """Who takes nothing of an answer for so long is let go."""
-GONE = (trio.BrokenResourceError, trio.TooSlowError)
+DISCONNECT_ERRORS = (trio.BrokenResourceError, trio.TooSlowError)
 """What is raised when the other side has gone, or does not take its answer."""
 TEXT = "text/plain; charset=utf-8"
 
@@ -69,7 +69,7 @@ class Request:
 
 
 class Exchange:
-    """One request and its answer. A route answers whole (`answer`), or begins and sends piece by piece (`begin`, `send`)."""
+    """One request and its answer. A route answers whole (`respond`), or begins and sends piece by piece (`begin`, `send`)."""
 
     def __init__(self, stream: trio.SocketStream, connection: h11.Connection, request: Request) -> None:
         self.path = request.path
@@ -80,7 +80,7 @@ class Exchange:
         self._connection = connection
         self._without_body = request.method == "HEAD"
 
-    async def answer(
+    async def respond(
         self, body: str, *, content_type: str = TEXT, status: HTTPStatus = HTTPStatus.OK, headers: Sequence[tuple[str, str]] = ()
     ) -> None:
         """Sends a complete response."""
@@ -92,7 +92,7 @@ class Exchange:
         await self._write(self._head(HTTPStatus.OK, content_type))
 
     async def send(self, piece: str) -> None:
-        """Sends part of the body. Waits while the client does not read; raises one of `GONE` when it has disconnected."""
+        """Sends part of the body. Waits while the client does not read; raises one of `DISCONNECT_ERRORS` when it has disconnected."""
         await self._write(*self._body(piece.encode()))
 
     async def end(self) -> None:
@@ -118,7 +118,7 @@ class Exchange:
 Route = Callable[[Exchange], Awaitable[None]]
 
 
-class HttpDoor:
+class HttpServer:
     """Listens, and gives each request to the route of its path. `/` lists the routes."""
 
     def __init__(
@@ -142,15 +142,15 @@ class HttpDoor:
         await trio.serve_listeners(self._serve, listeners)
 
     async def _listen(self) -> list[trio.SocketListener]:
-        told = False
+        warned = False
         while True:
             try:
                 return await trio.open_tcp_listeners(self._address.port, host=self._address.host or None)
             except OSError as error:
-                if not told:
+                if not warned:
                     reason = f"{error.strerror or error}; the node serves without it, and goes on trying"
                     self._log.warning("http-not-listening", address=str(self._address), reason=reason)
-                told = True
+                warned = True
             await trio.sleep(LISTEN_AGAIN_SECONDS)
 
     async def _serve(self, stream: trio.SocketStream) -> None:
@@ -159,8 +159,8 @@ class HttpDoor:
             return
         self.open_count += 1
         try:
-            await self._converse(stream)
-        except GONE:
+            await self._serve_requests(stream)
+        except DISCONNECT_ERRORS:
             pass
         except Exception as error:
             self._log.error("http-failed", reason=repr(error), traceback=traceback.format_exc())
@@ -168,7 +168,7 @@ class HttpDoor:
             self.open_count -= 1
             stream.socket.close()
 
-    async def _converse(self, stream: trio.SocketStream) -> None:
+    async def _serve_requests(self, stream: trio.SocketStream) -> None:
         received = bytearray()
         while True:
             # Request bodies are never read, so nothing but `received` carries over from one request to the next.
@@ -180,41 +180,41 @@ class HttpDoor:
                 request = read_head(connection, head)
             except BadRequest as error:
                 unread = Request(method="GET", path="", host=None, keeps_open=False)
-                await Exchange(stream, h11.Connection(h11.SERVER), unread).answer(f"{error}\n", status=error.status)
+                await Exchange(stream, h11.Connection(h11.SERVER), unread).respond(f"{error}\n", status=error.status)
                 return
             exchange = Exchange(stream, connection, request)
-            await self._answer(exchange, request)
+            await self._dispatch(exchange, request)
             await exchange.end()
             if connection.our_state is not h11.DONE:
                 return
 
-    async def _answer(self, exchange: Exchange, request: Request) -> None:
+    async def _dispatch(self, exchange: Exchange, request: Request) -> None:
         route = self._routes.get(request.path, self._list_routes if request.path == "/" else None)
         if request.method not in ("GET", "HEAD"):
-            await exchange.answer("Here one can only look: GET and HEAD.\n", status=HTTPStatus.METHOD_NOT_ALLOWED)
+            await exchange.respond("Here one can only look: GET and HEAD.\n", status=HTTPStatus.METHOD_NOT_ALLOWED)
         elif request.host is not None and not _is_own_name(request.host, self._names):
-            await exchange.answer(f"{request.host!r} is not this node. Ask by its address.\n", status=HTTPStatus.MISDIRECTED_REQUEST)
+            await exchange.respond(f"{request.host!r} is not this node. Ask by its address.\n", status=HTTPStatus.MISDIRECTED_REQUEST)
         elif self._password is not None and not is_let_in(request.authorization, self._password):
             challenge = ("WWW-Authenticate", CHALLENGE)
-            await exchange.answer("This node wants a password.\n", status=HTTPStatus.UNAUTHORIZED, headers=[challenge])
+            await exchange.respond("This node wants a password.\n", status=HTTPStatus.UNAUTHORIZED, headers=[challenge])
         elif route is None:
-            await exchange.answer(f"Nothing is at {request.path}. There is: {' '.join(self._routes)}\n", status=HTTPStatus.NOT_FOUND)
+            await exchange.respond(f"Nothing is at {request.path}. There is: {' '.join(self._routes)}\n", status=HTTPStatus.NOT_FOUND)
         else:
-            await self._follow(route, exchange)
+            await self._run_route(route, exchange)
 
-    async def _follow(self, route: Route, exchange: Exchange) -> None:
+    async def _run_route(self, route: Route, exchange: Exchange) -> None:
         try:
             await route(exchange)
-        except GONE:
+        except DISCONNECT_ERRORS:
             raise
         except Exception as error:
             self._log.error("http-failed", path=exchange.path, reason=repr(error), traceback=traceback.format_exc())
             if exchange.begun:
                 raise trio.BrokenResourceError from None  # an answer that ends early must not look whole
-            await exchange.answer("The node could not answer; its log says why.\n", status=HTTPStatus.INTERNAL_SERVER_ERROR)
+            await exchange.respond("The node could not answer; its log says why.\n", status=HTTPStatus.INTERNAL_SERVER_ERROR)
 
     async def _list_routes(self, exchange: Exchange) -> None:
-        await exchange.answer("".join(f"{path}\n" for path in self._routes))
+        await exchange.respond("".join(f"{path}\n" for path in self._routes))
 
 
 async def _next_head(stream: trio.SocketStream, received: bytearray) -> bytes | None:

@@ -20,9 +20,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from raftkafka.client import http_fetch
 from raftkafka.client.http_fetch import FetchError, fetch
 from raftkafka.security.oauth import TokenKeys
-from raftkafka.server import token_keys
+from raftkafka.server import jwks as token_keys
+from raftkafka.server.jwks import COOLDOWN_SECONDS, refresh_jwks
 from raftkafka.server.log import ServerLog
-from raftkafka.server.token_keys import COOLDOWN_SECONDS, keep_token_keys
 
 PUBLIC = json.loads(jwt.algorithms.ECAlgorithm.to_jwk(ec.generate_private_key(ec.SECP256R1()).public_key()))
 HOUR_MS = 3_600_000
@@ -74,7 +74,7 @@ async def fetching(issuer: Issuer, *, refresh_ms: int) -> AsyncIterator[TokenKey
     keys = TokenKeys()
     async with trio.open_nursery() as nursery:
         log = ServerLog(node_id=1)
-        nursery.start_soon(partial(keep_token_keys, keys, url=issuer.url, refresh_ms=refresh_ms, log=log, retry_backoff_max_ms=1))
+        nursery.start_soon(partial(refresh_jwks, keys, url=issuer.url, refresh_ms=refresh_ms, log=log, retry_backoff_max_ms=1))
         yield keys
         nursery.cancel_scope.cancel()
 

@@ -1,6 +1,6 @@
 """Watches the real node at work: what it sends and receives, what it says, and what becomes of its replicas.
 
-`Filmed` stands before the node while somebody looks, and is taken away again: with nobody looking, nothing of this is there.
+`TracedNode` stands before the node while somebody looks, and is taken away again: with nobody looking, nothing of this is there.
 
 Invariants
 - Filming changes nothing: every call reaches the node as it came, and its effects leave in their order.
@@ -18,7 +18,7 @@ from zlib import crc32
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import DecodeError, DiskError
-from raftkafka.base.observed import Observed
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.effects import Flush, LinkId, NodeEffect, SendOnLink
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
@@ -30,11 +30,11 @@ from raftkafka.trace.event_log import EventLog, TraceLine
 from raftkafka.trace.messages import Kind, Message, MessageReader
 from raftkafka.trace.replica_states import ReplicaStates
 
-MOST_IDLE = 50
+MAX_IDLE_MESSAGES = 50
 """In one take, of messages that keep things going and tell nothing new."""
 GROWTH_EVERY = 3
 """A busy node tells only in one of so many takes how its logs have grown; whatever else becomes of a replica it tells at once."""
-MOST_PARTITIONS = 60
+MAX_PARTITIONS = 60
 LARGE_BYTES = 256 << 10
 """What is sent at once and larger than this is not read: it holds records, and many."""
 _KEY_BYTES = 512
@@ -44,7 +44,7 @@ NODE_LINKS = "control/"
 """Links on which nodes speak their own protocol; on the others it is Kafka's."""
 
 
-class Camera:
+class TraceRecorder:
     """What one who looks is told next."""
 
     def __init__(self, node: BrokerNode, *, without: Container[str] = ()) -> None:
@@ -54,12 +54,12 @@ class Camera:
         self._node = node
         self._without = without
         self._controller_listener = node.config.controller_listener_name
-        self._states = ReplicaStates(self, max_partitions=MOST_PARTITIONS)
+        self._states = ReplicaStates(self, max_partitions=MAX_PARTITIONS)
         self.spent_s = 0.0
         """On filming, since the last take."""
-        self._taken_at = time.perf_counter()
+        self._drained_at = time.perf_counter()
         self._sampling = Sampling()
-        self._take_number = 0
+        self._update_number = 0
         self._reader = MessageReader(self._states.topic_name)
         self._event_log = EventLog(self, self._line)
         self._clients: dict[int, str] = {}
@@ -102,16 +102,16 @@ class Camera:
             if not between_nodes and self._sampling.has(key):
                 self._reader.expect_response(number, frame)
         elif between_nodes or self._sampling.has(key):
-            self._tell(peer, self.me, 0, self._reader.message(number, peer, frame))
+            self._add_message(peer, self.me, 0, self._reader.message(number, peer, frame))
         else:
             self._left_out += 1
 
-    def answered(self, connection: Connection) -> None:
+    def responded(self, connection: Connection) -> None:
         """What is about to leave on a connection."""
         peer = self._clients.get(id(connection))
         if peer is not None and self._reader.awaits_responses(id(connection)):
             for frame in self._frames(connection.out):
-                self._tell_sent(id(connection), peer, frame, key_of(frame) if _is_node(peer) else 0)
+                self._add_sent_message(id(connection), peer, frame, key_of(frame) if _is_node(peer) else 0)
 
     def closed(self, connection: Connection) -> None:
         self._reader.forget(id(connection))
@@ -123,34 +123,34 @@ class Camera:
         for frame in self._frames(buffers):
             key = key_of(frame)
             if between_nodes or self._sampling.has(key):
-                self._tell_sent(hash(link_id), peer, frame, key)
+                self._add_sent_message(hash(link_id), peer, frame, key)
             else:
                 self._left_out += 1
 
     def received_on_link(self, link_id: LinkId, frame: memoryview) -> None:
         self._arrived.append([self.now_us, _node_at(link_id), key_of(frame)])
 
-    def observed(self, event: Observed) -> None:
+    def observed(self, event: ObservedEvent) -> None:
         self._event_log.observed(self.me, event)
 
-    def take(self) -> dict[str, Any]:
+    def drain(self) -> dict[str, Any]:
         """Everything since the last take."""
         if self.failure is not None:
             raise self.failure
         now_us = self.now_us
         replicas = []
-        with_growth = not self._sampling.is_partial or self._take_number % GROWTH_EVERY == 0
-        self._take_number += 1
+        with_growth = not self._sampling.is_partial or self._update_number % GROWTH_EVERY == 0
+        self._update_number += 1
         began = time.perf_counter()
-        self._sampling.next_take(self.spent_s / max(0.001, began - self._taken_at))
-        self.spent_s, self._taken_at = 0.0, began
+        self._sampling.end_interval(self.spent_s / max(0.001, began - self._drained_at))
+        self.spent_s, self._drained_at = 0.0, began
         for change in self._states.changes(self.me, self._node, with_growth=with_growth):
             self._event_log.changed(change)
             state = change.after
             ends = [state.log_start_offset, state.log_end_offset, state.high_watermark]
             row = [state.role, state.leader_epoch, *ends, state.isr, state.proposed_isr, state.epochs]
             replicas.append([now_us, change.subject, *row])
-        taken = {
+        update = {
             "node": self.me,
             "now": now_us,
             "messages": self._messages + self._idle,
@@ -160,7 +160,7 @@ class Camera:
             "leftOut": self._left_out,
         }
         self._messages, self._idle, self._arrived, self._events, self._left_out = [], [], [], [], 0
-        return taken
+        return update
 
     # Within.
 
@@ -179,13 +179,13 @@ class Camera:
             return ()
         return frames_of(b"".join(buffers))
 
-    def _tell_sent(self, number: int, peer: str, frame: bytes, key: int) -> None:
-        self._tell(self.me, peer, key, self._reader.message(number, self.me, frame))
+    def _add_sent_message(self, number: int, peer: str, frame: bytes, key: int) -> None:
+        self._add_message(self.me, peer, key, self._reader.message(number, self.me, frame))
 
-    def _tell(self, source: str, target: str, key: int, message: Message | None) -> None:
+    def _add_message(self, source: str, target: str, key: int, message: Message | None) -> None:
         if message is None:
             return
-        if message.idle and len(self._idle) >= MOST_IDLE and message.kind not in (Kind.RAFT, Kind.CONTROL):
+        if message.idle and len(self._idle) >= MAX_IDLE_MESSAGES and message.kind not in (Kind.RAFT, Kind.CONTROL):
             self._left_out += 1
             return
         rows = self._idle if message.idle else self._messages
@@ -216,23 +216,23 @@ def _client(frame: memoryview) -> str:
     return f"client {name}" if not name or _NODE_NAME.fullmatch(name) else name
 
 
-class Filmed:
+class TracedNode:
     """The node, with cameras before it."""
 
     def __init__(self, node: NodePort) -> None:
         self.node = node
-        self.cameras: list[Camera] = []
+        self.recorders: list[TraceRecorder] = []
 
-    def _film(self, look: Callable[[Camera], None]) -> None:
+    def _record(self, action: Callable[[TraceRecorder], None]) -> None:
         """A camera that fails films no more; the node is none the worse for it."""
-        for camera in list(self.cameras):
+        for recorder in list(self.recorders):
             began = time.perf_counter()
             try:
-                look(camera)
-                camera.spent_s += time.perf_counter() - began
+                action(recorder)
+                recorder.spent_s += time.perf_counter() - began
             except Exception as error:
-                camera.failure = error
-                self.cameras.remove(camera)
+                recorder.failure = error
+                self.recorders.remove(recorder)
 
     @property
     def wall_offset_ms(self) -> int:
@@ -253,18 +253,18 @@ class Filmed:
         self.node.connection_opened(conn)
 
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
-        self._film(lambda camera: camera.received(conn, frame))
+        self._record(lambda recorder: recorder.received(conn, frame))
         self.node.frame_received(conn, frame, now_ms)
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
-        self._film(lambda camera: camera.closed(conn))
+        self._record(lambda recorder: recorder.closed(conn))
         self.node.connection_closed(conn, now_ms)
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
         self.node.link_opened(link_id, now_ms)
 
     def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
-        self._film(lambda camera: camera.received_on_link(link_id, frame))
+        self._record(lambda recorder: recorder.received_on_link(link_id, frame))
         self.node.link_frame(link_id, frame, now_ms)
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
@@ -284,19 +284,19 @@ class Filmed:
 
     def process_pending(self, now_ms: int) -> Sequence[NodeEffect]:
         effects = self.node.process_pending(now_ms)
-        self._film(lambda camera: _show(effects, camera))
+        self._record(lambda recorder: _record_effects(effects, recorder))
         return effects
 
     def begin_shutdown(self, now_ms: int) -> None:
         self.node.begin_shutdown(now_ms)
 
 
-def _show(effects: Sequence[NodeEffect], camera: Camera) -> None:
+def _record_effects(effects: Sequence[NodeEffect], recorder: TraceRecorder) -> None:
     for effect in effects:
         match effect:
             case Flush():
-                camera.answered(effect.connection)
+                recorder.responded(effect.connection)
             case SendOnLink():
-                camera.sent_on_link(effect.link_id, effect.buffers)
-            case Observed():
-                camera.observed(effect)
+                recorder.sent_on_link(effect.link_id, effect.buffers)
+            case ObservedEvent():
+                recorder.observed(effect)

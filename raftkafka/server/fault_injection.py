@@ -2,7 +2,7 @@
 
     Order(api_key=0, client_id="billing", times=3, error=ErrorCode.NOT_LEADER_OR_FOLLOWER, tally="/tmp/.../order-1")
 
-`Obedient` stands before the node and carries orders out; everything else reaches the node as it came. Only a process that was started on a
+`FaultInjectingNode` stands before the node and carries orders out; everything else reaches the node as it came. Only a process that was started on a
 leash (`server.leash`) has one: any other node pays nothing for this, and nobody can give it an order.
 
 Invariants
@@ -39,7 +39,7 @@ LOST = "the answer is lost on purpose"
 
 
 @attrs.frozen(kw_only=True)
-class Order:
+class FaultRule:
     """What is to become of the next requests that fit."""
 
     api_key: int
@@ -58,11 +58,11 @@ class Order:
     tally: str
     """A file that all nodes have in common, with a byte for each request that fitted."""
 
-    def fits(self, header: RequestHeader) -> bool:
+    def matches(self, header: RequestHeader) -> bool:
         """Whether it speaks of such a request."""
         return header.api_key == self.api_key and self.client_id in (None, header.client_id)
 
-    def claims(self) -> bool:
+    def count_match(self) -> bool:
         """Whether the request that has come now is one of its `times`, whichever node the others have come to."""
         descriptor = os.open(self.tally, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
@@ -74,64 +74,64 @@ class Order:
 
 
 @attrs.define(kw_only=True, eq=False)
-class _Held:
+class _HeldResponse:
     """An answer that does not leave yet: the slot that holds it back, its own, and what is to become of it."""
 
     connection: Connection
     gate: ResponseSlot
-    answer: ResponseSlot
+    response: ResponseSlot
     late_ms: int
     lost: bool
-    instead: bytes | None
+    replacement: bytes | None
     due_ms: int | None = None
     """Known when the node has answered."""
 
 
-class Obedient:
-    """The node, with orders before it. `orders` are by their numbers."""
+class FaultInjectingNode:
+    """The node, with orders before it. `rules` are by their numbers."""
 
     def __init__(self, node: NodePort) -> None:
         self.node = node
-        self.orders: dict[int, Order] = {}
-        self._held: list[_Held] = []
+        self.rules: dict[int, FaultRule] = {}
+        self._held: list[_HeldResponse] = []
         self._effects: list[NodeEffect] = []
 
     # What concerns answers.
 
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
-        fitting = self._fitting(conn, frame) if self.orders else []
-        if not fitting:
+        matching = self._matching_rules(conn, frame) if self.rules else []
+        if not matching:
             self.node.frame_received(conn, frame, now_ms)
             return
         header, offset = read_request_header(frame)
         request = read_request_body(header, frame, offset)
-        if header.api_key == FETCH_KEY and request.session_id and any(order.error is not None for order in fitting):
+        if header.api_key == FETCH_KEY and request.session_id and any(rule.error is not None for rule in matching):
             from raftkafka.protocol.messages import fetch
 
-            gone = fetch.FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
-            conn.reserve(api_key=FETCH_KEY, now_ms=now_ms, changes=False).complete([encode_response(header, gone)])
+            session_not_found = fetch.FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
+            conn.reserve(api_key=FETCH_KEY, now_ms=now_ms, changes=False).complete([encode_response(header, session_not_found)])
             self._effects.append(Flush(conn))
             return
-        orders = [order for order in fitting if order.claims()]
-        if not orders:
+        rules = [rule for rule in matching if rule.count_match()]
+        if not rules:
             self.node.frame_received(conn, frame, now_ms)
             return
-        error = next((order.error for order in orders if order.error is not None), None)
-        lost = any(order.lost for order in orders)
-        instead = refusal(header, request, error) if error is not None else None
+        error = next((rule.error for rule in rules if rule.error is not None), None)
+        lost = any(rule.lost for rule in rules)
+        replacement = error_response_frame(header, request, error) if error is not None else None
         gate = conn.reserve(api_key=header.api_key, now_ms=now_ms, changes=False)
-        if all(order.carried_out or (order.error is None and not order.lost) for order in orders):
+        if all(rule.carried_out or (rule.error is None and not rule.lost) for rule in rules):
             self.node.frame_received(conn, frame, now_ms)
         elif header.api_key != PRODUCE_KEY or request.acks != 0:
             conn.reserve(api_key=header.api_key, now_ms=now_ms, changes=False).complete([])
-        answer = conn.slots[-1]
-        if answer is gate:  # the client wants no answer; of an error it is told by the end of its connection, as by any node
+        response = conn.slots[-1]
+        if response is gate:  # the client wants no answer; of an error it is told by the end of its connection, as by any node
             _open(gate)
             if lost or error is not None:
                 self._effects.append(CloseConnection(conn, LOST))
             return
-        late_ms = sum(order.late_ms for order in orders)
-        self._held.append(_Held(connection=conn, gate=gate, answer=answer, late_ms=late_ms, lost=lost, instead=instead))
+        late_ms = sum(rule.late_ms for rule in rules)
+        self._held.append(_HeldResponse(connection=conn, gate=gate, response=response, late_ms=late_ms, lost=lost, replacement=replacement))
 
     def process_pending(self, now_ms: int) -> Sequence[NodeEffect]:
         effects = self.node.process_pending(now_ms)
@@ -142,15 +142,15 @@ class Obedient:
         for held in self._held:
             if held.connection.closed:
                 continue
-            if held.due_ms is None and held.answer.buffers is not None:
+            if held.due_ms is None and held.response.buffers is not None:
                 held.due_ms = now_ms + held.late_ms
             if held.due_ms is None or held.due_ms > now_ms:
                 waiting.append(held)
             elif held.lost:
                 own.append(CloseConnection(held.connection, LOST))
             else:
-                if held.instead is not None:
-                    held.answer.buffers = [held.instead]
+                if held.replacement is not None:
+                    held.response.buffers = [held.replacement]
                 _open(held.gate)
                 own.append(Flush(held.connection))
         self._held = waiting
@@ -159,7 +159,7 @@ class Obedient:
     def next_deadline_ms(self) -> int:
         return min([self.node.next_deadline_ms(), *(held.due_ms for held in self._held if held.due_ms is not None)])
 
-    def _fitting(self, conn: Connection, frame: memoryview) -> list[Order]:
+    def _matching_rules(self, conn: Connection, frame: memoryview) -> list[FaultRule]:
         """The orders for such a request. What cannot be read is for the node to refuse."""
         if conn.node_id >= 0:
             return []
@@ -171,7 +171,7 @@ class Obedient:
             return []
         if header.api_key in SASL_KEYS and header.client_id == NODE_CLIENT_ID:
             return []
-        return [order for order in self.orders.values() if order.fits(header)]
+        return [rule for rule in self.rules.values() if rule.matches(header)]
 
     # Everything else is the node's.
 
@@ -202,8 +202,8 @@ class Obedient:
     def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
         self.node.link_frame(link_id, frame, now_ms)
 
-    def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
-        self.node.link_closed(link_id, refused=refused, now_ms=now_ms)
+    def link_closed(self, link_id: LinkId, *, response_body: bool, now_ms: int) -> None:
+        self.node.link_closed(link_id, response_body=response_body, now_ms=now_ms)
 
     def persisted(self, token: int, now_ms: int) -> None:
         self.node.persisted(token, now_ms)
@@ -225,17 +225,17 @@ def _open(gate: ResponseSlot) -> None:
         gate.connection.completed.remove(gate)
 
 
-def refusal(header: RequestHeader, request: Any, code: ErrorCode) -> bytes:
+def error_response_frame(header: RequestHeader, request: Any, code: ErrorCode) -> bytes:
     """The answer that refuses a whole request with this code, as its API says it."""
     if header.api_key == PRODUCE_KEY:
-        return encode_response(header, _produce_refusal(request, code))
+        return encode_response(header, _produce_error(request, code))
     if header.api_key == FETCH_KEY:
-        return encode_response(header, _fetch_refusal(request, code))
-    refused = handler(header.api_key).error_response(request, ApiError(code, "refused on purpose"), header.api_version)
-    return encode_response(header, refused)
+        return encode_response(header, _fetch_error(request, code))
+    response_body = handler(header.api_key).error_response(request, ApiError(code, "refused on purpose"), header.api_version)
+    return encode_response(header, response_body)
 
 
-def _produce_refusal(request: produce.ProduceRequest, code: ErrorCode) -> produce.ProduceResponse:
+def _produce_error(request: produce.ProduceRequest, code: ErrorCode) -> produce.ProduceResponse:
     from raftkafka.protocol.messages import produce
 
     return produce.ProduceResponse(
@@ -252,7 +252,7 @@ def _produce_refusal(request: produce.ProduceRequest, code: ErrorCode) -> produc
     )
 
 
-def _fetch_refusal(request: fetch.FetchRequest, code: ErrorCode) -> fetch.FetchResponse:
+def _fetch_error(request: fetch.FetchRequest, code: ErrorCode) -> fetch.FetchResponse:
     from raftkafka.protocol.messages import fetch
 
     topics = [

@@ -17,14 +17,14 @@ from typing import BinaryIO
 from raftkafka.operating_system import sync_file
 
 
-def write_whole(path: Path, content: str | bytes) -> None:
+def write_atomically(path: Path, content: str | bytes) -> None:
     """Replaces the file, or creates it; text becomes UTF-8."""
-    with new_content(path) as file:
+    with atomic_writer(path) as file:
         file.write(content.encode() if isinstance(content, str) else content)
 
 
 @contextlib.contextmanager
-def new_content(path: Path) -> Iterator[BinaryIO]:
+def atomic_writer(path: Path) -> Iterator[BinaryIO]:
     """A file to write the new content to; it takes the place of the old one when the block ends without an error."""
     if path.exists() and not path.is_file():
         with path.open("wb") as file:

@@ -15,7 +15,7 @@ from raftkafka.base.disk import Persist
 Effect = TypeVar("Effect")
 
 
-class Lane(Generic[Effect]):
+class OrderedEffectQueue(Generic[Effect]):
     """Callers `push` effects in order and `take` those that may run now. Once a `Persist` is taken, the queue is blocked until `persisted`
     is called with its token.
     """

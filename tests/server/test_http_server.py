@@ -12,14 +12,14 @@ import pytest
 import trio
 
 from raftkafka.broker.config.listeners import HostPort
-from raftkafka.server import http_door
-from raftkafka.server.http_door import Exchange, HttpDoor, Route
+from raftkafka.server import http_server as http_door
+from raftkafka.server.http_server import Exchange, HttpServer, Route
 
 from .harness import RecordingLog, eventually
 
 
 async def hello(exchange: Exchange) -> None:
-    await exchange.answer("hello\n")
+    await exchange.respond("hello\n")
 
 
 async def in_pieces(exchange: Exchange) -> None:
@@ -42,16 +42,16 @@ ROUTES: Mapping[str, Route] = {"/hello": hello, "/pieces": in_pieces, "/broken":
 
 
 @contextlib.asynccontextmanager
-async def opened(routes: Mapping[str, Route] = ROUTES, *, port: int = 0) -> AsyncIterator[tuple[HttpDoor, RecordingLog]]:
+async def opened(routes: Mapping[str, Route] = ROUTES, *, port: int = 0) -> AsyncIterator[tuple[HttpServer, RecordingLog]]:
     log = RecordingLog()
-    door = HttpDoor(address=HostPort("127.0.0.1", port), routes=routes, log=log, names=["kafka-1.example"])
+    door = HttpServer(address=HostPort("127.0.0.1", port), routes=routes, log=log, names=["kafka-1.example"])
     async with trio.open_nursery() as nursery:
         nursery.start_soon(door.run)
         yield door, log
         nursery.cancel_scope.cancel()
 
 
-async def ask(door: HttpDoor, *requests: str) -> str:
+async def ask(door: HttpServer, *requests: str) -> str:
     """What comes back on one connection for these requests, until the door closes it."""
     await eventually(lambda: door.port)
     stream = await trio.open_tcp_stream("127.0.0.1", door.port)

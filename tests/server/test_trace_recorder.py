@@ -10,8 +10,8 @@ from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
 from raftkafka.protocol.framing import encode_request, start_request
 from raftkafka.protocol.messages.metadata import MetadataRequest
-from raftkafka.server.camera import GROWTH_EVERY, Camera, Filmed, key_of
-from raftkafka.server.sampling import MOST
+from raftkafka.server.sampling import MAX_SAMPLED_REQUESTS
+from raftkafka.server.trace_recorder import GROWTH_EVERY, TracedNode, TraceRecorder, key_of
 from tests.broker.one_node import OneNode
 from tests.broker.records import produce_values
 
@@ -20,12 +20,12 @@ def request(number: int) -> memoryview:
     return memoryview(bytearray(encode_request(3, 12, number, "a client", MetadataRequest(topics=None))[4:]))
 
 
-def filmed() -> tuple[OneNode, Filmed, Camera]:
+def traced() -> tuple[OneNode, TracedNode, TraceRecorder]:
     one = OneNode()
-    node = Filmed(one.node)
-    camera = Camera(one.node)
-    node.cameras.append(camera)
-    return one, node, camera
+    node = TracedNode(one.node)
+    recorder = TraceRecorder(one.node)
+    node.recorders.append(recorder)
+    return one, node, recorder
 
 
 def connection() -> Connection:
@@ -33,94 +33,94 @@ def connection() -> Connection:
 
 
 def test_a_question_and_its_answer_are_told() -> None:
-    one, node, camera = filmed()
+    one, node, recorder = traced()
     client = connection()
     node.connection_opened(client)
     node.frame_received(client, request(1), one.now_ms)
     node.process_pending(one.now_ms)
-    told = [(row[1], row[2], row[4], row[5], row[7]) for row in camera.take()["messages"] if row[7] == "Metadata"]
+    told = [(row[1], row[2], row[4], row[5], row[7]) for row in recorder.drain()["messages"] if row[7] == "Metadata"]
     assert told == [("a client", "n1", "client", False, "Metadata"), ("n1", "a client", "client", True, "Metadata")]
     assert client.out, "the answer is there for the shell"
 
 
 def test_who_looks_on_is_not_told_of() -> None:
-    one, node, _ = filmed()
-    camera = Camera(one.node, without={"a client"})
-    node.cameras.append(camera)
+    one, node, _ = traced()
+    recorder = TraceRecorder(one.node, without={"a client"})
+    node.recorders.append(recorder)
     node.frame_received(connection(), request(1), one.now_ms)
     node.process_pending(one.now_ms)
-    assert [row for row in camera.take()["messages"] if row[7] == "Metadata"] == []
+    assert [row for row in recorder.drain()["messages"] if row[7] == "Metadata"] == []
 
 
 def test_what_was_taken_is_not_told_again_and_replicas_only_when_they_change() -> None:
-    _, _, camera = filmed()
-    assert next(row[1] for row in camera.take()["replicas"]) == "quorum"
-    again = camera.take()
+    _, _, recorder = traced()
+    assert next(row[1] for row in recorder.drain()["replicas"]) == "quorum"
+    again = recorder.drain()
     assert (again["messages"], again["replicas"]) == ([], [])
 
 
 def test_of_very_many_messages_the_first_are_told_and_the_others_counted() -> None:
-    one, node, camera = filmed()
+    one, node, recorder = traced()
     client = connection()
-    for number in range(MOST + 50):
+    for number in range(MAX_SAMPLED_REQUESTS + 50):
         node.frame_received(client, request(number), one.now_ms)
-    take: dict[str, Any] = camera.take()
-    assert len(take["messages"]) == MOST
-    assert take["leftOut"] == 50
+    drain: dict[str, Any] = recorder.drain()
+    assert len(drain["messages"]) == MAX_SAMPLED_REQUESTS
+    assert drain["leftOut"] == 50
 
 
 def test_the_answer_to_another_node_is_told_where_it_is_made_and_its_request_where_that_was() -> None:
-    one, node, camera = filmed()
+    one, node, recorder = traced()
     other = Connection(listener="PLAINTEXT", peer="127.0.0.1:5000")
     other.node_id = NodeId(2)
     node.connection_opened(other)
     node.frame_received(other, request(1), one.now_ms)
     node.process_pending(one.now_ms)
-    take = camera.take()
-    assert [row[1] for row in take["arrived"]] == ["n2"]
-    assert [(row[1], row[2], row[5], row[7]) for row in take["messages"] if row[7] == "Metadata"] == [("n1", "n2", True, "Metadata")]
+    drain = recorder.drain()
+    assert [row[1] for row in drain["arrived"]] == ["n2"]
+    assert [(row[1], row[2], row[5], row[7]) for row in drain["messages"] if row[7] == "Metadata"] == [("n1", "n2", True, "Metadata")]
 
 
 def test_a_node_that_authenticates_first_is_shown_by_its_id() -> None:
-    _, _, camera = filmed()
+    _, _, recorder = traced()
     other = Connection(listener="PLAINTEXT", peer="127.0.0.1:5000")
-    camera.received(other, memoryview(start_request(17, 1, 1, NODE_CLIENT_ID))[4:])
+    recorder.received(other, memoryview(start_request(17, 1, 1, NODE_CLIENT_ID))[4:])
     other.node_id = NodeId(2)
-    camera.received(other, request(1))
-    take = camera.take()
-    assert [row[1] for row in take["arrived"]] == ["n2"]
-    assert take["messages"] == []
+    recorder.received(other, request(1))
+    drain = recorder.drain()
+    assert [row[1] for row in drain["arrived"]] == ["n2"]
+    assert drain["messages"] == []
 
 
 def test_a_busy_node_tells_now_and_then_how_its_logs_grow_and_at_once_what_else_becomes_of_them() -> None:
-    one, _, camera = filmed()
+    one, _, recorder = traced()
     one.create_topic("orders")
 
     def told_after(values: Sequence[bytes]) -> list[int]:
         """In which takes the replica is told, of those after a record each."""
         found = []
         for number, value in enumerate(values):
-            camera.spent_s = 1.0
+            recorder.spent_s = 1.0
             produce_values(one, "orders", value)
-            if any(row[1] == "orders-0" for row in camera.take()["replicas"]):
+            if any(row[1] == "orders-0" for row in recorder.drain()["replicas"]):
                 found.append(number)
         return found
 
-    camera.take()
+    recorder.drain()
     told = told_after([b"x"] * (2 * GROWTH_EVERY + 1))
     assert len(told) == 3, told
     assert told[2] - told[1] == GROWTH_EVERY
 
 
 def test_a_camera_that_fails_is_taken_away_and_the_node_goes_on() -> None:
-    one, node, camera = filmed()
-    camera._reader = None  # type: ignore[assignment]
+    one, node, recorder = traced()
+    recorder._reader = None  # type: ignore[assignment]
     client = connection()
     node.frame_received(client, request(1), one.now_ms)
     node.process_pending(one.now_ms)
     assert client.out
-    assert node.cameras == []
-    assert isinstance(camera.failure, AttributeError)
+    assert node.recorders == []
+    assert isinstance(recorder.failure, AttributeError)
 
 
 def test_equal_frames_have_equal_keys_at_both_ends() -> None:

@@ -11,8 +11,8 @@ A work is a generator that does a small bit, yields about how many microseconds 
     slices.add(load(log))
 
 Invariants
-- One run ends when `BUDGET_US` are used up, whoever used them: there is one `Slices` for the whole node. A bit should stay below
-  `BIT_US`; then no run takes longer than 5 ms.
+- One run ends when `BUDGET_US` are used up, whoever used them: there is one `CooperativeScheduler` for the whole node. A bit should stay below
+  `STEP_US`; then no run takes longer than 5 ms.
 - The time is an estimate, made from bytes read, records replayed or files opened, and never from a clock: a run repeats exactly.
 - Works take turns, bit by bit, in the order in which they were added, so that a long one holds up no short one. What must come one after
   the other is one work.
@@ -30,38 +30,38 @@ from typing import TypeVar
 from raftkafka.base.never import NEVER_MS
 
 BUDGET_US = 4_000
-BIT_US = 1_000
-AT_ONCE_US = 2_000
+STEP_US = 1_000
+INLINE_BUDGET_US = 2_000
 """So much may be done in the step that brings a work: who asks for little finds it done."""
-ALONE = -1
+LONG_STEP_NEXT = -1
 """What a work yields before a bit of some milliseconds that cannot be cut, such as a large answer: it gets most of a run for itself."""
 
-Work = Iterator[int]
+CooperativeTask = Iterator[int]
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
 
-def run_through(work: Generator[int, None, Result]) -> Result:
+def run_to_completion(task: Generator[int, None, Result]) -> Result:
     """Does all of a work at once, for whoever serves nobody meanwhile; returns what it returns."""
     while True:
         try:
-            next(work)
+            next(task)
         except StopIteration as end:
             result: Result = end.value
             return result
 
 
-def for_each(items: Iterable[Item], do: Callable[[Item], None], *, us_each: int) -> Work:
+def for_each(items: Iterable[Item], do: Callable[[Item], None], *, us_each: int) -> CooperativeTask:
     """Does the same to many, as many in one bit of work as half a bit allows. It takes about `us_each` for one."""
     rest = iter(items)
-    while some := list(islice(rest, max(1, BIT_US // 2 // us_each))):
-        for item in some:
+    while chunk := list(islice(rest, max(1, STEP_US // 2 // us_each))):
+        for item in chunk:
             do(item)
-        yield us_each * len(some)
+        yield us_each * len(chunk)
 
 
-class Slices:
+class CooperativeScheduler:
     """The works of one node that are under way."""
 
     def __init__(self) -> None:
@@ -69,63 +69,63 @@ class Slices:
         """When the run under way began, for works that need the time."""
         self.spent_us = 0
         """What all runs have taken so far, by the estimates: who simulates a node lets so much time pass for it."""
-        self.longest_bit_us = 0
-        """The longest bit so far; a test holds it below `BIT_US`."""
-        self._works: dict[Work, None] = {}
-        self._alone: Work | None = None
+        self.longest_step_us = 0
+        """The longest bit so far; a test holds it below `STEP_US`."""
+        self._tasks: dict[CooperativeTask, None] = {}
+        self._long_step_task: CooperativeTask | None = None
 
     def __len__(self) -> int:
-        return len(self._works)
+        return len(self._tasks)
 
-    def __contains__(self, work: Work) -> bool:
+    def __contains__(self, task: CooperativeTask) -> bool:
         """Whether it was added and has neither ended nor been cancelled."""
-        return work in self._works
+        return task in self._tasks
 
-    def add(self, work: Work) -> Work:
+    def add(self, task: CooperativeTask) -> CooperativeTask:
         """Begins a work, with the next run; returns it, for `cancel`."""
-        self._works[work] = None
-        return work
+        self._tasks[task] = None
+        return task
 
-    def begin(self, work: Work) -> bool:
-        """Does what `AT_ONCE_US` allow before it returns, which is all of most works, and the rest with the next runs, if it says so."""
+    def begin(self, task: CooperativeTask) -> bool:
+        """Does what `INLINE_BUDGET_US` allow before it returns, which is all of most works, and the rest with the next runs, if it says so."""
         spent_us = 0
-        for bit_us in work:
-            if bit_us == ALONE:
-                self._alone = self.add(work)
+        for step_us in task:
+            if step_us == LONG_STEP_NEXT:
+                self._long_step_task = self.add(task)
                 return True
-            spent_us += bit_us
-            if spent_us >= AT_ONCE_US:
-                self.add(work)
+            spent_us += step_us
+            if spent_us >= INLINE_BUDGET_US:
+                self.add(task)
                 return True
         return False
 
-    def cancel(self, work: Work) -> None:
+    def cancel(self, task: CooperativeTask) -> None:
         """Goes no further with a work; nothing when it has ended. A work that cancels itself still finishes its bit.
 
         Passing it to `add` again resumes it.
         """
-        self._works.pop(work, None)
+        self._tasks.pop(task, None)
 
     def next_deadline_ms(self) -> int:
         """When `run` has something to do: now, or never."""
-        return 0 if self._works else NEVER_MS
+        return 0 if self._tasks else NEVER_MS
 
     def run(self, now_ms: int) -> None:
         """Goes on with the works until the budget of one step is used up, or nothing is left."""
         self.now_ms = now_ms
         left_us = BUDGET_US
-        while left_us > 0 and self._works:
-            alone, self._alone = self._alone, None
-            work = alone if alone is not None and alone in self._works else next(iter(self._works))
-            bit_us = next(work, None)
-            if work in self._works:
-                del self._works[work]
-                if bit_us is not None:
-                    self._works[work] = None  # at the end: the others have their turn first
-            if bit_us == ALONE:
-                self._alone = work
+        while left_us > 0 and self._tasks:
+            long_step_task, self._long_step_task = self._long_step_task, None
+            task = long_step_task if long_step_task is not None and long_step_task in self._tasks else next(iter(self._tasks))
+            step_us = next(task, None)
+            if task in self._tasks:
+                del self._tasks[task]
+                if step_us is not None:
+                    self._tasks[task] = None  # at the end: the others have their turn first
+            if step_us == LONG_STEP_NEXT:
+                self._long_step_task = task
                 return
-            if bit_us is not None:
-                left_us -= bit_us
-                self.spent_us += bit_us
-                self.longest_bit_us = max(self.longest_bit_us, 0 if work is alone else bit_us)
+            if step_us is not None:
+                left_us -= step_us
+                self.spent_us += step_us
+                self.longest_step_us = max(self.longest_step_us, 0 if task is long_step_task else step_us)

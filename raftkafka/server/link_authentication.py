@@ -12,27 +12,27 @@ from raftkafka.client.login import authenticate
 from raftkafka.security.exchange import ClientExchange, LoginRefused
 from raftkafka.server.stream import LENGTH_BYTES, StreamSocket
 
-MAX_ANSWER_BYTES = 64 * 1024
+MAX_RESPONSE_BYTES = 64 * 1024
 
 ExchangeOf = Callable[[LinkId], tuple[str, ClientExchange] | None]
 """The mechanism, and a login that begins; None where the link leads to a listener without SASL."""
 
 
-async def log_in_on(sock: StreamSocket, link_id: LinkId, exchange_of: ExchangeOf) -> None:
+async def authenticate_link(sock: StreamSocket, link_id: LinkId, exchange_of: ExchangeOf) -> None:
     """Logs in where that is asked for; raises `LoginRefused`, and `OSError` of the socket."""
     wanted = exchange_of(link_id)
     if wanted is None:
         return
     mechanism, exchange = wanted
 
-    async def ask(frame: bytes) -> bytes:
+    async def round_trip(frame: bytes) -> bytes:
         await _send(sock, frame)
         size_bytes = int.from_bytes(await _receive(sock, LENGTH_BYTES), "big")
-        if size_bytes > MAX_ANSWER_BYTES:
+        if size_bytes > MAX_RESPONSE_BYTES:
             raise LoginRefused(f"an answer of {size_bytes} bytes to a login: that is no broker")
         return await _receive(sock, size_bytes)
 
-    await authenticate(ask, mechanism=mechanism, exchange=exchange, client_id=NODE_CLIENT_ID)
+    await authenticate(round_trip, mechanism=mechanism, exchange=exchange, client_id=NODE_CLIENT_ID)
 
 
 async def _send(sock: StreamSocket, data: bytes) -> None:

@@ -9,18 +9,18 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.base.whole_files import write_whole
+from raftkafka.base.atomic_files import write_atomically
 from tests.sync_calls import before_each_sync, path_of
 
 
 def test_a_file_keeps_its_content_when_there_is_no_room_for_the_new_one(tmp_path: Path) -> None:
     path = tmp_path / "cluster.json"
-    write_whole(path, "old")
+    write_atomically(path, "old")
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (4096, hard))
     try:
         with pytest.raises(OSError):
-            write_whole(path, "new" * 100_000)
+            write_atomically(path, "new" * 100_000)
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     assert path.read_text() == "old"
@@ -32,14 +32,14 @@ def test_a_file_keeps_its_mode_and_a_link_leads_to_the_new_content(tmp_path: Pat
     path.write_text("old")
     path.chmod(0o600)
     link.symlink_to(path)
-    write_whole(link, b"new")
+    write_atomically(link, b"new")
     assert link.is_symlink() and path.read_bytes() == b"new"
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
 def test_what_is_no_regular_file_is_written_to(tmp_path: Path) -> None:
     read_end, write_end = os.pipe()
-    write_whole(Path(f"/dev/fd/{write_end}"), "text")
+    write_atomically(Path(f"/dev/fd/{write_end}"), "text")
     os.close(write_end)
     with open(read_end, "rb") as reader:
         assert reader.read() == b"text"
@@ -50,5 +50,5 @@ def test_the_content_is_stable_before_it_takes_the_name(tmp_path: Path, monkeypa
     replace = Path.replace
     before_each_sync(monkeypatch, lambda descriptor: done.append(path_of(descriptor, tmp_path)))
     monkeypatch.setattr(Path, "replace", lambda path, target: (done.append("replace"), replace(path, target))[1])
-    write_whole(tmp_path / "file", "new")
+    write_atomically(tmp_path / "file", "new")
     assert done == [f".file.{os.getpid()}.new", "replace", "."]

@@ -25,7 +25,7 @@ from raftkafka.base.observed import ObservedEvent, observed
 UNEXPECTED_FAILURE = "unforeseen-failure"
 """The kind of `ObservedEvent` that tells of one."""
 
-Argument = TypeVar("Told")
+Argument = TypeVar("Argument")
 
 ALWAYS_LOGGED_COUNT = 10
 MAX_ERROR_CHARS = 500
@@ -57,7 +57,7 @@ class Failures:
         """Where they were, the most frequent first."""
         return sorted(self._by_place.values(), key=lambda site: (-site.count, site.place))
 
-    def refusal(self, error: Exception, /, **where: object) -> ApiError:
+    def contain(self, error: Exception, /, **where: object) -> ApiError:
         """Counts and tells a failure; returns what its client is told."""
         if self._report is None:
             raise error
@@ -79,7 +79,7 @@ class Failures:
         try:
             action(argument)
         except Exception as error:
-            self.refusal(error, part=part)
+            self.contain(error, part=part)
 
 
 def _place(error: Exception) -> str:

@@ -272,7 +272,7 @@ class BrokerNode:
         except (DecodeError, PeerError):
             raise
         except Exception as error:
-            self._components.services.failures.refusal(error, part="login", peer=conn.peer)
+            self._components.services.failures.contain(error, part="login", peer=conn.peer)
             raise PeerError("authentication failed because of an internal error on this node") from None
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:

@@ -92,7 +92,7 @@ class Services:
 
     def failed(self, connection: Connection, error: Exception, **request: object) -> None:
         """Reports an unexpected exception in a request that cannot get an error response, and closes its connection."""
-        self.failures.refusal(error, **request, peer=connection.peer)
+        self.failures.contain(error, **request, peer=connection.peer)
         self.close_connection(connection, "a request failed with an internal error, and no error response could be sent")
 
     def disconnect_if_isolated(self, connection: Connection) -> bool:

@@ -53,7 +53,7 @@ def run_broker_command(arguments: Sequence[str]) -> int:
 
     gc.freeze()  # Otherwise the first collections would scan every imported object.
     gc.enable()
-    return run_broker(config, leash=control_fd)
+    return run_broker(config, control_socket=control_fd)
 
 
 def _usage() -> str:

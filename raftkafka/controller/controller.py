@@ -269,7 +269,7 @@ class QuorumController:
             offset = self._append(decision.records, now_ms)
         except Exception as error:  # This is safe to catch, because a decision changes nothing until it is appended.
             rejection = (
-                error if isinstance(error, ApiError) else self._failures.refusal(error, part="controller", request=type(request).__name__)
+                error if isinstance(error, ApiError) else self._failures.contain(error, part="controller", request=type(request).__name__)
             )
             self._respond(request, Decision(reply=error_reply(request, rejection)), self._appended_offset, done, now_ms)
             return
@@ -482,7 +482,7 @@ class QuorumController:
             try:
                 decision = self._balancer.decide(self._pending, now_ms)
             except Exception as error:
-                self._failures.refusal(error, part="balancer")
+                self._failures.contain(error, part="balancer")
                 self._balancer.begin(self._pending, now_ms)  # Reset the balancer, whose state may be inconsistent.
             else:
                 self._append_decision(decision, now_ms)

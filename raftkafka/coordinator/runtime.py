@@ -361,7 +361,7 @@ class CoordinatorRuntime(Generic[S]):
         try:
             term.shard.end(instant)
         except Exception as error:
-            self._failures.refusal(error, part="coordinator", partition=term.handle.partition)
+            self._failures.contain(error, part="coordinator", partition=term.handle.partition)
         term.handle.timers.clear()
         self._scheduler.add(term.shard.free_memory())
 
@@ -466,7 +466,7 @@ class CoordinatorRuntime(Generic[S]):
     def _reload_after_failure(self, handle: ShardHandle, error: Exception, instant: Instant) -> ApiError:
         """Ends the term of a shard that may be half-updated, and reloads it if it was active. Returns the error for the client."""
         partition = handle.partition
-        rejection = self._failures.refusal(error, part="coordinator", partition=partition)
+        rejection = self._failures.contain(error, part="coordinator", partition=partition)
         term = self._terms.get(partition)
         if term is not None and term.handle is handle:  # otherwise the term has already ended
             del self._terms[partition]
@@ -643,7 +643,7 @@ class CoordinatorRuntime(Generic[S]):
             try:
                 waiting.committed(failure, instant)
             except Exception as another:
-                self._failures.refusal(another, part="coordinator", partition=waiting.handle.partition)
+                self._failures.contain(another, part="coordinator", partition=waiting.handle.partition)
 
     # --- background tasks
 

@@ -608,7 +608,7 @@ class GroupCoordinator:
                 described = response_type(group_id=group_id, error_code=client_error(error))
             except Exception as error:
                 described = response_type(
-                    group_id=group_id, error_code=self._failures.refusal(error, part="coordinator", group=group_id).code
+                    group_id=group_id, error_code=self._failures.contain(error, part="coordinator", group=group_id).code
                 )
             if request.include_authorized_operations:
                 described.authorized_operations = _GROUP_OPERATIONS

@@ -165,7 +165,7 @@ class FetchService:
     def _failed(self, fetched: FetchedPartition, error: Exception) -> FetchPartitionResult:
         """Returns the error result for a partition whose read raised an unexpected exception."""
         requested = fetched.request
-        refusal = self._replicas.failures.refusal(error, part="fetch", partition=str(fetched.partition))
+        refusal = self._replicas.failures.contain(error, part="fetch", partition=str(fetched.partition))
         return FetchPartitionResult(requested.topic, requested.topic_id, requested.partition, error_code=int(refusal.code))
 
     def _respond(self, context: FetchContext, collected: Collected) -> None:

@@ -280,7 +280,7 @@ class LeaderFetcher:
             self._replicas.dirty[partition] = None
             action = FetchAction.RETRY if partition.log.offline_reason is None else FetchAction.WAIT_FOR_METADATA
         except Exception as error:
-            self._replicas.failures.refusal(error, part="follower", partition=str(partition))
+            self._replicas.failures.contain(error, part="follower", partition=str(partition))
             action = FetchAction.RETRY if partition.log.offline_reason is None else FetchAction.WAIT_FOR_METADATA
         match action:
             case FetchAction.MOVED:

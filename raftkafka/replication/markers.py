@@ -110,7 +110,7 @@ class MarkerService:
         except ApiError:
             raise
         except Exception as error:
-            raise self._replicas.failures.refusal(error, part="marker", partition=str(leader.partition)) from error
+            raise self._replicas.failures.contain(error, part="marker", partition=str(leader.partition)) from error
         if leader.guards:
             invalidate_guard(leader.guards, producer_id, producer_epoch, has_own_epoch=has_own_epoch)
         return appended

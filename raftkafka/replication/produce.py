@@ -80,7 +80,7 @@ class ProduceService:
                 continue
             except Exception as error:
                 self.reject(
-                    result, entry, self._replicas.failures.refusal(error, part="produce", topic=entry.topic, partition=key.partition)
+                    result, entry, self._replicas.failures.contain(error, part="produce", topic=entry.topic, partition=key.partition)
                 )
                 continue
             result.base_offset = appended.base_offset

@@ -39,7 +39,7 @@ _CLOSED = -1
 class PosixFile:
     """A `DiskFile`. It survives a rename of its path or directory, and the loss of its descriptor to another file."""
 
-    __slots__ = ("_descriptor", "_disk", "_has_rest", "_path", "_size_bytes", "recently_used")
+    __slots__ = ("_descriptor", "_disk", "_has_partial_append", "_path", "_size_bytes", "recently_used")
 
     def __init__(self, disk: PosixDisk, path: str) -> None:
         self._disk = disk

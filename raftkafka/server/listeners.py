@@ -68,8 +68,8 @@ class InboundConnection:
     __slots__ = (
         "_counted",
         "_driver",
-        "_max_unanswered",
-        "_max_unanswered_bytes",
+        "_max_pending_bytes",
+        "_max_pending_requests",
         "_pause_above_bytes",
         "_unsent_now",
         "connection",

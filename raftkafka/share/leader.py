@@ -341,7 +341,7 @@ class ShareLeader:
                 fetch.reject(key, error)
                 continue
             except Exception as error:
-                fetch.reject(key, self._failures.refusal(error, part="share-fetch", partition=str(key)))
+                fetch.reject(key, self._failures.contain(error, part="share-fetch", partition=str(key)))
                 continue
             if read is not None:
                 found.append((led, read))

@@ -119,7 +119,7 @@ class LedPartition:
         except ApiError:
             raise
         except Exception as error:
-            rejection = self._failures.refusal(error, part="share-partition", partition=str(self.key))
+            rejection = self._failures.contain(error, part="share-partition", partition=str(self.key))
             self._give_up(self, rejection, instant)
             raise rejection from error
 

@@ -348,7 +348,7 @@ class LogManager:
         try:
             self.retention.tick(now_ms, wall_ms)
         except Exception as error:  # The failing log has already left the queue, so the next tick continues with the others.
-            self.failures.refusal(error, part="retention")
+            self.failures.contain(error, part="retention")
         self._checkpoints.tick(now_ms)
         if not self._stopping and self.moves.tick(now_ms, delete_delay_ms=self._settings.default_config.file_delete_delay_ms):
             self._checkpoints.due_by(now_ms)
@@ -356,7 +356,7 @@ class LogManager:
         try:
             self.cleaner.tick(now_ms, wall_ms)
         except Exception as error:
-            self.failures.refusal(error, part="cleaner")
+            self.failures.contain(error, part="cleaner")
             self.cleaner.failed(error)
         self._flushes.tick(now_ms, self.placement.of)
 
@@ -494,7 +494,7 @@ class LogManager:
             except (DiskError, CorruptRecord):
                 raise
             except Exception as error:
-                self.failures.refusal(error, part="recovery", log=each.path)
+                self.failures.contain(error, part="recovery", log=each.path)
                 log = self._offline(each, error)
             self._add(directory, log)
 

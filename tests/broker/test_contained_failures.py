@@ -325,6 +325,6 @@ def test_repeated_exception_does_not_flood_the_log() -> None:
     for _ in range(1_000):
         with pytest.raises(InjectedError) as caught:
             fail()
-        assert failures.refusal(caught.value).code is ErrorCode.UNKNOWN_SERVER_ERROR
+        assert failures.contain(caught.value).code is ErrorCode.UNKNOWN_SERVER_ERROR
     assert failures.count == 1_000
     assert ALWAYS_LOGGED_COUNT < len(lines) < 2 * ALWAYS_LOGGED_COUNT

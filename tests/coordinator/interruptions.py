@@ -33,7 +33,7 @@ def use_smallest_steps(monkeypatch: pytest.MonkeyPatch) -> None:
     for package in COORDINATOR_PACKAGES:  # a module imported later would keep the patched values
         for found in pkgutil.walk_packages(importlib.import_module(f"raftkafka.{package}").__path__, f"raftkafka.{package}."):
             importlib.import_module(found.name)
-    smallest = {"BUDGET_US": 1, "AT_ONCE_US": 1, "BIT_US": 4, "LOADED_AT_ONCE": 1, "TARGETS_AT_ONCE": 1, "SCANNED_AT_ONCE": 1}
+    smallest = {"BUDGET_US": 1, "INLINE_BUDGET_US": 1, "STEP_US": 4, "LOADED_AT_ONCE": 1, "TARGETS_AT_ONCE": 1, "SCANNED_AT_ONCE": 1}
     for name, module in list(sys.modules.items()):
         if name.startswith("raftkafka."):
             for constant in smallest.keys() & vars(module).keys():

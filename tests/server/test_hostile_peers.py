@@ -202,7 +202,7 @@ def identify(connection: Connection, frame: memoryview) -> NodeId | NotAPeer:
 @pytest.mark.parametrize("by_descriptors", [True, False])
 async def test_clients_up_to_the_limit_do_not_keep_other_nodes_out(tmp_path: Path, by_descriptors: bool) -> None:
     admission_control = FakeDoor(Admission() if by_descriptors else Admission("max.connections reached", allows_nodes=True))
-    limits = {"max_connections": 1 if by_descriptors else 1_000, "trial_ms": 100}
+    limits = {"max_connections": 1 if by_descriptors else 1_000, "provisional_timeout_ms": 100}
     async with served(tmp_path, admission_control=admission_control, identify=identify, **limits) as server:
         first, silent, client, node = [await server.connect() for _ in range(4)]
         await client.send(b"s")

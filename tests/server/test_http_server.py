@@ -12,7 +12,7 @@ import pytest
 import trio
 
 from raftkafka.broker.config.listeners import HostPort
-from raftkafka.server import http_server as http_door
+from raftkafka.server import http_server
 from raftkafka.server.http_server import Exchange, HttpServer, Route
 
 from .harness import RecordingLog, eventually
@@ -108,7 +108,7 @@ async def test_what_is_not_there_or_not_http_is_refused() -> None:
 
 async def test_complete_head_beyond_the_limit_is_rejected() -> None:
     async with opened() as (door, _):
-        assert " 431 " in await ask(door, f"GET / HTTP/1.1\r\nHost: localhost\r\nX: {'x' * http_door.MAX_HEAD_BYTES}\r\n\r\n")
+        assert " 431 " in await ask(door, f"GET / HTTP/1.1\r\nHost: localhost\r\nX: {'x' * http_server.MAX_HEAD_BYTES}\r\n\r\n")
 
 
 async def test_malformed_header_is_rejected_without_an_error_in_the_log() -> None:
@@ -128,8 +128,8 @@ def test_long_whitespace_never_reaches_the_parser() -> None:
             parsed.append(data)
             super().receive_data(data)
 
-    with pytest.raises(http_door.BadRequest):
-        http_door.read_head(Recording(h11.SERVER), b"GET / HTTP/1.1\r\nHost: x\r\nA:" + b" \t" * 8_000 + b"\0\r\n\r\n")
+    with pytest.raises(http_server.BadRequest):
+        http_server.read_head(Recording(h11.SERVER), b"GET / HTTP/1.1\r\nHost: x\r\nA:" + b" \t" * 8_000 + b"\0\r\n\r\n")
     assert parsed == [b"GET / HTTP/1.1\r\nHost: x\r\nA: \0\r\n\r\n"]
 
 
@@ -173,7 +173,7 @@ async def test_reader_that_leaves_is_no_error_of_a_route() -> None:
 
 
 async def test_address_that_is_taken_is_tried_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http_door, "LISTEN_AGAIN_SECONDS", 0.01)
+    monkeypatch.setattr(http_server, "LISTEN_AGAIN_SECONDS", 0.01)
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
         taken.listen()
@@ -186,7 +186,7 @@ async def test_address_that_is_taken_is_tried_again(monkeypatch: pytest.MonkeyPa
 
 
 async def test_more_connections_than_it_bears_are_closed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http_door, "MAX_CONNECTIONS", 2)
+    monkeypatch.setattr(http_server, "MAX_CONNECTIONS", 2)
     async with opened() as (door, _):
         await eventually(lambda: door.port)
         connect = partial(trio.open_tcp_stream, "127.0.0.1", door.port)

@@ -179,13 +179,13 @@ def test_retention_check_of_many_logs_runs_in_steps() -> None:
         log.append_as_leader(memoryview(bytearray(produced(b"a"))), leader_epoch=0, wall_ms=1000)
     world.manager.checkpoint(dict.fromkeys(keys, 1))
     world.process_pending()
-    scheduler = 0
+    steps = 0
     world.manager.tick(5_000, DAY_MS)
     while world.manager.retention.next_deadline_ms() == 0:
-        scheduler += 1
-        assert 0 < sum(log.log_start_offset for log in world.manager) <= (scheduler) * SEGMENTS_PER_STEP
+        steps += 1
+        assert 0 < sum(log.log_start_offset for log in world.manager) <= (steps) * SEGMENTS_PER_STEP
         world.manager.tick(5_000, DAY_MS)
-    assert scheduler == 2
+    assert steps == 2
     assert sum(log.log_start_offset for log in world.manager) == 50
 
 

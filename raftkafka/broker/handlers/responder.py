@@ -97,7 +97,7 @@ class Respond:
     def failed(self, error: Exception) -> None:
         """Reports an unexpected error. Responds with UNKNOWN_SERVER_ERROR if possible, and closes the connection otherwise."""
         header, connection = self._header, self._connection
-        failure = self._failures.refusal(
+        failure = self._failures.contain(
             error, api=header.api_key, version=header.api_version, client=header.client_id, peer=connection.peer
         )
         if self.slot.buffers is not None:

@@ -89,7 +89,7 @@ class ControllerHost:
 
     def _failed(self, forward: Forward, reply: Reply, error: Exception) -> None:
         """Reports an unexpected error to the broker that forwarded the request. Other requests are not affected."""
-        reply(ForwardReply(error=self._failures.refusal(error, part="controller", api=forward.api_key, client=forward.client_id).code))
+        reply(ForwardReply(error=self._failures.contain(error, part="controller", api=forward.api_key, client=forward.client_id).code))
 
     def _forwarded(self, forward: Forward, reply: Reply, now_ms: int, wall_offset_ms: int) -> None:
         version = forward.api_version

@@ -1,4 +1,4 @@
-"""How the console answers its page: JSON, and every failure as one sentence that a person can act on."""
+"""Helpers for the console's HTTP handlers: JSON responses, request parsing, and the conversion of exceptions to error messages."""
 
 from __future__ import annotations
 
@@ -22,17 +22,19 @@ Handler = Callable[[Request], Awaitable[Response]]
 
 
 class Refused(Exception):
-    """What was asked for makes no sense, or does not exist; the text is for the person at the page."""
+    """The request is invalid or names something that does not exist. The page shows the message to the user."""
 
 
 def as_json(state: object, status: int = 200) -> Response:
-    """An answer that no cache keeps."""
+    """Returns a JSON response that must not be cached."""
     text = json.dumps(state, separators=(",", ":"), ensure_ascii=False)
     return Response(text.encode("utf-8", "replace"), status, {"cache-control": "no-store"}, "application/json")
 
 
 def answering(work: Callable[[Request], Awaitable[object]]) -> Handler:
-    """A handler that answers with what `work` returns, as JSON unless it is a response, or with the sentence of its failure."""
+    """Wraps a function as an HTTP handler. Its result is sent as JSON unless it is already a response. A known exception becomes an error
+    response.
+    """
 
     @functools.wraps(work)
     async def handle(request: Request) -> Response:
@@ -55,7 +57,7 @@ def answering(work: Callable[[Request], Awaitable[object]]) -> Handler:
 
 
 async def body_of(request: Request) -> dict[str, Any]:
-    """The JSON object that came with a POST; `Refused` when it is none, or too long."""
+    """Returns the JSON object in the body of a POST. Raises `Refused` if the body is too large or is not a JSON object."""
     received = bytearray()
     async for chunk in request.stream():
         received += chunk
@@ -71,7 +73,7 @@ async def body_of(request: Request) -> dict[str, Any]:
 
 
 def text_in(body: dict[str, Any], key: str, default: str | None = None) -> str:
-    """A text of a request; `Refused` when it is missing and has no default."""
+    """Returns a string field of a request body. Raises `Refused` if the field is missing and has no default, or is not a string."""
     value = body.get(key, default)
     if not isinstance(value, str):
         raise Refused(f"`{key}` is missing.")
@@ -79,7 +81,7 @@ def text_in(body: dict[str, Any], key: str, default: str | None = None) -> str:
 
 
 def number_in(body: dict[str, Any], key: str, default: int | None = None) -> int:
-    """A whole number of a request; `Refused` when it is none."""
+    """Returns an integer field of a request body, which may be given as a string. Raises `Refused` if it is not an integer."""
     value = body.get(key, default)
     if isinstance(value, str) and value.lstrip("-").isdecimal() and len(value) < 20:
         value = int(value)

@@ -1,4 +1,4 @@
-"""The console's application: the addresses of all its parts. GET only reads; every change is a POST."""
+"""Builds the console's ASGI application from the routes of its modules. GET requests only read; every change is a POST."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from raftkafka.console.console import Console
 from raftkafka.console.page_files import PageFiles, own_pages
 
 PARTS = (topics, messages, settings, groups, faults, workload, trace, balance, exporter)
-"""Each has a function `routes(console)`."""
+"""Each of these modules has a function `routes(console)`."""
 
 
 def application(console: Console) -> Starlette:
-    """The routes of the console, for the guard to stand before."""
+    """Returns the application with all routes. It has no access control, so the caller must wrap it in a `Guard`."""
     pages = PageFiles({"": own_pages(), "film/": resources.files("raftkafka.trace") / "viewer"})
     return Starlette(
         routes=[

@@ -1,4 +1,4 @@
-"""Who looks at the console now. What costs the cluster something is done only while somebody does."""
+"""Tracks the open pages. The console puts load on the cluster only while at least one page is open."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from contextlib import asynccontextmanager
 import trio
 
 _LEAVING_S = 3.0
-"""A page that is loaded anew is gone for a moment; what was begun for it outlasts that."""
+"""Background tasks keep running this long after the last page closes, so that a page reload does not restart them."""
 _LOOK_ROUND_S = 0.5
 
 
 class Audience:
-    """The pages that are open."""
+    """Counts the open pages and runs the background tasks while there are any."""
 
     def __init__(self) -> None:
         self._count = 0
@@ -21,7 +21,7 @@ class Audience:
 
     @asynccontextmanager
     async def member(self) -> AsyncIterator[None]:
-        """Somebody looks until the block ends."""
+        """Counts one page as open until the block exits."""
         self._count += 1
         self._somebody.set()
         try:
@@ -32,7 +32,7 @@ class Audience:
                 self._somebody = trio.Event()
 
     async def entertain(self, *works: Callable[[], Awaitable[None]]) -> None:
-        """Does these works, none of which ends by itself, whenever there is somebody to see them, and cancels them when all have left."""
+        """Starts the given endless tasks when a page opens, cancels them after the last page closes, and repeats."""
         while True:
             await self._somebody.wait()
             async with trio.open_nursery() as nursery:

@@ -1,4 +1,4 @@
-"""How the load is spread over the brokers, what the controller would move, and why; and the metadata quorum."""
+"""Routes of the Balance view: the load of each broker, and the moves that the controller would make, with its reasons."""
 
 from __future__ import annotations
 
@@ -17,31 +17,31 @@ PARTITIONS_SHOWN = 10
 
 
 def routes(console: Console) -> list[Route]:
-    """The addresses of this part."""
+    """Returns the routes of this module."""
     return [console.get("/api/balance", show), console.post("/api/balance", move)]
 
 
 async def show(cluster: ClusterClient, _: Request) -> list[dict[str, Any]]:
-    """Sentences, each with a table under it, as `raftkafka balance` prints them."""
+    """Returns the sections that `raftkafka balance` prints. Each section is a sentence and a table."""
     return await _sections(cluster, execute=False)
 
 
 async def move(cluster: ClusterClient, _: dict[str, Any]) -> list[dict[str, Any]]:
-    """Makes the moves of one round now, and says which."""
+    """Executes one balancing round now and returns the moves that it made."""
     return await _sections(cluster, execute=True)
 
 
 async def _sections(cluster: ClusterClient, *, execute: bool) -> list[dict[str, Any]]:
     try:
         response = await request_balance(cluster, execute=execute, timeout_ms=TIMEOUT_MS)
-    except BalanceUnsupported:  # a cluster of Apache Kafka
+    except BalanceUnsupported:  # Apache Kafka has no balancer API
         return [_told(section) for section in metadata_page(await count_leaders(cluster))]
     return [_told(section) for section in balance_page(response, executed=execute, partitions_shown=PARTITIONS_SHOWN)]
 
 
 def _told(section: Section) -> dict[str, Any]:
     return {
-        "sentence": section.sentence.replace(HOW_TO_MOVE, ""),  # the page has a button
+        "sentence": section.sentence.replace(HOW_TO_MOVE, ""),  # the page has a button instead of this hint
         "headings": [{"text": heading, "isNumber": heading in section.right} for heading in section.headings],
         "rows": [[_cell(cell) for cell in row] for row in section.rows],
     }

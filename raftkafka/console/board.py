@@ -1,6 +1,6 @@
-"""What the pages that are open should know now, by subject; each page's stream sends what it has not told yet.
+"""The live state that the console pushes to open pages, by subject (nodes, topics, ...).
 
-Invariant: memory and traffic are bounded. Only the newest state of a subject is kept, so a slow reader skips what is outdated.
+Invariant: memory and traffic are bounded. Only the latest state of each subject is kept, so a slow page skips outdated states.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ from collections.abc import AsyncIterator
 import trio
 
 KEEP_ALIVE_S = 10.0
-"""A stream that has nothing to tell says so, so that both ends notice when the other is gone."""
+"""An idle stream sends a keep-alive comment at this interval, so that each end notices when the other has disconnected."""
 
 
 class Board:
-    """Subjects with their newest state as JSON."""
+    """Holds the latest state of each subject as JSON and streams the changes."""
 
     def __init__(self) -> None:
         self._texts: dict[str, tuple[int, str]] = {}
@@ -23,7 +23,7 @@ class Board:
         self._changed = trio.Event()
 
     def put(self, subject: str, state: object) -> None:
-        """Replaces the state of a subject; nobody is told when it is the same."""
+        """Replaces the state of a subject. Streams are notified only if the state has changed."""
         text = json.dumps(state, separators=(",", ":"), ensure_ascii=False)
         known = self._texts.get(subject)
         if known is not None and known[1] == text:
@@ -34,7 +34,7 @@ class Board:
         self._changed = trio.Event()
 
     async def stream(self) -> AsyncIterator[str]:
-        """Server-sent events, `{subject: state}`: all subjects first, then each that changes."""
+        """Yields server-sent events of the form `{subject: state}`: first every subject, then each subject that changes."""
         told = 0
         while True:
             changed = self._changed

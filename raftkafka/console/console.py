@@ -1,6 +1,6 @@
-"""One cluster as the console sees it: what is known of it, who looks, and how a question gets to it and its answer to the page.
+"""The state that the console's modules share, and the helpers with which they define routes that call the cluster.
 
-Each subject of the page has a module of its own here (`topics`, ...), which gives its addresses: `routes(console)`.
+Each feature has its own module (`topics`, `groups`, ...) with a function `routes(console)`.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ Change = Callable[[ClusterClient, dict[str, Any]], Awaitable[object]]
 
 
 class Console:
-    """What the parts of the console share."""
+    """The console of one cluster: its live state, event log and background tasks."""
 
     def __init__(self, target: Target, *, read_only: bool = False, token: str = "") -> None:
         self.target = target
@@ -40,25 +40,25 @@ class Console:
         self.story = Story(lambda sentences: self.board.put("story", sentences))
         volumes, latencies = Volumes(target, self.board, lambda: self.watcher.partitions), Latencies(target, self.board)
         self.works: list[Callable[[], Awaitable[None]]] = [self._follow, volumes.run, latencies.run]
-        """What is done while somebody looks; parts add theirs before `run`."""
+        """The background tasks that run while a page is open. Modules add their tasks before `run` is called."""
         self._told: Sequence[PartitionView] | None = None
-        """The partitions that are on the board."""
+        """The partitions that were last published to the pages."""
         self._tools = "bin/" if Path("bin/kafka-topics.sh").exists() else ""
         self._read_only = read_only
         self._token = token
 
     async def run(self) -> None:
-        """Follows the cluster whenever somebody looks; never returns."""
+        """Runs the background tasks whenever a page is open. Never returns."""
         await self.audience.entertain(*self.works)
 
     async def _follow(self) -> None:
         self.story.rest()
         await self.watcher.run()
 
-    # --- how a part answers the page
+    # --- helpers for defining routes
 
     def get(self, path: str, query: Query) -> Route:
-        """An address that reads something from the cluster."""
+        """Returns a GET route that calls `query` with a cluster client."""
 
         async def answer(request: Request) -> object:
             return await self.ask(lambda cluster: query(cluster, request))
@@ -66,7 +66,7 @@ class Console:
         return Route(path, answering(answer))
 
     def post(self, path: str, change: Change) -> Route:
-        """An address that changes something in the cluster, as the JSON object that comes with the request says."""
+        """Returns a POST route that calls `change` with a cluster client and the JSON body of the request."""
 
         async def answer(request: Request) -> object:
             body = await body_of(request)
@@ -75,14 +75,16 @@ class Console:
         return Route(path, answering(answer), methods=["POST"])
 
     async def ask(self, work: Callable[[ClusterClient], Awaitable[object]]) -> object:
-        """Does something with a client of the cluster."""
+        """Opens a cluster client, calls the function with it, and returns the result."""
         async with self.target.client(rather=self.watcher.answering) as cluster:
             return await work(cluster)
 
-    # --- what every page needs
+    # --- routes that every page uses
 
     async def session(self, _: Request) -> object:
-        """What a page must know to begin with. Only the console's own page can read the answer, and so the token."""
+        """Returns the data that a page needs at startup. It includes the CSRF token, which is safe because only the console's own origin
+        can read it.
+        """
         layout = self.target.layout()
         return {
             "cluster": self.target.name,
@@ -95,7 +97,7 @@ class Console:
         }
 
     async def live(self, _: Request) -> Response:
-        """What is on the board, again whenever it changes."""
+        """Streams the live state to a page as server-sent events."""
 
         async def events() -> AsyncIterator[str]:
             async with self.audience.member():
@@ -142,5 +144,5 @@ class Console:
 
 
 def event_stream(events: AsyncIterator[str]) -> Response:
-    """Server-sent events, until the page closes the connection."""
+    """Returns a response that streams server-sent events until the page closes the connection."""
     return StreamingResponse(events, 200, {"cache-control": "no-store"}, "text/event-stream")

@@ -1,8 +1,9 @@
-"""`GET /metrics` of the console: topics and consumer groups under the names of kafka_exporter, with the lag also in seconds.
+"""The console's `GET /metrics`: topic and consumer group metrics with the names of kafka_exporter, plus consumer lag in seconds.
 
-Every scrape asks the cluster anew: nothing is gathered for a Prometheus that does not come.
+Every scrape queries the cluster. Nothing is collected between scrapes.
 
-Sources: the README of kafka_exporter for names and labels; `kafka_consumergroup_group_lag_seconds` is the name of kafka-lag-exporter.
+Sources: the README of kafka_exporter for names and labels; `kafka_consumergroup_group_lag_seconds` is the name that kafka-lag-exporter
+uses.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
 def routes(console: Console) -> list[Route]:
-    """The addresses of this part."""
+    """Returns the routes of this module."""
 
     async def answer(_: Request) -> Response:
         page = await console.ask(scraped)
@@ -37,7 +38,7 @@ def routes(console: Console) -> list[Route]:
 
 
 async def scraped(cluster: ClusterClient) -> str:
-    """The whole page."""
+    """Queries the cluster and returns all metrics in the Prometheus text format."""
     metadata = await cluster.metadata()
     partitions = [TopicPartition(topic.name or "", each.partition_index) for topic in metadata.topics for each in topic.partitions]
     ends = await log_offsets(cluster, partitions, LATEST)
@@ -50,18 +51,18 @@ async def scraped(cluster: ClusterClient) -> str:
 
 
 class Page:
-    """Samples, gathered by their names: those of a name stand together in the text."""
+    """Collects samples by metric name, because the text format requires the samples of one metric to be adjacent."""
 
     def __init__(self) -> None:
         self._samples: dict[str, list[str]] = {}
 
     def add(self, name: str, value: float, **labels: object) -> None:
-        """One sample."""
+        """Adds one sample."""
         shown = ",".join(f'{label}="{_escaped(str(text))}"' for label, text in labels.items())
         self._samples.setdefault(name, []).append(f"kafka_{name}{{{shown}}} {value}\n" if shown else f"kafka_{name} {value}\n")
 
     def text(self) -> str:
-        """The page in Prometheus' text format."""
+        """Returns the samples in the Prometheus text format."""
         return "".join(f"# TYPE kafka_{name} gauge\n{''.join(samples)}" for name, samples in self._samples.items())
 
 
@@ -88,7 +89,7 @@ def _add_topics(page: Page, metadata: MetadataResponse, starts: Offsets, ends: O
 async def _add_group(page: Page, cluster: ClusterClient, group_id: str, ends: Offsets) -> None:
     group = await described_group(cluster, group_id)
     if group is None:
-        return  # it has just been deleted
+        return  # the group was deleted after it was listed
     page.add("consumergroup_members", len(group.members), consumergroup=group_id)
     committed = {partition: each.offset for partition, each in (await committed_offsets(cluster, group_id)).items() if partition in ends}
     waiting = await oldest_unread(cluster, {each: offset for each, offset in committed.items() if offset < ends[each]})

@@ -1,6 +1,7 @@
-"""Faults at a click: each is the command of `raftkafka cluster` that a person would type, run as a process of its own.
+"""Fault injection from the page. Each fault runs the matching `raftkafka cluster` command in a subprocess.
 
-Faults are there for clusters of `make cluster` alone: of others the console neither sees the processes nor cuts the network.
+Faults are available only for a cluster that `make cluster` started. The console cannot control the processes or the network of other
+clusters.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ Body = Mapping[str, Any]
 
 
 def routes(console: Console) -> list[Route]:
-    """The addresses of this part."""
+    """Returns the routes of this module."""
 
     async def break_it(request: Request) -> dict[str, Any]:
         body = await body_of(request)
@@ -48,7 +49,7 @@ def routes(console: Console) -> list[Route]:
 
 
 def command_of(body: dict[str, Any]) -> Sequence[str]:
-    """The words of the command for what the page asks: `what`, and on which `node`, or between `from` and `to`."""
+    """Returns the command-line arguments for a fault request. `what` names the fault; `node`, or `from` and `to`, name its targets."""
     what = text_in(body, "what")
     if what not in _COMMANDS:
         raise Refused(f"There is no fault {what!r}; there are {', '.join(_COMMANDS)}.")
@@ -89,7 +90,7 @@ _COMMANDS: Mapping[str, Callable[[dict[str, Any]], Sequence[str]]] = {
 
 
 async def _run(arguments: Sequence[str]) -> str:
-    """What the command says; its refusal as ours."""
+    """Runs a `raftkafka` command and returns its output. Raises `Refused` with the output if the command fails."""
     done = await trio.run_process(program(*arguments), stdin=b"", capture_stdout=True, stderr=subprocess.STDOUT, check=False)
     said = done.stdout.decode(errors="replace").strip()
     if done.returncode:
@@ -98,7 +99,7 @@ async def _run(arguments: Sequence[str]) -> str:
 
 
 async def lead(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-    """Moves the leadership of a partition to a node that has a replica in sync."""
+    """Moves the leadership of a partition to one of its in-sync replicas."""
     where = TopicPartition(text_in(body, "topic"), number_in(body, "partition"))
     try:
         await make_leader(cluster, where, number_in(body, "node"))

@@ -1,6 +1,6 @@
-"""Consumer groups: who reads what and how far behind, and new offsets, planned before they are set.
+"""Consumer groups: members, assignments, consumer lag, and offset resets with a preview.
 
-Invariant: all groups are asked for again and again only while somebody looks, and that takes the cluster `1 / _PAUSE_FACTOR` of its time.
+Invariant: the lag of all groups is polled only while a page is open, and polling takes at most `1 / _PAUSE_FACTOR` of the time.
 """
 
 from __future__ import annotations
@@ -38,11 +38,11 @@ _LOOK_BYTES = 16 << 10
 RESETS = ("to-earliest", "to-latest", "to-current", "to-offset", "to-datetime", "by-duration", "shift-by")
 _WITHOUT_VALUE = RESETS[:3]
 _CLASSIC, _CONSUMER = "classic", "consumer"
-"""The protocols of groups, as Kafka names them."""
+"""Kafka's names for the two consumer group protocols."""
 
 
 def routes(console: Console) -> list[Route]:
-    """The addresses of this part."""
+    """Returns the routes of this module and registers the task that polls consumer lag."""
     console.works.append(Lags(console.target, console.board).run)
     return [
         console.get("/api/group", show),
@@ -52,7 +52,7 @@ def routes(console: Console) -> list[Route]:
 
 
 async def show(cluster: ClusterClient, request: Request) -> dict[str, Any]:
-    """A group: its state, its members, and for each partition how far it is and how far behind, in records and in time."""
+    """Describes a group: its state, its members, and the committed offset and lag (in records and in time) of each partition."""
     name = request.query_params.get("name", "")
     try:
         group = await required_group(cluster, name)
@@ -96,7 +96,9 @@ async def show(cluster: ClusterClient, request: Request) -> dict[str, Any]:
 
 
 async def oldest_unread(cluster: ClusterClient, behind: Mapping[TopicPartition, int]) -> dict[TopicPartition, int]:
-    """The times of the first records that a group has not read, by what it has committed where it is behind."""
+    """Returns the timestamp of the first unconsumed record of each partition, given the committed offsets of the partitions
+    that have lag.
+    """
     times: dict[TopicPartition, int] = {}
     if not behind:
         return times
@@ -108,7 +110,7 @@ async def oldest_unread(cluster: ClusterClient, behind: Mapping[TopicPartition, 
             if partition in behind and each.leader_id >= 0:
                 by_leader.setdefault(each.leader_id, {})[partition] = behind[partition]
         for leader_id, wanted in by_leader.items():
-            while wanted:  # of several batches that are larger than what is asked for, one comes at a time
+            while wanted:  # a fetch returns only one batch that exceeds the size limit, so several fetches may be needed
                 answer = await read(cluster, leader_id, topic.topic_id, wanted, partition_bytes=_LOOK_BYTES)
                 found = {partition: portion.records[0].timestamp for partition, portion in answer.items() if portion.records}
                 times |= found
@@ -117,8 +119,10 @@ async def oldest_unread(cluster: ClusterClient, behind: Mapping[TopicPartition, 
 
 
 async def reset(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-    """New offsets for a group without members, for one topic or all that it has read: only planned unless `execute` is true. The choice is
-    one of kafka-consumer-groups' (`to`, with `value` where it takes one)."""
+    """Resets the offsets of an empty group, for one topic or for all its topics. This is a dry run unless `execute` is true.
+
+    `to` names one of the reset options of kafka-consumer-groups, and `value` is the argument of that option if it takes one.
+    """
     group_id, to = text_in(body, "group"), text_in(body, "to")
     if to not in RESETS:
         raise Refused(f"`to` is one of {', '.join(RESETS)}.")
@@ -142,7 +146,7 @@ async def reset(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
 
 
 async def delete(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-    """Deletes a group without members, with what it has committed."""
+    """Deletes an empty group and its committed offsets."""
     group_id = text_in(body, "group")
     response = await cluster.send_to_coordinator(group_id, DeleteGroupsRequest(groups_names=[group_id]))
     raise_for(response.results[0].error_code)
@@ -150,14 +154,14 @@ async def delete(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]
 
 
 class Lags:
-    """Puts on the board, as `groups`, the state of each group and how many records it is behind in each topic."""
+    """Publishes the state and the per-topic lag of every group as the subject `groups`."""
 
     def __init__(self, target: Target, board: Board) -> None:
         self._target = target
         self._board = board
 
     async def run(self) -> None:
-        """Asks until it is cancelled."""
+        """Polls the groups until it is cancelled."""
         while True:
             try:
                 async with self._target.client() as cluster:
@@ -170,7 +174,7 @@ class Lags:
 
 
 async def lags(cluster: ClusterClient) -> dict[str, Any]:
-    """{group: {state, protocol, lag: {topic: records}}}."""
+    """Returns `{group: {state, protocol, lag: {topic: records}}}` for all groups."""
     groups = await listed_groups(cluster)
     committed = {group.group_id: await committed_offsets(cluster, group.group_id) for group in groups}
     partitions = sorted({partition for offsets in committed.values() for partition in offsets})

@@ -1,12 +1,12 @@
-"""Who may ask the console for what. It can destroy data, and a browser that has it open also has foreign pages open.
+"""Access control for the console. The console can destroy data, and the browser that shows it also shows untrusted sites.
 
 Invariants, for every request:
-- Its `Host` is a loopback name, or one that was configured: a foreign name that was made to lead here (DNS rebinding) gets nothing.
-- Its `Origin`, where there is one, is the console itself: no foreign page reads or writes.
-- Only POST changes anything, and only with the token that the console's own page was given; in read-only mode nothing does.
+- The `Host` header is a loopback name or a configured name. This prevents DNS rebinding.
+- The `Origin` header, if present, is the console itself, so other sites can neither read nor write.
+- Only POST requests change anything, and they need the CSRF token that the console's page received. Read-only mode rejects all of them.
 - A console that has credentials for its cluster requires a password. The password can appear or change at any time, so it is checked
   again before each part of a request is read and each part of a response is sent. An open stream ends when the check fails.
-- A page loads and runs only what comes from here, and no other page shows it in a frame.
+- The page loads resources and scripts only from the console, and other sites cannot show it in a frame.
 """
 
 from __future__ import annotations
@@ -46,18 +46,18 @@ _HEADERS = (
 
 @attrs.frozen(kw_only=True)
 class Rules:
-    """What a console allows."""
+    """The access policy of a console."""
 
     token: str
     read_only: bool = False
     hosts: frozenset[str] = LOOPBACK_NAMES
-    """Names without ports, IPv6 addresses in brackets, in lower case."""
+    """The allowed host names, in lower case and without ports. IPv6 addresses are in brackets."""
     password: Callable[[], str | None] = lambda: None
     """Returns the password that is required now, or None."""
 
 
 class Guard:
-    """Lets through to the application what the rules allow, and adds to every answer what a browser must hold to."""
+    """ASGI middleware that rejects requests which violate the access policy and adds security headers to every response."""
 
     def __init__(self, app: ASGIApp, rules: Rules) -> None:
         self._app = app
@@ -105,7 +105,7 @@ class _Exchange:
         await self._forward({"type": "http.response.body", "body": json.dumps({"error": sentence}).encode()})
 
     async def _may_continue(self) -> bool:
-        """Ends the response if it may not."""
+        """Returns whether the exchange may continue. Ends the response if the client is no longer authenticated."""
         if not self._has_ended and not self._is_authenticated():
             self._has_ended = True
             # The disconnect that follows cancels a stream. That must happen inside its generator, which has tasks of its own.
@@ -124,7 +124,7 @@ class _Exchange:
 
 
 def refusal_of(method: str, headers: Sequence[tuple[bytes, bytes]], rules: Rules) -> tuple[int, str] | None:
-    """Why a request is refused, as status and sentence; None when it is let through. Header names are in lower case."""
+    """Returns the HTTP status and message with which to reject a request, or None if it is allowed. Header names must be in lower case."""
     hosts = _values(headers, "host")
     if len(hosts) != 1 or _without_port(hosts[0]) not in rules.hosts:
         named = hosts[0] if hosts else "no host"
@@ -161,7 +161,7 @@ def _values(headers: Sequence[tuple[bytes, bytes]], name: str) -> list[str]:
 
 
 def _without_port(host: str) -> str:
-    """The name of a Host header. An IPv6 address keeps its brackets; a port that is none makes it no name."""
+    """Returns the host name in a Host header. An IPv6 address keeps its brackets. Returns an empty string if the port is invalid."""
     name, colon, port = host.rpartition(":")
     if host.endswith("]") or not colon:
         return host

@@ -1,7 +1,7 @@
-"""How long the brokers take for what clients ask, from their own counts: on the board as `latencies`.
+"""Request latencies from the brokers' own metrics, published as the subject `latencies`.
 
-Only nodes of `make cluster` are asked, since of others the console does not know where their metrics are. What is told is the slowest
-broker's time: quantiles of several cannot be put together.
+Only clusters that `make cluster` started are polled, because the console does not know the metrics endpoints of other clusters. The page
+shows the values of the slowest broker, because the quantiles of several brokers cannot be merged.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from raftkafka.console.node_http import read_page
 from raftkafka.console.target import Target
 
 INTERVAL_S = 5.0
-"""The times are those of the last minute."""
+"""The polling interval. The brokers report quantiles over the last minute."""
 _TIMEOUT_S = 1.5
 _MAX_BYTES = 1 << 20
 METRIC = "kafka_network_requestmetrics_totaltimems"
@@ -26,18 +26,18 @@ SHOWN = ("Produce", "FetchConsumer")
 _SAMPLE = re.compile(rf'^{METRIC}{{request="(\w+)",quantile="([0-9.]+)"}} ([0-9.]+)$', re.MULTILINE)
 
 Times = dict[str, float]
-"""By quantile, in ms."""
+"""Latencies in milliseconds, by quantile."""
 
 
 class Latencies:
-    """Asks the nodes while somebody looks."""
+    """Polls the latency metrics of the nodes while a page is open."""
 
     def __init__(self, target: Target, board: Board) -> None:
         self._target = target
         self._board = board
 
     async def run(self) -> None:
-        """Never returns."""
+        """Polls until it is cancelled."""
         while True:
             layout = self._target.layout()
             doors = [address for node in (layout.nodes if layout is not None else ()) if (address := http_address(node))]
@@ -50,7 +50,7 @@ class Latencies:
 
 
 def slowest(pages: Iterable[str]) -> dict[str, Times]:
-    """Of what is shown, the slowest broker's times."""
+    """Returns the maximum over all brokers for each displayed request type and quantile."""
     times: dict[str, Times] = {}
     for request, quantile, value in (sample for page in pages for sample in _SAMPLE.findall(page)):
         of_request = times.setdefault(request, {})

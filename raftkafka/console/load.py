@@ -1,13 +1,14 @@
-"""A producer and a consumer that make the effect of faults visible: `python -m raftkafka.console.load ADDRESSES TOPIC RATE FILE`.
+"""The demo producer and consumer, which show how faults affect clients: `python -m raftkafka.console.load ADDRESSES TOPIC RATE FILE`.
 
-FILE has the properties with which clients get in; it is empty where everybody does.
+FILE is a client properties file with credentials. It is an empty string for a plaintext cluster.
 
-A process of its own, so that neither librdkafka nor its work is in the console's. It writes numbered records to every partition in turn,
-reads them, and tells ten times a second as a line of JSON what became of them. It ends with SIGTERM, or when nobody reads its lines.
+This runs as a separate process, to keep librdkafka and its CPU time out of the console. It produces numbered records to the partitions in
+round-robin order, consumes them, and prints its counters as a line of JSON ten times per second. It exits on SIGTERM or when stdout is
+closed.
 
 Invariants
-- A record is lost when it was acknowledged and the reader, in the order of its partition, has passed it without seeing it.
-- A record is doubled when the log has it at two offsets; one that is only read twice is not.
+- A record counts as lost if it was acknowledged and the consumer read a later record of the same partition without seeing it.
+- A record counts as duplicated if the log has it at two offsets. Reading the same offset twice does not count.
 """
 
 from __future__ import annotations
@@ -39,27 +40,27 @@ _REMEMBERED = 20_000
 _BATCH = 500
 _ANSWER_S = 10.0
 _CATCH_UP_S = 0.2
-"""What was not sent while nothing could be is not made up for, but for so long."""
+"""After a stall, the producer makes up for at most this much of the missed sending time."""
 _GAP_S = 0.05
-"""A shorter pause of a partition is not told of."""
+"""Shorter gaps between the acknowledgements of a partition are not reported."""
 
 
 @attrs.define(kw_only=True, eq=False)
 class Partition:
-    """What is known of one partition. Numbers count the records of this run in it, from 0."""
+    """The state of one partition. The records that this run produces to it are numbered from 0."""
 
     next_number: int = 0
     last_read: int = -1
     last_offset: int = -1
     seen: set[int] = attrs.field(factory=set)
     acknowledged: deque[int] = attrs.field(factory=deque)
-    """Those that were acknowledged, and not looked for yet."""
+    """The numbers of acknowledged records that the consumer has not reached yet."""
     acknowledged_at: float = 0.0
     longest_gap_s: float = 0.0
 
 
 class Ledger:
-    """Counts what was sent, acknowledged, read, lost and doubled."""
+    """Counts the records that were sent, acknowledged, consumed, lost and duplicated."""
 
     def __init__(self, partitions: int) -> None:
         self.partitions = [Partition() for _ in range(partitions)]
@@ -67,7 +68,7 @@ class Ledger:
         self.latencies_ms: deque[float] = deque(maxlen=2_000)
 
     def was_acknowledged(self, partition: int, number: int, took_ms: float, now: float) -> None:
-        """The record is committed."""
+        """Notes that the broker acknowledged a record."""
         state = self.partitions[partition]
         self.acknowledged += 1
         self.latencies_ms.append(took_ms)
@@ -78,10 +79,10 @@ class Ledger:
         self._look_for(state)
 
     def was_read(self, partition: int, offset: int, number: int) -> None:
-        """The record is in the log at this offset."""
+        """Notes that the consumer read a record at this offset."""
         state = self.partitions[partition]
         if offset <= state.last_offset:
-            return  # after a rebalance or a restart it is read once more
+            return  # the consumer may read an offset again after a rebalance or a restart
         state.last_offset = offset
         self.read += 1
         if number in state.seen:
@@ -91,7 +92,9 @@ class Ledger:
         self._look_for(state)
 
     def _look_for(self, state: Partition) -> None:
-        """Records are written in order, one after the other: what is behind the last one that was read was passed."""
+        """Counts lost records. Records are produced in order, so the consumer must have seen every acknowledged record up to the last one
+        it read.
+        """
         while state.acknowledged and state.acknowledged[0] <= state.last_read:
             number = state.acknowledged.popleft()
             if number not in state.seen:
@@ -100,7 +103,7 @@ class Ledger:
             state.seen = {number for number in state.seen if number > state.last_read - _REMEMBERED // 2}
 
     def told(self, now: float) -> dict[str, Any]:
-        """What the page shows; gaps count from the last time that this was asked."""
+        """Returns the counters for the page. The acknowledgement gaps cover the time since the previous call."""
         ordered = sorted(self.latencies_ms)
         gaps = []
         for state in self.partitions:
@@ -120,7 +123,7 @@ class Ledger:
 
 
 class Load:
-    """The two clients, and one loop for both."""
+    """The producer and the consumer, driven by one loop."""
 
     def __init__(self, addresses: str, topic: str, rate: float, client_file: str) -> None:
         self._topic = topic
@@ -144,7 +147,7 @@ class Load:
         self._consumer.assign([TopicPartition(topic, number, end) for number, end in enumerate(ends)])
 
     def run(self) -> None:
-        """Writes, reads and tells until the process is ended."""
+        """Produces, consumes and reports until the process is terminated."""
         threading.Thread(target=self._hear_acknowledgements, daemon=True).start()
         due = told_at = time.monotonic()
         places = itertools.cycle(range(len(self._ledger.partitions)))
@@ -163,7 +166,7 @@ class Load:
                 sys.stdout.flush()
 
     def _hear_acknowledgements(self) -> None:
-        """Each at the moment when it comes, for the times that are told."""
+        """Polls for delivery reports in a separate thread, so that their times are measured accurately."""
         while True:
             self._producer.poll(1)
 
@@ -175,7 +178,7 @@ class Load:
                 self._topic, f"{self._run} {number}", partition=partition, on_delivery=partial(self._delivered, partition, number)
             )
         except (BufferError, KafkaException):
-            return  # the queue is full: nothing was acknowledged for long
+            return  # the producer's queue is full because nothing has been acknowledged for a long time
         state.next_number += 1
         self._ledger.sent += 1
 
@@ -197,7 +200,7 @@ class Load:
 
 
 def partitions_of(settings: Mapping[str, str], topic: str) -> int:
-    """How many partitions the topic has; it is created when there is none."""
+    """Returns the number of partitions of the topic. Creates the topic if it does not exist."""
     admin = AdminClient(dict(librdkafka_settings(settings)))
     found = admin.list_topics(timeout=_ANSWER_S)
     if topic not in found.topics:

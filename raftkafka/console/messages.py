@@ -1,6 +1,6 @@
-"""The message browser: newest first, from an offset, a time or the beginning; by key or text; one record to be written.
+"""The message browser: reads records (newest first, or from the beginning, an offset or a time), filters them, and produces single records.
 
-Keys and values are told as text where they are UTF-8, else as hexadecimal digits; long ones are cut, and their size says so.
+Keys and values are sent as text if they are valid UTF-8, and as hexadecimal otherwise. Long ones are truncated; `size` is the full size.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from raftkafka.tools.properties_file import read_properties
 LIMIT = 500
 SHOWN_CHARACTERS = 20_000
 SEARCH_S = 4.0
-"""A search ends after so long; the page says how far it came, and may go on."""
+"""The time limit of one search. The response says how far the search got, so that the page can continue it."""
 WRITE_TIMEOUT_MS = 8_000
 ANY_PARTITION = -1
 _NEWEST_STEP = 200
@@ -36,7 +36,7 @@ Matches = Callable[[Record], bool]
 
 
 def routes(console: Console) -> list[Route]:
-    """The addresses of this part."""
+    """Returns the routes of this module."""
 
     async def write(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
         return await produce(cluster, body, console.target.client_file())
@@ -45,10 +45,13 @@ def routes(console: Console) -> list[Route]:
 
 
 async def browse(cluster: ClusterClient, request: Request) -> dict[str, Any]:
-    """`from` is newest, oldest, offset or time (`at`), or after (`after`: an offset for each partition, as an earlier answer told).
+    """Returns the records that match a search.
 
-    The answer has the records, `scanned`, and `next`: where each partition goes on that has more. `reached` names all partitions, for who
-    asks again later (not with newest).
+    `from` is `newest`, `oldest`, `offset` or `time` (the last two with `at`), or `after` (with `after`, the offsets from an earlier
+    response).
+
+    The response has `records`, the number `scanned`, and `next`, the offset at which to continue in each partition that has more records.
+    `reached` has the position in every partition, for a page that polls for new records. It is empty for `newest`.
     """
     asked = request.query_params
     topic = await _topic(cluster, asked.get("topic", ""))
@@ -75,8 +78,10 @@ async def browse(cluster: ClusterClient, request: Request) -> dict[str, Any]:
 
 
 async def produce(cluster: ClusterClient, body: dict[str, Any], client_file: str) -> dict[str, Any]:
-    """Writes a record: `key` and `value` (null for none), `headers` (a list of pairs). Without a partition it goes where Java's producer
-    puts its key. `client_file` lets a producer in (`Target.client_file`)."""
+    """Produces one record with `key` and `value` (either may be null) and `headers` (a list of pairs).
+
+    If no partition is given, the key selects it as in the Java producer. `client_file` has the credentials (see `Target.client_file`).
+    """
     topic = text_in(body, "topic")
     raise_for_error((await cluster.metadata([topic])).topics[0].error_code)
     headers = body.get("headers") or []
@@ -121,13 +126,13 @@ def _write(
 
 
 class _Search:
-    """Records of a topic that match, up to a limit, within a time."""
+    """One search for matching records in a topic, limited by a number of records and a deadline."""
 
     def __init__(self, cluster: ClusterClient, topic: MetadataResponseTopic, matches: Matches, limit: int) -> None:
         self.found: list[dict[str, Any]] = []
         self.scanned = 0
         self.left: dict[int, int] = {}
-        """Where each partition goes on that was not seen to its end."""
+        """The offset at which to continue, for each partition that was not scanned completely."""
         self.reached: dict[int, int] = {}
         self._cluster = cluster
         self._topic = topic
@@ -137,7 +142,7 @@ class _Search:
         self._deadline = trio.current_time() + SEARCH_S
 
     async def forward(self, first: Mapping[TopicPartition, int], ends: Mapping[TopicPartition, int]) -> None:
-        """From these offsets on, partition by partition in turn, so that each is seen."""
+        """Scans forward from the given offsets. Each round fetches from all partitions."""
         self.reached = {each.partition: offset for each, offset in first.items()}
         left = {each: offset for each, offset in first.items() if offset < ends.get(each, offset)}
         while left and len(self.found) < self._limit and trio.current_time() < self._deadline:
@@ -154,7 +159,7 @@ class _Search:
         self.left = {each.partition: offset for each, offset in left.items()}
 
     async def backward(self, starts: Mapping[TopicPartition, int], ends: Mapping[TopicPartition, int]) -> None:
-        """The last records before these ends, newest first, by their times."""
+        """Scans backward from the given end offsets, and sorts the matches by timestamp, newest first."""
         left = {each: end for each, end in ends.items() if end > starts.get(each, end)}
         step = max(1, min(_NEWEST_STEP, self._limit))
         while left and len(self.found) < self._limit and trio.current_time() < self._deadline:
@@ -176,7 +181,7 @@ class _Search:
         self._keep_newest(left)
 
     def _keep_newest(self, left: Mapping[TopicPartition, int]) -> None:
-        """Cuts what is beyond the limit; it comes again when the page asks for more."""
+        """Drops the matches beyond the limit, and sets the continuation offsets so that the next search finds them again."""
         cut = self.found[self._limit :]
         del self.found[self._limit :]
         before = {each.partition: end for each, end in left.items()}
@@ -204,7 +209,7 @@ class _Search:
 
 
 def shown(partition: int, record: Record) -> dict[str, Any]:
-    """A record for the page."""
+    """Converts a record to JSON for the page."""
     return {
         "partition": partition,
         "offset": record.offset,
@@ -239,7 +244,7 @@ async def _first(
     starts: Mapping[TopicPartition, int],
     ends: Mapping[TopicPartition, int],
 ) -> dict[TopicPartition, int]:
-    """Where to begin in each partition."""
+    """Returns the offset at which the search starts in each partition."""
     if begin == "oldest":
         return dict(starts)
     if begin == "after":
@@ -253,7 +258,9 @@ async def _first(
 
 
 def _filter(text: str, key: str) -> Matches:
-    """Whether a record has this key, and this text in its key, value or headers, in any case."""
+    """Returns a predicate for records that have exactly this key, and contain this text (ignoring case) in the key, the value or a header
+    value.
+    """
     wanted_key, wanted = key.encode(), text.casefold()
 
     def matches(record: Record) -> bool:
@@ -269,7 +276,7 @@ def _parts(record: Record) -> Sequence[bytes]:
 
 
 def _offsets(text: str) -> dict[int, int]:
-    """`0:120,1:98` as offsets by partition."""
+    """Parses `0:120,1:98` into offsets by partition."""
     return {_number(partition): _number(offset) for partition, _, offset in (each.partition(":") for each in text.split(",") if each)}
 
 

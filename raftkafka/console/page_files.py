@@ -1,4 +1,4 @@
-"""The files of the pages. Which there are is known at the start, so that no path leads elsewhere."""
+"""Serves the static files of the page. The files are listed at startup, so a request path cannot reach any other file."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ INDEX = "index.html"
 
 
 class PageFiles:
-    """Answers with the files under the folders, each under its path; an empty path is the index."""
+    """Serves the files in the given folders by their relative paths. The empty path serves the index."""
 
     def __init__(self, folders: Mapping[str, Traversable]) -> None:
         self._files: dict[str, Traversable] = {}
@@ -43,5 +43,5 @@ class PageFiles:
 
 
 def own_pages() -> Traversable:
-    """The folder of the console's pages."""
+    """Returns the folder with the console's static files."""
     return resources.files("raftkafka.console") / "pages"

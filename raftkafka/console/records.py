@@ -1,6 +1,6 @@
-"""Reads records of partitions over the console's own client.
+"""Fetches records with the console's own Kafka client.
 
-Invariant: what is read is limited by bytes, by records and by time, however large the topic is.
+Invariant: a fetch is limited in size and in time, however large the topic is.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ PARTITION_BYTES = 256 << 10
 
 @attrs.frozen(kw_only=True)
 class Portion:
-    """What one partition gave: the records from an offset on, and where to read on."""
+    """The records that were fetched from one partition, and the offset for the next fetch."""
 
     records: Sequence[Record]
     next_offset: int
@@ -36,8 +36,10 @@ async def read(
     *,
     partition_bytes: int = PARTITION_BYTES,
 ) -> dict[TopicPartition, Portion]:
-    """The records from these offsets on, all of one topic and of partitions that this broker leads: whole batches of so many bytes, one at
-    least. Partitions that it refuses are missing."""
+    """Fetches records from the given offsets. The partitions must belong to one topic and be led by this broker.
+
+    The broker returns whole batches up to the size limit, and at least one batch. Partitions with an error are omitted from the result.
+    """
     topic = next(iter(wanted)).topic
     partitions = [
         FetchPartition(partition=each.partition, fetch_offset=offset, partition_max_bytes=partition_bytes)
@@ -59,7 +61,7 @@ async def read(
 
 
 def _portion(found: PartitionData, offset: int) -> Portion:
-    """The records of whole batches that are not before the offset. What no consumer could read is passed over."""
+    """Decodes the records at or after the offset. Skips control batches and corrupt batches."""
     records: list[Record] = []
     next_offset = offset
     data = found.records or b""

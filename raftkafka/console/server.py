@@ -1,10 +1,10 @@
-"""The console's process: a web server of its own beside the brokers, on a socket that was opened here or by who started it.
+"""The console process: a web server that runs beside the brokers, on a listening socket that the caller provides.
 
 nursery
-├── watcher      asks the nodes while somebody looks
-├── workload     the built-in producer and consumer, while they are wanted
-├── farewell     ends everything when the cluster is deleted
-└── hypercorn    one task for each connection
+├── console.run       polls the nodes and runs the demo clients while a page is open
+├── signal handler    shuts down on SIGTERM or SIGINT
+├── cluster check     shuts down when the cluster is deleted
+└── hypercorn         one task for each connection
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _CLUSTER_GONE_S = 3.0
 
 @attrs.frozen(kw_only=True)
 class Options:
-    """How a console is started."""
+    """The startup options of a console."""
 
     target: Target
     read_only: bool = False
@@ -38,7 +38,7 @@ class Options:
 
 
 def run(listener: socket.socket, options: Options) -> None:
-    """Serves the console until SIGTERM, SIGINT or the end of the cluster."""
+    """Serves the console until SIGTERM or SIGINT arrives, or the cluster is deleted."""
     trio.run(_serve, listener, options)
 
 
@@ -61,7 +61,7 @@ async def _serve(listener: socket.socket, options: Options) -> None:
         nursery.start_soon(_hear_signals, ended)
         nursery.start_soon(_until_cluster_is_gone, options.target, ended)
         nursery.start_soon(console.run)
-        await serve(app, config, shutdown_trigger=ended.wait, mode="asgi")  # type: ignore[arg-type]  # hypercorn has types of its own for ASGI
+        await serve(app, config, shutdown_trigger=ended.wait, mode="asgi")  # type: ignore[arg-type]  # hypercorn has its own ASGI types
         nursery.cancel_scope.cancel()
 
 
@@ -72,7 +72,7 @@ async def _hear_signals(ended: trio.Event) -> None:
 
 
 async def _until_cluster_is_gone(target: Target, ended: trio.Event) -> None:
-    """A cluster whose files are deleted has no console, however they went."""
+    """Shuts the console down when the cluster's files have been missing for a few seconds, whatever removed them."""
     if target.name is None:
         return
     missing_since: float | None = None

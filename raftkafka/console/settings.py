@@ -1,4 +1,4 @@
-"""Settings of topics and brokers: shown with where each value comes from, changed with the cluster's own validation."""
+"""Topic and broker configs: lists them with the source of each value, and changes them. The cluster validates the changes."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ from raftkafka.tools.configs.settings_text import Change
 KINDS = {"topic": TOPICS, "broker": BROKERS}
 DEFAULT_SOURCE = 5
 _OWN_SOURCES = (1, 2)
-"""Set for this topic, or this broker, itself."""
+"""The config sources of a dynamic override for one topic or one broker."""
 
 
 def routes(console: Console) -> list[Route]:
-    """The addresses of this part."""
+    """Returns the routes of this module."""
     return [console.get("/api/settings", show), console.post("/api/settings", change)]
 
 
 async def show(cluster: ClusterClient, request: Request) -> list[dict[str, Any]]:
-    """All settings of `kind` (topic or broker) and `name`."""
+    """Returns all configs of the resource with the given `kind` (topic or broker) and `name`."""
     kind = _kind(request.query_params.get("kind", ""))
     return [
         {
@@ -42,7 +42,7 @@ async def show(cluster: ClusterClient, request: Request) -> list[dict[str, Any]]
 
 
 async def change(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-    """Sets one setting; back to its default when `value` is null."""
+    """Sets one config, or removes its override if `value` is null."""
     setting = text_in(body, "setting")
     is_reset = body.get("value") is None
     wanted = Change(added={} if is_reset else {setting: text_in(body, "value")}, deleted=(setting,) if is_reset else ())

@@ -1,4 +1,4 @@
-"""Share groups (KIP-932) as the console shows groups: where each begins to give out records, how many are left, and who gets them."""
+"""Describes share groups (KIP-932) in the same JSON format as consumer groups: start offsets, lag and members."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ PROTOCOL = "share"
 
 
 def serves_share_groups(cluster: ClusterClient) -> bool:
-    """Whether the brokers know such groups at all."""
+    """Returns whether the brokers support share groups."""
     return cluster.supports(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS)
 
 
 async def share_lags(cluster: ClusterClient) -> dict[str, Any]:
-    """{group: {state, protocol, lag: {topic: records}}}."""
+    """Returns `{group: {state, protocol, lag: {topic: records}}}` for all share groups."""
     found = {}
     for group in await share_groups(cluster):
         offsets = await group_offsets(cluster, group.group_id)
@@ -28,7 +28,7 @@ async def share_lags(cluster: ClusterClient) -> dict[str, Any]:
 
 
 async def shown_share_group(cluster: ClusterClient, group_id: str) -> dict[str, Any]:
-    """A group with its members; several may get records of one partition. Where it begins takes the place of what is committed."""
+    """Describes a share group. Several members may share one partition. The start offset is reported in place of the committed offset."""
     group = await described_group(cluster, group_id)
     offsets = await group_offsets(cluster, group_id)
     assigned = {

@@ -1,9 +1,9 @@
-"""What happened, in sentences with times: "14 leaders moved within 0.1 s", "every replica is in sync again, after 2.1 s".
+"""The event log of the Cluster view, with entries such as "14 leaders moved within 0.1 s". It is derived by comparing cluster snapshots.
 
 Invariants
-- A sentence is a key and its values; the page has the words, in its language.
-- What belongs together is one sentence that grows while it goes on: leaders that move one after the other are counted, not listed.
-- A time between two things is as exact as the pictures are close together; while something happens that is a tenth of a second.
+- An entry is a key and its values. The page turns it into a sentence in the user's language.
+- Related changes are merged into one entry. For example, leaders that move in quick succession are counted, not listed.
+- A duration is only as precise as the interval between snapshots, which is about 0.1 s during a fault.
 """
 
 from __future__ import annotations
@@ -20,17 +20,17 @@ from raftkafka.console.watcher import NodePicture, Picture
 
 KEPT = 300
 SETTLED_MS = 1_500
-"""What changes later than this after the last change of its kind is a sentence of its own."""
+"""A change is merged into the previous entry of its kind only if that entry was updated at most this long ago."""
 _CAUSE_MS = 10_000
 _CLEAR_GAP_S, _ODD_GAP_S = 0.1, 1.0
-"""What is told of a gap between acknowledgements: soon after something has happened, and at any other time."""
+"""The shortest acknowledgement gap that is logged: soon after a fault or a node state change, and at any other time."""
 
 Tell = Callable[[Sequence[Mapping[str, Any]]], None]
 
 
 @attrs.define(kw_only=True)
 class Sentence:
-    """`values` may grow until another sentence of its kind begins."""
+    """One entry of the event log. Its `values` are updated while further changes are merged into it."""
 
     number: int
     at_ms: int
@@ -43,7 +43,7 @@ class Sentence:
 
 
 class Story:
-    """Compares each picture with the one before, and tells the last sentences whenever they change."""
+    """Compares each snapshot with the previous one, and publishes the most recent entries whenever they change."""
 
     def __init__(self, tell: Tell) -> None:
         self._tell = tell
@@ -56,7 +56,7 @@ class Story:
 
     @contextmanager
     def doing(self, what: str, **values: Any) -> Iterator[None]:
-        """Somebody does this from the page. It is told when the block has ended, in its place in time; what was refused is not told."""
+        """Logs a user action when the block succeeds, with the time at which the block began. A failed action is not logged."""
         at_ms = time.time_ns() // 1_000_000
         cause_before_ms, self._cause_ms = self._cause_ms, at_ms
         try:
@@ -70,11 +70,11 @@ class Story:
         self._publish()
 
     def rest(self) -> None:
-        """Nobody looked for a while: what comes next is no change."""
+        """Forgets the last snapshot. Call this after polling was paused, so that the changes during the pause are not logged as new."""
         self._before = None
 
     def saw(self, picture: Picture) -> None:
-        """The cluster is like this now. The story begins when somebody has answered."""
+        """Logs the changes since the previous snapshot. The log starts with the first snapshot that has a quorum leader."""
         if self._before is None and picture.quorum.leader_id < 0:
             return
         before, self._before = self._before, picture
@@ -89,7 +89,7 @@ class Story:
             self._publish()
 
     def load(self, topic: str, gaps: Sequence[float]) -> None:
-        """How long each partition of the built-in producer was without an acknowledgement, since this was told last."""
+        """Logs a long acknowledgement gap of the demo producer. `gaps` has the longest gap of each partition since the previous call."""
         longest = max(gaps, default=0.0)
         at_ms = time.time_ns() // 1_000_000
         if longest < (_CLEAR_GAP_S if at_ms - self._cause_ms < _CAUSE_MS else _ODD_GAP_S):
@@ -99,7 +99,7 @@ class Story:
             self._grow("gap", at_ms, {"partition": f"{topic}-{gaps.index(longest)}", "seconds": round(longest, 2)})
             self._publish()
 
-    # --- what changed
+    # --- comparing snapshots
 
     def _nodes(self, before: Picture, after: Picture) -> None:
         known = {node.node_id: node for node in before.nodes}
@@ -150,7 +150,7 @@ class Story:
                 self._grow(key, after.at_ms, {"nodes": sorted(all_nodes)})
 
     def _trouble(self, picture: Picture) -> None:
-        """From the first replica that is missing to the last one that is back."""
+        """Logs the recovery time, from the first under-replicated partition until all partitions are fully replicated again."""
         if not picture.partitions:
             return
         if not picture.is_whole and self._trouble_ms is None:
@@ -159,7 +159,7 @@ class Story:
             self._say(picture.at_ms, "whole", {"seconds": round((picture.at_ms - self._trouble_ms) / 1000, 1)})
             self._trouble_ms = None
 
-    # --- telling
+    # --- writing entries
 
     def _say(self, at_ms: int, key: str, values: dict[str, Any]) -> None:
         self._count += 1
@@ -169,7 +169,7 @@ class Story:
         self._latest[key] = sentence
 
     def _going_on(self, key: str, at_ms: int) -> Sentence | None:
-        """The last sentence of this kind, if it still grows."""
+        """Returns the last entry of this kind if it is recent enough to merge into."""
         last = self._latest.get(key)
         return last if last is not None and at_ms - last.changed_ms <= SETTLED_MS else None
 
@@ -188,7 +188,7 @@ class Story:
 
 
 def _condition(node: NodePicture) -> str:
-    """up, fenced, paused or down; a node that is not on this machine is down when it does not answer."""
+    """Returns up, fenced, paused or down. A node whose process the console cannot see is down if it does not respond."""
     if node.process is ProcessState.STOPPED or (node.process is None and not node.answers):
         return "down"
     if node.process is ProcessState.PAUSED:

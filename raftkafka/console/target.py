@@ -1,4 +1,4 @@
-"""Which cluster the console shows: one of `make cluster`, whose processes it sees and may break, or any by its addresses."""
+"""The cluster that the console shows: a local one from `make cluster`, whose processes it can control, or any cluster by its addresses."""
 
 from __future__ import annotations
 
@@ -16,26 +16,26 @@ from raftkafka.cluster.securing import admin_properties_file, http_password, sec
 
 CLIENT_ID = "raftkafka-console"
 ANSWER_TIMEOUT_S = 5.0
-"""How long one broker may take for one answer."""
+"""The timeout for one request to one broker."""
 TIMEOUT_S = 12.0
-"""How long a question to the cluster may take altogether: an election is over by then, and a person has not gone away."""
+"""The timeout for a whole operation, including retries. It is long enough for an election, and short enough for a user to wait."""
 
 
 @attrs.define(kw_only=True, eq=False)
 class Target:
-    """A cluster by its name on this machine, or by `bootstrap`, its addresses."""
+    """Identifies a cluster by its local `name` or by its `bootstrap` addresses."""
 
     name: str | None = None
     bootstrap: str = ""
     given: ClientSecurity = PLAINTEXT_SECURITY
     given_file: str = ""
-    """The properties that it was read from."""
+    """The properties file from which the client security settings were read."""
     own_password: str = attrs.field(factory=lambda: secrets.token_urlsafe(18), repr=False)
     """Protects a console whose credentials contain no password, such as a client certificate or a token."""
     _last_password: str | None = attrs.field(default=None, init=False, repr=False)
 
     def layout(self) -> ClusterLayout | None:
-        """What `make cluster` knows of it now; None for a cluster that is not ours, or is gone."""
+        """Returns the current layout of a local cluster, or None if the cluster is external or has been deleted."""
         if self.name is None:
             return None
         try:
@@ -44,7 +44,7 @@ class Target:
             return None
 
     def addresses(self, *, rather: Iterable[str] = ()) -> str:
-        """Where to ask it, as `bootstrap.servers`: first those that are known to answer, and none whose process does not run."""
+        """Returns a value for `bootstrap.servers`. For a local cluster it lists the running nodes, with the preferred addresses first."""
         layout = self.layout()
         if layout is None:
             return self.bootstrap
@@ -53,18 +53,19 @@ class Target:
         return ",".join(dict.fromkeys([*answering, *running])) or layout.bootstrap
 
     def security(self) -> ClientSecurity:
-        """How to get in: as the administrator of a closed cluster of ours, or by the properties that the console was given."""
+        """Returns the client security settings: the administrator's for a local cluster, and otherwise those that the console was given."""
         layout = self.layout()
         return self.given if layout is None else security_of(layout.directory)
 
     def client_file(self) -> str:
-        """The properties with which other clients get in as the console does; empty where everybody gets in."""
+        """Returns the properties file with which other clients authenticate as the console does, or an empty string if none is needed."""
         layout = self.layout()
         return self.given_file if layout is None else admin_properties_file(layout.directory)
 
     def password(self) -> str | None:
-        """The password that the console requires now. It is None only while the console connects to the cluster in plaintext and
-        anonymously, because a visitor can do everything that the console's credentials allow."""
+        """Returns the password that the console requires now. It is None only while the console connects to the cluster in plaintext and
+        anonymously, because a visitor can do everything that the console's credentials allow.
+        """
         if self.name is None:
             is_anonymous = self.given.context is None and not self.given.mechanism
             return None if is_anonymous else self.given.options.get("password") or self.own_password
@@ -78,7 +79,7 @@ class Target:
 
     @asynccontextmanager
     async def client(self, *, rather: Iterable[str] = ()) -> AsyncIterator[ClusterClient]:
-        """A client for one question, so that no broker that hangs is waited for twice."""
+        """Opens a new client. A client per operation avoids waiting again on a connection to a broker that hangs."""
         async with open_cluster(
             self.addresses(rather=rather),
             client_id=CLIENT_ID,

@@ -1,4 +1,4 @@
-"""Topics: what their partitions hold, and creating, enlarging and deleting them."""
+"""Routes for topics: describe partitions, create a topic, add partitions, and delete a topic."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ CHANGE_TIMEOUT_MS = 10_000
 
 
 def routes(console: Console) -> list[Route]:
-    """The addresses of this part."""
+    """Returns the routes of this module."""
     return [
         console.get("/api/topic", lambda cluster, request: partitions_of(cluster, request.query_params.get("name", ""))),
         console.post("/api/topics/create", create),
@@ -31,7 +31,7 @@ def routes(console: Console) -> list[Route]:
 
 
 async def partitions_of(cluster: ClusterClient, topic: str) -> dict[str, Any]:
-    """Start, end and size of each partition of a topic."""
+    """Returns the start offset, end offset and replica sizes of each partition of a topic."""
     metadata = await cluster.metadata([topic])
     raise_for_error(metadata.topics[0].error_code)
     partitions = [TopicPartition(topic, each.partition_index) for each in metadata.topics[0].partitions]
@@ -52,7 +52,7 @@ async def partitions_of(cluster: ClusterClient, topic: str) -> dict[str, Any]:
 
 
 async def create(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-    """Creates a topic; -1 partitions or replicas are as many as the cluster's default."""
+    """Creates a topic. A partition count or replication factor of -1 selects the cluster's default."""
     configs = body.get("settings", {})
     if not isinstance(configs, dict):
         raise Refused("`settings` is no object.")
@@ -68,7 +68,7 @@ async def create(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]
 
 
 async def enlarge(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-    """Gives a topic more partitions."""
+    """Increases the partition count of a topic."""
     topic = CreatePartitionsTopic(name=text_in(body, "name"), count=number_in(body, "partitions"), assignments=None)
     response = await cluster.send_to_controller(CreatePartitionsRequest(topics=[topic], timeout_ms=CHANGE_TIMEOUT_MS))
     raise_for_error(response.results[0].error_code, response.results[0].error_message)
@@ -76,7 +76,7 @@ async def enlarge(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any
 
 
 async def delete(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-    """Deletes a topic, once its name was repeated: it cannot be undone."""
+    """Deletes a topic. This cannot be undone, so the request must repeat the topic's name as a confirmation."""
     name = text_in(body, "name")
     if text_in(body, "repeated", "") != name:
         raise Refused("Type the name of the topic to delete it.")

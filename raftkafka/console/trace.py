@@ -1,6 +1,6 @@
-"""The film of the cluster while it is made: what each node tells of itself (`GET /film`), sent on to the page as it comes.
+"""The live trace of the cluster. The console reads each node's trace (`GET /film`) and forwards it to the trace viewer.
 
-Only nodes of `make cluster` are filmed. A node tells only while a page is open that shows it.
+Only clusters that `make cluster` started can be traced. A node records its trace only while a page shows it.
 """
 
 from __future__ import annotations
@@ -26,11 +26,13 @@ AGAIN_S = 0.2
 MACHINES_S = 0.1
 _LINE_BYTES = 8 << 20
 _WAITING = 100
-"""So many takes may wait for a page that reads slowly; then the nodes wait, and leave out more."""
+"""The number of trace lines that are buffered for a slow page. When the buffer is full, the console stops reading and the nodes drop more
+events.
+"""
 
 
 def routes(console: Console) -> list[Route]:
-    """The addresses of this part."""
+    """Returns the routes of this module."""
 
     async def show(_: Request) -> Response:
         return Response(live_page(_title(console)), 200, {"cache-control": "no-store"}, "text/html")
@@ -49,7 +51,7 @@ def _title(console: Console) -> str:
 
 
 async def _takes(console: Console) -> AsyncIterator[str]:
-    """Who there is, and then what each of them tells."""
+    """Yields the list of nodes, followed by the trace lines of all nodes as they arrive."""
     layout = console.target.layout()
     doors = {node.node_id: address for node in (layout.nodes if layout is not None else ()) if (address := http_address(node))}
     yield _event({"kinds": [kind.value for kind in Kind], "nodes": [f"n{node_id}" for node_id in doors], "title": _title(console)})
@@ -82,7 +84,7 @@ async def _follow(address: str, password: str | None, send: trio.MemorySendChann
 
 
 async def _see_machines(picture: Callable[[], Picture | None], send: trio.MemorySendChannel[str]) -> None:
-    """Whether the nodes run, and whom they are cut off from, again when that has changed."""
+    """Sends the process state and the network faults of all nodes whenever they change."""
     told: dict[str, Any] = {}
     while True:
         now = picture()

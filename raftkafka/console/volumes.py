@@ -1,10 +1,10 @@
-"""How much is in the topics, and how much comes in: asked of all partitions at once, again and again while somebody looks.
+"""Polls the record count, size and produce rate of all topics while a page is open.
 
-What grows fast, the ends of the logs, is asked for each time; where they begin, and their sizes, only every few times.
+End offsets change quickly and are requested in every round. Start offsets and sizes are requested only every few rounds.
 
 Invariants
-- One request to each broker asks for all its partitions; asking takes a broker `1 / _PAUSE_FACTOR` of its time at most.
-- What nobody answered for is missing, never 0: a rate is told only between two moments at which the same partitions answered.
+- One request to each broker covers all its partitions, and polling takes at most `1 / _PAUSE_FACTOR` of a broker's time.
+- A partition without a response is omitted, not counted as 0. A rate uses only the partitions that responded in both rounds.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, offset
 
 INTERVAL_S = 1.0
 HISTORY = 600
-"""So many moments are remembered for the charts."""
+"""The number of rate samples that are kept for the chart."""
 _PAUSE_FACTOR = 50
 _RETRY_S = 0.5
 _ALL_EVERY = 5
@@ -41,8 +41,9 @@ Sizes = Mapping[tuple[TopicPartition, int], int]
 
 
 async def log_offsets(cluster: ClusterClient, partitions: Sequence[TopicPartition], timestamp: int) -> Offsets:
-    """The offset of each partition at a time, or at `EARLIEST` or `LATEST`; partitions without a leader, or without so young a record,
-    are left out."""
+    """Returns the offset of each partition at a timestamp, or at `EARLIEST` or `LATEST`. Omits partitions that have no leader or no record
+    at or after the timestamp.
+    """
 
     if not partitions:
         return {}
@@ -61,7 +62,7 @@ def _offsets_in(response: ListOffsetsResponse) -> Iterator[tuple[TopicPartition,
 
 
 async def disk_sizes(cluster: ClusterClient, brokers: Sequence[int]) -> Sizes:
-    """The bytes of each replica by partition and broker; a broker that does not answer is left out."""
+    """Returns the size in bytes of each replica, by partition and broker. Omits brokers that do not respond."""
     sizes: dict[tuple[TopicPartition, int], int] = {}
     for node_id in brokers:
         try:
@@ -77,10 +78,10 @@ async def disk_sizes(cluster: ClusterClient, brokers: Sequence[int]) -> Sizes:
 
 
 class Volumes:
-    """Puts on the board, as `volumes`, the records, bytes and rate of each topic, and as `rates` how the whole has gone."""
+    """Publishes the record count, size and rate of each topic as `volumes`, and the history of the total rate as `rates`."""
 
     def __init__(self, target: Target, board: Board, known: Callable[[], Sequence[PartitionView]]) -> None:
-        """`known` tells the partitions with their leaders, so that nobody is asked for them again."""
+        """`known` returns the partitions and their leaders, which saves a Metadata request."""
         self._target = target
         self._board = board
         self._known = known
@@ -91,7 +92,7 @@ class Volumes:
         self._sizes: Sizes = {}
 
     async def run(self) -> None:
-        """Measures until it is cancelled."""
+        """Polls until it is cancelled."""
         while True:
             try:
                 async with self._target.client() as cluster:
@@ -137,7 +138,7 @@ class Volumes:
 
 
 async def _of_leaders(cluster: ClusterClient, partitions: Sequence[PartitionView], timestamp: int) -> Offsets:
-    """The offsets that the known leaders tell; one that leads no more tells none."""
+    """Requests offsets from the last known leaders, without retries. Omits partitions whose leader has changed or does not respond."""
     by_leader: dict[int, list[TopicPartition]] = {}
     for each in partitions:
         if each.leader_id >= 0:

@@ -1,9 +1,10 @@
-"""Follows the cluster: what each node says, joined into one picture.
+"""Polls every node and combines the responses into a snapshot of the cluster.
 
 Invariants
-- A node that hangs holds up neither the others nor the picture; it is shown as silent.
-- Asking takes a node `1 / _PAUSE_FACTOR` of its time at most, however many partitions there are.
-- While the metadata stays as it is, nobody is asked for brokers and partitions again. Pictures share them, so `is` tells that none changed.
+- A node that hangs delays neither the other nodes nor the snapshot. It is shown as not responding.
+- Polling takes at most `1 / _PAUSE_FACTOR` of a node's time, however many partitions there are.
+- Brokers and partitions are rarely requested while the metadata is unchanged. Snapshots then share them, so `is` detects that nothing
+  changed.
 """
 
 from __future__ import annotations
@@ -23,15 +24,17 @@ from raftkafka.console.target import CLIENT_ID, Target
 
 INTERVAL_S = 0.25
 LIVELY_INTERVAL_S = 0.08
-"""While something happens."""
+"""The polling interval after a fault was injected, and while a partition is unhealthy."""
 _LIVELY_S = 10.0
 _PAUSE_FACTOR = 25
 _LEAST_S = 0.04
-"""Between two pictures."""
+"""The minimum time between two snapshots."""
 _SETTLED_S = 1.0
-"""A node has acted on all of its metadata by so long after the last change of it."""
+"""A node is assumed to have applied a metadata change after this time."""
 _LOOK_AGAIN_S = 10.0
-"""A node also says who leads by what it knows itself, of its connections and its own session."""
+"""Partitions are refreshed at this interval even without a metadata change, because the leaders that a node reports also depend on its own
+connections and session.
+"""
 _DISCOVERY_S = 3.0
 _NODE_TIMEOUT_S = 1.5
 _RETRY_S = 0.1
@@ -39,7 +42,7 @@ _RETRY_S = 0.1
 
 @attrs.frozen(kw_only=True)
 class NodePicture:
-    """One node: its process (None when it is not on this machine), whether it answers, how the cluster has it."""
+    """The state of one node: its process (None for an external cluster), whether it responds, and whether it is fenced."""
 
     node_id: int
     host: str
@@ -49,7 +52,9 @@ class NodePicture:
     answers: bool = False
     fenced: bool | None = None
     cut: tuple[int, ...] = ()
-    """From whom it is cut off, one way or both, and `late`: whom it reaches late, on purpose."""
+    """The nodes from which an injected network partition separates it, in either direction. `late` has the nodes to which its traffic is
+    delayed.
+    """
     late: tuple[int, ...] = ()
 
     @property
@@ -59,7 +64,7 @@ class NodePicture:
 
 @attrs.frozen(kw_only=True)
 class Picture:
-    """The cluster at one moment."""
+    """The state of the cluster at one point in time."""
 
     at_ms: int
     nodes: tuple[NodePicture, ...]
@@ -68,12 +73,12 @@ class Picture:
 
     @property
     def is_whole(self) -> bool:
-        """Whether every partition has a leader and all its replicas in sync."""
+        """Whether every partition has a leader and is fully replicated."""
         return all(partition.healthy for partition in self.partitions)
 
 
 class Watcher:
-    """Tells `see` every new picture."""
+    """Polls the cluster and passes every new snapshot to a callback."""
 
     def __init__(self, target: Target, see: Callable[[Picture], None]) -> None:
         self.picture: Picture | None = None
@@ -81,7 +86,7 @@ class Watcher:
         self._see = see
         self._views: dict[int, ClusterView | None] = {}
         self.partitions: tuple[PartitionView, ...] = ()
-        """As the node that knows best has told them last."""
+        """The partitions as last reported by the most up-to-date node."""
         self._followed: set[tuple[int, str, int]] = set()
         self._foreign: list[NodePicture] = []
         self._lively_until = 0.0
@@ -89,15 +94,15 @@ class Watcher:
 
     @property
     def answering(self) -> list[str]:
-        """The addresses of the nodes that answered last."""
+        """The addresses of the nodes that responded to the last poll."""
         return [node.address for node in self.picture.nodes if node.answers] if self.picture is not None else []
 
     def hurry(self) -> None:
-        """Something is about to happen: for a while the nodes are asked more often."""
+        """Polls more often for a while. Call this before injecting a fault."""
         self._lively_until = trio.current_time() + _LIVELY_S
 
     async def run(self) -> None:
-        """Follows the cluster until it is cancelled."""
+        """Polls the cluster until it is cancelled."""
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._join, nursery)
@@ -107,7 +112,7 @@ class Watcher:
             self._followed.clear()
 
     async def _join(self, nursery: trio.Nursery) -> None:
-        """Makes a picture of what the nodes have said, and follows those that are new."""
+        """Builds snapshots from the latest responses, and starts a polling task for each new node."""
         while True:
             nodes = self._nodes()
             for node in nodes:
@@ -152,7 +157,7 @@ class Watcher:
         )
 
     async def _discover(self) -> None:
-        """Learns the nodes of a cluster that was not made here from its brokers."""
+        """Discovers the nodes of an external cluster from its metadata."""
         while self._target.name is None:
             try:
                 async with self._target.client(rather=self.answering) as cluster:
@@ -163,7 +168,9 @@ class Watcher:
             await trio.sleep(_DISCOVERY_S)
 
     def _knows_best(self, node_id: int) -> bool:
-        """Whether this node is the one to ask for the partitions: the quorum's leader, or whoever has heard of the newest epoch."""
+        """Returns whether to request the partitions from this node. The node with the highest quorum epoch is chosen, preferably the quorum
+        leader.
+        """
         answered = {each: view.quorum for each, view in self._views.items() if view is not None}
         if not answered:
             return True
@@ -174,7 +181,7 @@ class Watcher:
         return max(LIVELY_INTERVAL_S if lively else INTERVAL_S, _PAUSE_FACTOR * took_s)
 
     async def _follow(self, key: tuple[int, str, int]) -> None:
-        """Asks one node again and again, until it is no longer one of the cluster's."""
+        """Polls one node until it is removed from the cluster."""
         node_id, host, port = key
         while any((node.node_id, node.host, node.port) == key for node in self._nodes()):
             try:
@@ -200,7 +207,7 @@ class Watcher:
 
 
 class Known:
-    """What one node has said. Its quorum is asked for each time, the rest while the metadata moves."""
+    """Caches the view of one node. The quorum state is requested in every poll, and the rest mainly while the metadata is changing."""
 
     def __init__(self, connection: BrokerConnection) -> None:
         self._connection = connection
@@ -209,7 +216,7 @@ class Known:
         self._asked_at = self._moved_at = 0.0
 
     async def view(self, *, with_partitions: bool) -> ClusterView:
-        """What it says now."""
+        """Returns the node's current view of the cluster."""
         now, before = trio.current_time(), self._view
         is_settled = self._asked_at - self._moved_at > _SETTLED_S and now - self._asked_at < _LOOK_AGAIN_S
         if before is not None and is_settled and (self._has_partitions or not with_partitions):
@@ -225,7 +232,7 @@ class Known:
 
 
 def _disturbances(node: NodeLayout) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    """From whom `make partition` has cut a node off, and whom it reaches late."""
+    """Returns the nodes from which `make partition` has isolated this node, and the nodes to which it has delayed its traffic."""
     try:
         faults = read_state(node.faults_path)
         cut = {int(each) for key in ("cut_to", "cut_from") for each in faults.get(key, ())}

@@ -1,4 +1,4 @@
-"""The built-in producer and consumer (`load`), on and off by the page: what became of their records is on the board as `load`."""
+"""Starts and stops the demo producer and consumer (the module `load`), and publishes their counters as the subject `load`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _LINE_BYTES = 64 << 10
 
 
 class Workload:
-    """The process, while it is wanted. It ends with the console too, as nobody reads its lines then."""
+    """Supervises the process of the demo clients. That process also exits when the console does, because its stdout is then closed."""
 
     def __init__(self, target: Target, board: Board, story: Story) -> None:
         self._target = target
@@ -33,13 +33,13 @@ class Workload:
         self._scope = trio.CancelScope()
 
     def set(self, rate: int | None) -> None:
-        """So many records a second from now on; none when it is None."""
+        """Sets the produce rate in records per second. None stops the clients."""
         if rate != self._rate:
             self._rate = rate
             self._scope.cancel()
 
     async def run(self) -> None:
-        """Keeps the process as it is wanted."""
+        """Runs the process at the current rate, and restarts it when it exits or the rate changes."""
         while True:
             with trio.CancelScope() as self._scope:
                 self._board.put("load", None if self._rate is None else {"rate": self._rate, "topic": TOPIC})
@@ -60,7 +60,7 @@ class Workload:
                     told = json.loads(line)
                     self._story.load(TOPIC, told["gaps"])
                     self._board.put("load", {"rate": rate, "topic": TOPIC, **told})
-            await trio.sleep(1.0)  # it could not begin, as without a cluster: it will be tried again
+            await trio.sleep(1.0)  # the process exited, for example because the cluster is down; wait before restarting it
         finally:
             process.terminate()
             with trio.CancelScope(shield=True):
@@ -68,7 +68,7 @@ class Workload:
 
 
 def routes(console: Console) -> list[Route]:
-    """The addresses of this part."""
+    """Returns the routes of this module and registers the task that supervises the demo clients."""
     workload = Workload(console.target, console.board, console.story)
     console.works.append(workload.run)
 

@@ -1,4 +1,4 @@
-"""The console of a real cluster in a real browser: a leader is killed with the button, and everything that follows is seen."""
+"""Tests the console of a real cluster in a real browser."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ SEES_MS = 15_000
 
 @attrs.frozen
 class Running:
-    """A cluster with its console."""
+    """The addresses of a running cluster and its console."""
 
     address: str
     bootstrap: str
@@ -63,7 +63,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
 
 @pytest.fixture
 def page(cluster: Running) -> Iterator[playwright.Page]:
-    """A page of the console that must not complain of anything."""
+    """Opens the console in a browser, and fails the test if the page raises a JavaScript error."""
     complaints: list[str] = []
     with playwright.sync_playwright() as starter:
         browser = starter.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
@@ -104,7 +104,7 @@ def test_a_killed_leader_is_seen_rewound_to_and_saved(page: playwright.Page, tmp
     moment = f"{line.locator('span').first.inner_text()} s"
     line.click()
     expect(film.locator("#clock")).to_have_text(moment, timeout=SEES_MS)
-    page.wait_for_timeout(1_000)  # while the film goes on
+    page.wait_for_timeout(1_000)  # the live trace keeps growing meanwhile
     expect(film.locator("#clock")).to_have_text(moment)
 
     with page.expect_download() as download:

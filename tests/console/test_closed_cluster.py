@@ -1,4 +1,4 @@
-"""The console of a closed cluster: everything on its page that changes something works for the administrator, and for nobody else."""
+"""Tests the console of a secured cluster: every change works with the administrator's password, and a wrong password is rejected."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 @attrs.frozen
 class Page:
-    """What the console's own page does."""
+    """Sends the same HTTP requests as the console's page."""
 
     address: str
     authorization: str = authorization(ADMIN, PASSWORDS[ADMIN])
@@ -80,7 +80,7 @@ def test_topics_messages_and_settings_are_changed(page: Page) -> None:
 
 def test_the_built_in_clients_get_in_and_their_group_is_reset(page: Page) -> None:
     def told(enough: Any) -> None:
-        """Waits for what the board says of the clients and their group."""
+        """Waits until the live state satisfies the predicate."""
         deadline = time.monotonic() + 30
         with page.open("/api/live") as live:
             for line in live:

@@ -1,4 +1,4 @@
-"""Topics and groups under the names of kafka_exporter."""
+"""Tests the topic and consumer group metrics, which have the names of kafka_exporter."""
 
 from __future__ import annotations
 

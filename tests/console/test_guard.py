@@ -1,4 +1,4 @@
-"""Who may ask the console for what."""
+"""Tests the console's access control: Host and Origin checks, the CSRF token, and read-only mode."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the overview says of latencies: the brokers' own counts."""
+"""Tests how the Cluster view derives request latencies from the brokers' metrics."""
 
 from __future__ import annotations
 

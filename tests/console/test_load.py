@@ -1,4 +1,4 @@
-"""What the built-in producer and consumer say of their records."""
+"""Tests the counters of the demo producer and consumer."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ def counts(ledger: Ledger) -> tuple[int, int, int, int]:
 
 def test_records_that_are_read_are_neither_lost_nor_doubled() -> None:
     ledger = Ledger(1)
-    ledger.was_read(0, 10, 0)  # the reader may be faster than the acknowledgement
+    ledger.was_read(0, 10, 0)  # the consumer may read a record before the producer gets its acknowledgement
     ledger.was_acknowledged(0, 0, 1.0, 1.0)
     ledger.was_acknowledged(0, 1, 1.0, 1.1)
     ledger.was_read(0, 11, 1)

@@ -1,4 +1,4 @@
-"""The sentences that follow from how the cluster is at one moment and at the next."""
+"""Tests the event log entries that are derived from consecutive cluster snapshots."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The words of the pages: the same in each language, and none missing."""
+"""Checks that the page's texts are complete and consistent in both languages."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ TEXTS = {path.stem: json.loads(path.read_text(encoding="utf-8")) for path in (PA
 CALL = re.compile(r"""\bt\((?:"([\w.-]+)"|`([^`]+)`|\w+ \? "([\w.-]+)" : "([\w.-]+)")""")
 
 PARTS = {"role": "leading", "after": "7 and 7", "load_note": "", "cause": "second half of a swap"}
-"""What in the sentences of the controller is no number and no name."""
+"""Sample values for the placeholders in the controller's sentences that are not numbers or names."""
 
 
 def reasons() -> Iterator[str]:
-    """All sentences of the controller, for moves and for their absence, as its source has them."""
+    """Yields every reason that the controller gives for a move or for making none, extracted from its source code."""
     for module in (balance_round, load_balance, auto_reassignment, replica_offloading):
         for node in ast.walk(ast.parse(Path(module.__file__).read_text(encoding="utf-8"))):
             if isinstance(node, ast.FunctionDef) and ("why" in node.name or node.name == "throttle_conflict"):
@@ -50,7 +50,7 @@ def test_each_language_has_the_same_sentences_with_the_same_values() -> None:
     assert set(TEXTS) == {"en", "ko"}
     assert list(TEXTS["en"]) == list(TEXTS["ko"])
     for key, text in TEXTS["en"].items():
-        assert values_in(TEXTS["ko"][key]) | {"count"} == values_in(text) | {"count"}, key  # which may choose a plural only
+        assert values_in(TEXTS["ko"][key]) | {"count"} == values_in(text) | {"count"}, key  # `count` may only select a plural form
         assert TEXTS["ko"][key], key
 
 

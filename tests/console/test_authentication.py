@@ -84,7 +84,7 @@ async def test_an_open_stream_ends_when_a_password_becomes_required() -> None:
     assert [each.get("body") for each in visit.sent[1:]] == [b"public", None]
 
 
-async def test_a_change_whose_body_arrives_after_a_password_became_required_is_rejected() -> None:
+async def test_post_is_rejected_if_password_becomes_required_before_its_body_arrives() -> None:
     visit, changes = Visit(), []
     client, incoming = trio.open_memory_channel[Message](1)
 

@@ -76,7 +76,7 @@ def page(cluster: Running) -> Iterator[playwright.Page]:
     assert complaints == []
 
 
-def test_a_killed_leader_is_seen_rewound_to_and_saved(page: playwright.Page, tmp_path: Path) -> None:
+def test_killed_leader_appears_in_event_log_and_trace_can_be_rewound_and_saved(page: playwright.Page, tmp_path: Path) -> None:
     expect = playwright.expect
     page.get_by_role("link", name="Replication, live").click()
     film = page.frame_locator("iframe")
@@ -117,7 +117,7 @@ def test_a_killed_leader_is_seen_rewound_to_and_saved(page: playwright.Page, tmp
     expect(page.locator("#events li", has_text="LEADS in epoch").first).to_be_visible(timeout=SEES_MS)
 
 
-def test_topics_and_messages_are_shown_as_text(page: playwright.Page) -> None:
+def test_topic_is_created_and_configured_and_its_messages_are_escaped(page: playwright.Page) -> None:
     expect = playwright.expect
     page.get_by_role("link", name="Topics").click()
     page.get_by_role("button", name="Create a topic").click()
@@ -140,7 +140,7 @@ def test_topics_and_messages_are_shown_as_text(page: playwright.Page) -> None:
     expect(setting).to_contain_text("60000", timeout=SEES_MS)
 
 
-def test_the_built_in_clients_show_what_becomes_of_records_and_a_group_is_reset(page: playwright.Page) -> None:
+def test_demo_clients_report_counters_and_their_offsets_can_be_reset(page: playwright.Page) -> None:
     expect = playwright.expect
     page.get_by_role("button", name="Start them").click()
     figures = page.locator(".figures").first
@@ -157,7 +157,7 @@ def test_the_built_in_clients_show_what_becomes_of_records_and_a_group_is_reset(
     expect(page.locator("tbody td:nth-child(2)").first).to_have_text("0", timeout=SEES_MS)
 
 
-def test_a_group_of_the_new_protocol_is_shown_with_its_members(page: playwright.Page, cluster: Running) -> None:
+def test_consumer_protocol_group_is_shown_with_its_members(page: playwright.Page, cluster: Running) -> None:
     settings = {"bootstrap.servers": cluster.bootstrap, "group.id": "modern", "group.protocol": "consumer", "client.id": "reader"}
     consumer = Consumer(settings)
     consumer.subscribe(["orders"])

@@ -60,13 +60,13 @@ def page(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Page]:
             console.wait()
 
 
-def test_a_stranger_sees_nothing(page: Page) -> None:
+def test_wrong_password_is_rejected_on_every_route(page: Page) -> None:
     for path in ("/", "/api/session", "/api/live", "/metrics"):
         with pytest.raises(urllib.error.HTTPError, match="401"):
             Page(page.address, authorization=authorization(ADMIN, "wrong")).open(path)
 
 
-def test_topics_messages_and_settings_are_changed(page: Page) -> None:
+def test_administrator_changes_topics_messages_and_configs(page: Page) -> None:
     page.post("/api/topics/create", name="notes", partitions=1, replicationFactor=1)
     page.post("/api/topics/enlarge", name="notes", partitions=2)
     assert page.post("/api/messages", topic="notes", value="hello", partition=1) == {"partition": 1, "offset": 0}
@@ -78,7 +78,7 @@ def test_topics_messages_and_settings_are_changed(page: Page) -> None:
     page.post("/api/topics/delete", name="notes", repeated="notes")
 
 
-def test_the_built_in_clients_get_in_and_their_group_is_reset(page: Page) -> None:
+def test_demo_clients_authenticate_and_their_offsets_can_be_reset(page: Page) -> None:
     def told(enough: Any) -> None:
         """Waits until the live state satisfies the predicate."""
         deadline = time.monotonic() + 30

@@ -30,7 +30,7 @@ NAMES = {
 
 @pytest.mark.cluster
 @pytest.mark.slow
-async def test_dashboards_find_their_series(shared_cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+async def test_metrics_have_the_names_and_labels_of_kafka_exporter(shared_cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     topic, group = fresh_name("scraped"), fresh_name("reader")
     shared_cluster.create_topic(topic, replicas=3)
     producer = Producer({"bootstrap.servers": shared_cluster.bootstrap})
@@ -52,13 +52,13 @@ async def test_dashboards_find_their_series(shared_cluster: RealCluster, fresh_n
     assert float(late[1]) > 1_000_000, "the first record that was not read is years old"
 
 
-def test_names_that_people_chose_stay_inside_their_quotes() -> None:
+def test_label_values_are_escaped() -> None:
     page = Page()
     page.add("consumergroup_members", 1, consumergroup='a"b\\c\nd')
     assert page.text() == '# TYPE kafka_consumergroup_members gauge\nkafka_consumergroup_members{consumergroup="a\\"b\\\\c\\nd"} 1\n'
 
 
-async def test_a_cluster_that_is_away_is_said_in_a_sentence(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_unreachable_cluster_returns_503_with_a_message(monkeypatch: pytest.MonkeyPatch) -> None:
     console = Console(Target(bootstrap="127.0.0.1:9"))
 
     async def unreachable(_: object) -> object:

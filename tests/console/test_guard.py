@@ -16,36 +16,36 @@ def status(method: str, headers: dict[str, str], rules: Rules = RULES) -> int:
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1:9080", "localhost:9080", "LOCALHOST", "[::1]:9080", "[::1]"])
-def test_the_console_is_opened_under_a_loopback_name(host: str) -> None:
+def test_loopback_hosts_are_allowed(host: str) -> None:
     assert status("GET", {"host": host}) == 200
 
 
 @pytest.mark.parametrize(
     "host", ["evil.example", "evil.example:9080", "127.0.0.1.evil.example", "127.0.0.1:9080.evil.example", "", "127.0.0.2"]
 )
-def test_a_foreign_name_that_leads_here_gets_nothing(host: str) -> None:
+def test_other_hosts_are_rejected(host: str) -> None:
     assert status("GET", {"host": host}) == 421
     assert status("GET", {}) == 421
 
 
-def test_another_name_can_be_allowed() -> None:
+def test_configured_host_is_allowed() -> None:
     assert status("GET", {"host": "kafka.lan:9080"}, Rules(token="", hosts=LOOPBACK_NAMES | {"kafka.lan"})) == 200
 
 
 @pytest.mark.parametrize("origin", ["http://evil.example", "null", "https://127.0.0.1:9080", "http://127.0.0.1:8000"])
-def test_a_foreign_page_neither_reads_nor_writes(origin: str) -> None:
+def test_cross_origin_requests_are_rejected(origin: str) -> None:
     assert status("GET", {**OWN, "origin": origin}) == 403
     assert status("POST", {**OWN, "origin": origin, "x-console-token": "secret"}) == 403
 
 
-def test_only_a_post_with_the_token_changes_anything() -> None:
+def test_changes_require_post_with_csrf_token() -> None:
     assert status("POST", {**OWN, "x-console-token": "secret"}) == 200
     assert status("POST", OWN) == 403
     assert status("POST", {**OWN, "x-console-token": "Secret"}) == 403
     assert status("DELETE", {**OWN, "x-console-token": "secret"}) == 405
 
 
-def test_read_only_is_read_only() -> None:
+def test_read_only_mode_rejects_post() -> None:
     rules = Rules(token="secret", read_only=True)
     assert status("GET", OWN, rules) == 200
     assert status("POST", {**OWN, "x-console-token": "secret"}, rules) == 403

@@ -10,7 +10,7 @@ from tests.broker.records import produce_values
 from tests.broker.test_metric_values import fetch_later
 
 
-def test_the_slowest_broker_counts() -> None:
+def test_slowest_broker_is_reported() -> None:
     pages = []
     for wait_ms in (100, 50):
         node = OneNode()
@@ -25,5 +25,5 @@ def test_the_slowest_broker_counts() -> None:
     assert (times["FetchConsumer"]["0.50"], times["Produce"]["0.999"]) == (100, 0)
 
 
-def test_nobody_answers() -> None:
+def test_no_metrics_give_no_latencies() -> None:
     assert slowest([]) == {}

@@ -9,7 +9,7 @@ def counts(ledger: Ledger) -> tuple[int, int, int, int]:
     return ledger.acknowledged, ledger.read, ledger.lost, ledger.doubled
 
 
-def test_records_that_are_read_are_neither_lost_nor_doubled() -> None:
+def test_consumed_records_are_neither_lost_nor_duplicated() -> None:
     ledger = Ledger(1)
     ledger.was_read(0, 10, 0)  # the consumer may read a record before the producer gets its acknowledgement
     ledger.was_acknowledged(0, 0, 1.0, 1.0)
@@ -18,7 +18,7 @@ def test_records_that_are_read_are_neither_lost_nor_doubled() -> None:
     assert counts(ledger) == (2, 2, 0, 0)
 
 
-def test_an_acknowledged_record_that_the_log_does_not_have_is_lost() -> None:
+def test_skipped_acknowledged_record_counts_as_lost() -> None:
     ledger = Ledger(1)
     for number in range(3):
         ledger.was_acknowledged(0, number, 1.0, 1.0)
@@ -28,7 +28,7 @@ def test_an_acknowledged_record_that_the_log_does_not_have_is_lost() -> None:
     assert ledger.lost == 1
 
 
-def test_a_record_that_was_never_acknowledged_may_be_missing() -> None:
+def test_missing_unacknowledged_record_is_not_lost() -> None:
     ledger = Ledger(1)
     ledger.was_acknowledged(0, 0, 1.0, 1.0)
     ledger.was_acknowledged(0, 2, 1.0, 1.0)
@@ -37,7 +37,7 @@ def test_a_record_that_was_never_acknowledged_may_be_missing() -> None:
     assert counts(ledger) == (2, 2, 0, 0)
 
 
-def test_a_record_at_two_offsets_is_doubled_and_one_that_is_read_again_is_not() -> None:
+def test_record_at_two_offsets_is_duplicated_but_a_reread_offset_is_not() -> None:
     ledger = Ledger(1)
     ledger.was_read(0, 10, 0)
     ledger.was_read(0, 10, 0)
@@ -46,7 +46,7 @@ def test_a_record_at_two_offsets_is_doubled_and_one_that_is_read_again_is_not() 
     assert counts(ledger) == (0, 2, 0, 1)
 
 
-def test_the_longest_pause_of_each_partition_is_told_once() -> None:
+def test_longest_acknowledgement_gap_is_reported_once() -> None:
     ledger = Ledger(2)
     for partition in (0, 1):
         ledger.was_acknowledged(partition, 0, 1.0, 10.0)

@@ -48,11 +48,11 @@ def told(*pictures: Picture) -> list[dict[str, Any]]:
     return [{key: value for key, value in sentence.items() if key not in ("id", "since")} for sentence in sentences]
 
 
-def test_nothing_is_told_of_a_cluster_that_is_as_it_was() -> None:
+def test_unchanged_cluster_logs_nothing() -> None:
     assert told(WELL, attrs.evolve(WELL, at_ms=2_000)) == []
 
 
-def test_a_killed_leader_from_its_end_to_its_return() -> None:
+def test_leader_failure_and_recovery_are_logged() -> None:
     gone = attrs.evolve(node(WELL, 2, process=ProcessState.STOPPED, answers=False), at_ms=2_000)
     moved = attrs.evolve(gone, at_ms=2_100, partitions=(partition(0, 3, [1, 3]), partition(1, 2), partition(2, 3, [1, 3])))
     moved_too = attrs.evolve(moved, at_ms=2_200, partitions=(partition(0, 3, [1, 3]), partition(1, 1, [1, 3]), partition(2, 3, [1, 3])))
@@ -70,19 +70,19 @@ def test_a_killed_leader_from_its_end_to_its_return() -> None:
     ]
 
 
-def test_what_comes_much_later_is_another_sentence() -> None:
+def test_change_after_the_merge_window_gets_a_new_entry() -> None:
     first = attrs.evolve(WELL, at_ms=2_000, partitions=(partition(0, 1), partition(1, 2), partition(2, 3)))
     second = attrs.evolve(WELL, at_ms=2_001 + SETTLED_MS, partitions=(partition(0, 1), partition(1, 1), partition(2, 3)))
     assert [sentence["count"] for sentence in told(WELL, first, second)] == [1, 1]
 
 
-def test_leaders_that_moved_between_two_pictures_moved_within_the_time_between_them() -> None:
+def test_leader_move_time_is_measured_from_the_previous_snapshot() -> None:
     gone = node(WELL, 2, process=ProcessState.STOPPED, answers=False)
     both = attrs.evolve(gone, at_ms=1_200, partitions=(partition(0, 3, [1, 3]), partition(1, 1, [1, 3]), partition(2, 3, [1, 3])))
     assert told(WELL, both)[1] == {"at": 1_200, "key": "leaders.moved", "count": 2, "seconds": 0.2}
 
 
-def test_a_short_gap_between_acknowledgements_is_told_only_when_something_has_happened() -> None:
+def test_short_acknowledgement_gap_is_logged_only_after_a_fault() -> None:
     sentences: list[Any] = []
 
     def tell(story: Sequence[Any]) -> None:
@@ -97,7 +97,7 @@ def test_a_short_gap_between_acknowledgements_is_told_only_when_something_has_ha
     assert (sentences[1]["partition"], sentences[1]["seconds"]) == ("console-demo-1", 0.15)
 
 
-def test_an_election_and_its_absence() -> None:
+def test_loss_and_election_of_the_controller_are_logged() -> None:
     nobody = attrs.evolve(WELL, at_ms=2_000, quorum=attrs.evolve(WELL.quorum, leader_id=-1))
     elected = attrs.evolve(WELL, at_ms=3_000, quorum=attrs.evolve(WELL.quorum, leader_id=3, leader_epoch=2))
     assert told(WELL, nobody, elected) == [
@@ -106,12 +106,12 @@ def test_an_election_and_its_absence() -> None:
     ]
 
 
-def test_a_picture_before_anybody_has_answered_begins_no_story() -> None:
+def test_log_does_not_start_before_a_quorum_leader_is_known() -> None:
     silent = attrs.evolve(WELL, quorum=attrs.evolve(WELL.quorum, leader_id=-1), partitions=())
     assert told(silent, WELL) == []
 
 
-def test_what_somebody_did_is_told_when_it_is_done_in_its_place_in_time() -> None:
+def test_user_action_is_logged_on_completion_with_its_start_time() -> None:
     sentences: list[Any] = []
 
     def tell(story: Sequence[Any]) -> None:
@@ -126,7 +126,7 @@ def test_what_somebody_did_is_told_when_it_is_done_in_its_place_in_time() -> Non
     assert "delay" not in sentences[0]
 
 
-def test_what_was_refused_is_not_told_and_causes_nothing() -> None:
+def test_failed_action_is_neither_logged_nor_treated_as_a_cause() -> None:
     sentences: list[Any] = []
 
     def tell(story: Sequence[Any]) -> None:

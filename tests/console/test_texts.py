@@ -46,7 +46,7 @@ def values_in(text: str) -> set[str]:
     return set(re.findall(r"\{(\w+)", text))
 
 
-def test_each_language_has_the_same_sentences_with_the_same_values() -> None:
+def test_languages_have_the_same_keys_and_placeholders() -> None:
     assert set(TEXTS) == {"en", "ko"}
     assert list(TEXTS["en"]) == list(TEXTS["ko"])
     for key, text in TEXTS["en"].items():
@@ -54,7 +54,7 @@ def test_each_language_has_the_same_sentences_with_the_same_values() -> None:
         assert TEXTS["ko"][key], key
 
 
-def test_every_word_that_the_pages_use_is_there_and_no_other() -> None:
+def test_pages_use_exactly_the_defined_text_keys() -> None:
     used: set[str] = set()
     for path in PAGES.glob("**/*.js"):
         if "uplot" in path.parts:
@@ -70,7 +70,7 @@ def test_every_word_that_the_pages_use_is_there_and_no_other() -> None:
     assert used == set(TEXTS["en"])
 
 
-def test_the_balancer_speaks_korean() -> None:
+def test_every_balancer_phrase_has_a_korean_translation() -> None:
     source = (PAGES / "balance_words.js").read_text(encoding="utf-8")
     korean = json.loads(source.partition("const KOREAN = ")[2].partition(";\n")[0])
     assert all(values_in(words) <= values_in(phrase) for phrase, words in korean.items())

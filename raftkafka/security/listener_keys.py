@@ -39,7 +39,7 @@ LISTENER_KEYS = (
     *(f"{mechanism.lower()}.{key}" for mechanism in MECHANISMS for key in _MECHANISM_KEYS),
     *(f"oauthbearer.{key}" for key in _SSL_AND_SASL_KEYS if key.startswith(OAUTH_PREFIX)),
 )
-"""The names that may follow `listener.name.<listener>.`. `broker.security_checks` decides which values they may have."""
+"""The names that may follow `listener.name.<listener>.`. `broker.config.security_checks` decides which values they may have."""
 
 
 class ScopedKey(NamedTuple):

@@ -187,7 +187,7 @@ class NodeDriver:
             case Halt():
                 raise NodeHalted(effect.reason)
             case Flush() | SendOnLink():
-                raise AssertionError("carried out by settle")
+                raise AssertionError("process_pending handles this effect")
             case _:
                 assert_never(effect)
 

@@ -7,7 +7,7 @@ ends, since bytes of it are missing. Clients are never cut.
 
 And it may hold `"failing_directories": ["/path"]`: nothing in these log directories can be read or written any more.
 
-An inbound connection belongs to a node once its first request has identified that node (`broker.peer_identity`).
+An inbound connection belongs to a node once its first request has identified that node (`broker.network.peer_identity`).
 """
 
 from __future__ import annotations

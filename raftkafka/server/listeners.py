@@ -49,11 +49,11 @@ SMALL_RESPONSE_BYTES = 64 * 1024
 HANDSHAKE_SECONDS = 10
 
 Identify = Callable[[Connection, memoryview], NodeId | NotAPeer]
-"""Tells from a request whether another node sent it (`broker.peer_identity`)."""
+"""Tells from a request whether another node sent it (`broker.network.peer_identity`)."""
 
 
 class AdmissionControl(Protocol):
-    """Who is let in, as the node says (`broker.connection_limits`)."""
+    """Who is let in, as the node says (`broker.quota.connection_limits`)."""
 
     def admit(self, address: str, *, listener: str, open_count: int, open_from_address: int, now_ms: int) -> Admission: ...
 

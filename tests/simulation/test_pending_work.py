@@ -37,16 +37,16 @@ def test_fast_paths_leave_no_pending_work(monkeypatch: pytest.MonkeyPatch, profi
 
 def test_share_coordinator_responses_carry_their_arrival_time(monkeypatch: pytest.MonkeyPatch) -> None:
     """Timeouts and the broker's session are checked against that time."""
-    ask, process_pending, times, ages = ShareGroups.ask, BrokerNode.process_pending, [], []
+    send, process_pending, times, ages = ShareGroups.send_state_requests, BrokerNode.process_pending, [], []
 
-    def timed_ask(share, api, group_id, questions, answered):
-        def told(answers, instant):
+    def timed_send(share, api, group_id, requests, on_result):
+        def record_age(results, instant):
             ages.append(times[-1] - instant.now_ms)
-            answered(answers, instant)
+            on_result(results, instant)
 
-        ask(share, api, group_id, questions, told)
+        send(share, api, group_id, requests, record_age)
 
-    monkeypatch.setattr(ShareGroups, "ask", timed_ask)
+    monkeypatch.setattr(ShareGroups, "send_state_requests", timed_send)
     monkeypatch.setattr(BrokerNode, "process_pending", lambda node, now_ms: times.append(now_ms) or process_pending(node, now_ms))
     run_seed(6, profile=load_profile("groups+mixed"))
     assert set(ages) == {0}

@@ -1,6 +1,7 @@
 """FindTransactionOwners (key 10003), version 0: this project's own, unknown to Apache Kafka and not advertised.
 
-A partition leader sends it to the transaction coordinators before it aborts a hanging transaction (`broker.hanging_transactions`).
+A partition leader sends it to the transaction coordinators before it aborts a hanging transaction
+(`broker.coordinators.hanging_transactions`).
 """
 
 from __future__ import annotations

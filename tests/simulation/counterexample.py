@@ -1,20 +1,22 @@
-"""What comes of a broken rule, as a file that a person can read and `raftkafka sim --plan` can run.
+"""Finds and stores a counter-example for each safety rule: a run that violates an invariant when the rule is disabled.
+
+The stored file is meant to be read, and `raftkafka sim --plan` can run it:
 
     # truncate-by-epoch
     #
-    # What went wrong, for people who learn. Written by hand; kept when the rest is found anew.
+    # An explanation for learners. It is not generated, and is kept when the rest is regenerated.
     #
     # Breaks: D1 leader completeness: ...
-    seed 7                                 how to repeat it: see `simulation.script`
+    seed 7                                 how to reproduce the run: see `simulation.script`
     profile ...
     break truncate-by-epoch
     1200 ms +300 kill n2
-    # What happened:                       the lines of the trace that tell it
+    # What happened:                       the relevant lines of the trace
     #     1.200000  n2      fault  ...
 
     python -m tests.simulation.counterexample [RULE ...] [--seeds 200] [--rewrite]
 
-finds one for each rule: it tells the seed and the invariant, and with `--rewrite` makes it small and stores it.
+This prints a seed and the violated invariant for each rule. With `--rewrite`, it also shrinks the run and stores it.
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ SEEDS = 200
 MAX_TRIES = 30
 MAX_LINES = 40
 AFTERMATH_US = 3_000_000
-"""So long after all has healed lines still tell something; then a run only waits for what never comes."""
+"""Trace lines are kept for this long after all faults have ended. After that, a failing run only waits for a timeout."""
 WIDTH = 120
 BREAKS = "# Breaks: "
 HAPPENED = "# What happened:"
@@ -133,12 +135,12 @@ PROFILES: dict[str, tuple[Rule, ...]] = {
     ),
 }
 PROFILE_OF: dict[Rule, str] = dict.fromkeys(Rule, "lagging") | {rule: name for name, rules in PROFILES.items() for rule in rules}
-"""Where a rule is best seen to be broken."""
+"""The profile that is most likely to reveal a violation when each safety rule is disabled."""
 
 
 @attrs.frozen(kw_only=True)
 class Counterexample:
-    """A stored run. `explanation` is the hand-written text, without the comment signs."""
+    """A stored run. `explanation` is the text for learners, without the comment signs."""
 
     rule: Rule
     explanation: str
@@ -154,7 +156,7 @@ class Counterexample:
 
     @property
     def case(self) -> Case:
-        """What to run."""
+        """The profile and the fault plan to run."""
         return Case(with_settings(load_profile(self.script.profile or "default"), self.script.settings), self.script.plan)
 
     def __str__(self) -> str:
@@ -165,17 +167,17 @@ class Counterexample:
 
 
 def path_of(rule: Rule) -> Path:
-    """Where its counter-example is stored."""
+    """Returns the path of the rule's counter-example."""
     return COUNTEREXAMPLES / f"{rule.value}.txt"
 
 
 def stored() -> list[Counterexample]:
-    """All that are stored, in the order of the rules."""
+    """Returns all stored counter-examples, in the order of the rules."""
     return [read(rule) for rule in Rule if path_of(rule).exists()]
 
 
 def read(rule: Rule) -> Counterexample:
-    """The stored counter-example of a rule."""
+    """Parses the stored counter-example of a rule."""
     text = path_of(rule).read_text(encoding="utf-8")
     head, _, rest = text.partition(BREAKS)
     broken, _, rest = rest.partition("\n")
@@ -193,22 +195,22 @@ def read(rule: Rule) -> Counterexample:
 
 
 def failure_without(rule: Rule, case: Case, seed: int) -> Failure | None:
-    """How the case fails with the rule broken."""
+    """Returns the failure of the case with the rule disabled, or None if it passes."""
     return failure_of(seed, case, (rule,))
 
 
 def failure_with(case: Case, seed: int) -> Failure | None:
-    """How the case fails although every rule is followed: a bug, or no counter-example."""
+    """Returns the failure of the case with all rules enabled, or None. A failure means a bug or an invalid counter-example."""
     return failure_of(seed, case, ())
 
 
 def search(rule: Rule, seeds: Sequence[int]) -> Iterator[tuple[int, Case, Failure]]:
-    """The seeds that break something without the rule, and nothing with it."""
+    """Yields the seeds that violate an invariant with the rule disabled. The caller checks that they pass with it enabled."""
     profile = load_profile(PROFILE_OF[rule])
     for seed in seeds:
         try:
             result = run_seed(seed, profile=profile, broken_rules=(rule,))
-        except Exception as error:  # an invariant that cannot look at what came of it: another seed tells more
+        except Exception as error:  # a checker cannot handle the resulting state, so try another seed
             print(f"{rule.value}: seed {seed}: {error!r}", file=sys.stderr)
             continue
         if result.violations:
@@ -217,7 +219,7 @@ def search(rule: Rule, seeds: Sequence[int]) -> Iterator[tuple[int, Case, Failur
 
 
 def make(rule: Rule, seed: int, case: Case, *, explanation: str) -> Counterexample | None:
-    """The smallest run like this one; None when the small one fails with the rule in force, too."""
+    """Shrinks a failing run to a counter-example. Returns None if the shrunk run also fails with the rule enabled."""
     shrunk = shrink(seed, case.profile, case.plan, (rule,), budget=Budget(max_tries=MAX_TRIES))
     small = Case(shrunk.profile, shrunk.plan)
     if failure_with(small, seed) is not None:
@@ -241,7 +243,7 @@ def make(rule: Rule, seed: int, case: Case, *, explanation: str) -> Counterexamp
 
 
 def telling_lines(rule: Rule, case: Case, seed: int) -> list[str]:
-    """The last lines of the trace that tell how the cluster changed, and what it breaks."""
+    """Returns the last trace lines that show changes in the cluster and the violation."""
     lines: list[TraceLine] = []
     run_seed(seed, profile=case.profile, plan=case.plan, broken_rules=(rule,), watch=lambda world: EventLog(world, lines.append))
     first_fault = next((index for index, line in enumerate(lines) if line.what is Category.FAULT), 0)
@@ -251,7 +253,7 @@ def telling_lines(rule: Rule, case: Case, seed: int) -> list[str]:
 
 
 def main(arguments: Sequence[str]) -> int:
-    """See the module."""
+    """Runs the command that the module docstring describes."""
     parser = argparse.ArgumentParser(description="Find what breaks without a rule.")
     parser.add_argument("rules", nargs="*", type=rule_named, metavar="RULE", default=None)
     parser.add_argument("--seeds", type=int, default=SEEDS)
@@ -267,7 +269,9 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def find(rule: Rule, seeds: int, *, rewrite: bool = False) -> str | None:
-    """What the first of these seeds that breaks something without the rule, and nothing with it, breaks; None when none does."""
+    """Finds the first seed that fails with the rule disabled and passes with it enabled. Returns a summary, or None if there is no such
+    seed.
+    """
     for seed, case, failure in search(rule, range(seeds)):
         if failure_with(case, seed) is not None:
             continue

@@ -1,4 +1,4 @@
-"""Views and memories of small clusters, for the tests of invariants: a good one of each, to be spoilt."""
+"""Builders of valid cluster states for the invariant tests, which then change one field to cause a violation."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from raftkafka.simulation.invariants.mirror import Batch, LogMirror
 N1, N2, N3 = NodeId(1), NodeId(2), NodeId(3)
 DIRECTORY = b"d"
 D1, D2, D3 = (N1, DIRECTORY), (N2, DIRECTORY), (N3, DIRECTORY)
-"""The voters, each with its disk."""
+"""The voters, as (node id, directory id) pairs."""
 KEY = PartitionKey(TopicId(bytes(15) + b"\1"), 0)
 NAME = "records-0"
 
@@ -27,7 +27,7 @@ def batch(base_offset: int, *, epoch: int = 0, count: int = 5, crc: int = 7) -> 
 
 
 class FixedLog(LogMirror):
-    """A log of these batches, on no disk."""
+    """An in-memory log mirror with the given batches."""
 
     def __init__(self, *batches: Batch) -> None:
         super().__init__(SimDisk())
@@ -36,7 +36,7 @@ class FixedLog(LogMirror):
 
 
 def registration(**changed: Any) -> PartitionRegistration:
-    """Led by n1 in epoch 0, all in sync."""
+    """Returns a partition that n1 leads in epoch 0, with all replicas in the ISR."""
     fields: dict[str, Any] = {"replicas": (N1, N2, N3), "isr": (N1, N2, N3), "leader": N1, "leader_epoch": 0, "partition_epoch": 0}
     return PartitionRegistration(**{**fields, **changed})
 
@@ -46,7 +46,7 @@ def broker(node_id: NodeId, *, broker_epoch: int = 5, fenced: bool = False, proc
 
 
 def replica(node_id: NodeId = N1, **changed: Any) -> ReplicaView:
-    """n1 leads, the others follow; two batches, both committed."""
+    """Returns a replica with two committed batches. n1 is the leader, and the other nodes are followers."""
     fields: dict[str, Any] = {
         "node_id": node_id,
         "name": NAME,
@@ -67,7 +67,7 @@ def replica(node_id: NodeId = N1, **changed: Any) -> ReplicaView:
 
 
 def partition() -> PartitionMemory:
-    """Two batches, [0, 5) and [5, 10), committed and everywhere."""
+    """Returns a partition with two committed, fully replicated batches: [0, 5) and [5, 10)."""
     memory = PartitionMemory(KEY, true_high_watermark=10, registration=registration(), min_isr=2)
     for each in (batch(0), batch(5)):
         memory.committed[each.base_offset] = memory.last_committed = each
@@ -103,7 +103,7 @@ def unattached() -> Unattached:
 
 
 def voter(node_id: NodeId = N1, **changed: Any) -> RaftView:
-    """A voter in epoch 1 that voted for n1, with two stable entries, both committed."""
+    """Returns a voter in epoch 1 that voted for n1 and has two durable, committed entries."""
     fields: dict[str, Any] = {
         "node_id": node_id,
         "epoch": 1,
@@ -123,7 +123,7 @@ def voter(node_id: NodeId = N1, **changed: Any) -> RaftView:
 
 
 def quorum() -> RaftMemory:
-    """Three voters that agree on two entries of epoch 1, which n1 leads."""
+    """Returns a quorum of three voters that agree on two entries of epoch 1, which n1 leads."""
     memory = RaftMemory((D1, D2, D3))
     memory.committed = [entry(0), entry(1)]
     memory.leaders = {1: N1}

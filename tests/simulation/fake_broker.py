@@ -1,6 +1,6 @@
-"""One broker in memory that serves the simulator's clients, and does one thing wrong on purpose.
+"""An in-memory broker with one injected bug, for testing that the simulated clients detect it.
 
-It leads every partition, appends at once, forgets nothing, and is the coordinator of a group with one member.
+It leads every partition, appends immediately, has no retention, and coordinates a group with a single member.
 """
 
 from __future__ import annotations
@@ -61,13 +61,13 @@ from raftkafka.simulation.world import CLIENT_PORT
 from raftkafka.storage.record_batch import patch_offset_and_epoch, read_header
 
 DAMAGE_AT_BATCH = 25
-"""The batch of a partition that the damage is done to: late enough that there is something to damage."""
+"""The number of the batch in each partition that triggers the bug. It is late enough for the log to have records to damage."""
 
 Slot = tuple[str, int]
 
 
 class Damage(enum.Enum):
-    """What the broker does wrong, once in each partition."""
+    """The bug that the broker exhibits, once per partition."""
 
     NOTHING = "nothing"
     LOSE = "a batch is acknowledged and not appended"
@@ -90,7 +90,7 @@ ERRORS_AFTER_APPEND = {
 
 
 class FakeBroker:
-    """Node 1 of a world of one node."""
+    """The only node of a single-node simulation."""
 
     def __init__(self, damage: Damage, node_id: int, disk: Disk, rng: random.Random) -> None:
         self.wall_offset_ms = 0
@@ -105,7 +105,7 @@ class FakeBroker:
         self.producer_ids = 0
         self.effects: list[NodeEffect] = []
 
-    # The node's port
+    # The node interface
 
     def start(self, now_ms: int, wall_ms: int) -> None: ...
 
@@ -141,7 +141,7 @@ class FakeBroker:
         conn.out.append(encode_response(header, self.answer(header, request)))
         self.effects.append(Flush(conn))
 
-    # Answers
+    # Request handlers
 
     def answer(self, header: RequestHeader, request: Any) -> Any:
         match request:
@@ -278,7 +278,7 @@ class FakeBroker:
         return read_header(log[-1]).next_offset if log else 0
 
     def read(self, slot: Slot, offset: int) -> bytes:
-        """Whole batches, from the one that holds the offset; looked for from the end, where most fetches are."""
+        """Returns all batches from the one that contains `offset`. It searches from the end of the log, where most fetches read."""
         log = self.logs.get(slot, [])
         first = len(log)
         while first and read_header(log[first - 1]).next_offset > offset:
@@ -293,7 +293,7 @@ class FakeBroker:
         return base_offset
 
     def take(self, slot: Slot, data: bytes) -> int:
-        """Appends a batch, or does what it should not; the offset to answer with."""
+        """Appends a batch or triggers the bug, and returns the base offset for the response."""
         number = self.appended[slot] = self.appended.get(slot, 0) + 1
         if number == DAMAGE_AT_BATCH + 1 and slot in self.held:
             base_offset = self.append(slot, data)

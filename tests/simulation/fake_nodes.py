@@ -1,4 +1,4 @@
-"""Small nodes for tests of the simulated shell."""
+"""Minimal nodes for testing the simulator's runtime."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PEER_LINK = LinkId("control/peer")
 
 
 class PingNode:
-    """Node 1 keeps a link to node 2 and sends a numbered ping every 10 ms; node 2 answers each once it is on its disk."""
+    """Node 1 connects to node 2 and sends a numbered ping every 10 ms. Node 2 responds to each ping after it has fsynced it."""
 
     def __init__(self, node_id: int, disk: Disk, rng: random.Random) -> None:
         self.wall_offset_ms = 0

@@ -1,10 +1,10 @@
-"""Finds the stored counter-examples again that no longer hold, when something has moved the times at which things happen in a run.
+"""Finds new seeds for the stored counter-examples that no longer reproduce, after a code change has shifted the timing of runs.
 
     python -m tests.simulation.renewal [RULE ...] [--seeds 200] [--seconds 60]
 
-The small run that is stored breaks the same invariant with many other seeds: so only another seed is looked for, in a fraction of the time
-that `tests.simulation.counterexample --rewrite` takes. The story is then the same, and who plays which part in it is not: read each
-explanation again.
+A shrunk run violates the same invariant with many other seeds, so only the seed is replaced. That is much faster than
+`tests.simulation.counterexample --rewrite`. The scenario stays the same, but the nodes may swap roles, so review each explanation
+afterwards.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from tests.simulation.counterexample import Counterexample, failure_with, failur
 
 
 def holds(example: Counterexample) -> bool:
-    """Whether it breaks what it says without the rule, and nothing with it."""
+    """Returns whether the example violates its invariant with the rule disabled, and passes with it enabled."""
     return _breaks_alike(example, example.seed) is not None
 
 
 def renewed(example: Counterexample, *, seeds: int, seconds: float) -> Counterexample | None:
-    """The same run with another seed; None when none is found in this time."""
+    """Returns the example with a seed that reproduces it, or None if none is found within the limits."""
     began_s = time.process_time()
     for seed in range(seeds):
         if time.process_time() - began_s > seconds:
@@ -43,7 +43,7 @@ def renewed(example: Counterexample, *, seeds: int, seconds: float) -> Counterex
 def _breaks_alike(example: Counterexample, seed: int) -> Failure | None:
     try:
         failure = failure_without(example.rule, example.case, seed)
-    except Exception:  # an invariant that cannot look at what came of it
+    except Exception:  # a checker cannot handle the resulting state
         return None
     if failure is None or failure.invariant != example.invariant or failure_with(example.case, seed) is not None:
         return None
@@ -51,7 +51,7 @@ def _breaks_alike(example: Counterexample, seed: int) -> Failure | None:
 
 
 def main(arguments: Sequence[str]) -> int:
-    """See the module."""
+    """Runs the command that the module docstring describes."""
     parser = argparse.ArgumentParser(description="Find the counter-examples again that no longer hold.")
     parser.add_argument("rules", nargs="*", type=rule_named, metavar="RULE")
     parser.add_argument("--seeds", type=int, default=200)

@@ -1,4 +1,4 @@
-"""States for the invariants of share groups: for each one that is well and one where a single thing is wrong."""
+"""For each invariant of share groups, one call that satisfies it and one that violates it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A skewed load that shifts: leadership moves because of it, and rests in the end; the eye that judges it sees the moves."""
+"""Under a shifting, skewed load, the balancer moves leaders and eventually converges, and the balance checker sees the moves."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the end of a run is judged by beside its history: each kind of damage to batches is found and named."""
+"""The final check of a run detects and describes each kind of damage to batches."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Clocks that drift: deadlines are met, never early."""
+"""With a drifting clock, timers fire at their deadline and never earlier."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whole clusters of real nodes in virtual time."""
+"""Runs clusters of real broker nodes in virtual time."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_a_disturbed_cluster_loses_nothing_that_was_acknowledged(seed: int) -> N
 @pytest.mark.slow
 @pytest.mark.parametrize("node", ["n1", "n2", "n3"])
 def test_a_killed_leader_is_replaced(node: str) -> None:
-    """One of them leads."""
+    """Each node is killed in turn, so at least one case kills a leader."""
     plan = FaultPlan((Fault(at_ms=500, duration_ms=60_000, kind=FaultKind.KILL, node=node),))
     result = run_seed(2, profile=SHORT, plan=plan)
     assert result.violations == ()
@@ -49,7 +49,7 @@ def test_a_killed_leader_is_replaced(node: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("missing", ["n1", "n2", "n3"])
 def test_two_nodes_go_on_after_all_three_were_killed(missing: str) -> None:
-    """Whoever led, and whoever stays away: a machine that stays up still has what a killed process wrote."""
+    """It does not matter which node was the leader or stays down, because a killed process's writes survive in the page cache."""
 
     def plan(*back: str) -> FaultPlan:
         nodes = ("n1", "n2", "n3")

@@ -1,4 +1,4 @@
-"""The forms in which simulated clients and nodes compress: every reader takes them, and no library's version shows in them."""
+"""The simulator's deterministic codecs produce valid frames that do not depend on any library version."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def test_others_read_them_too() -> None:
 
 
 def test_the_bytes_never_change() -> None:
-    """They are part of every run's digest, in every version of Python and of the codecs' libraries."""
+    """The bytes are part of every run's digest, which must not depend on the version of Python or of the codec libraries."""
     digests = {codec.name: hashlib.sha256(frame(SAMPLE)).hexdigest()[:12] for codec, frame in FRAMES.items()}
     assert digests == {"GZIP": "5df950819720", "SNAPPY": "2b10508fc7fd", "LZ4": "9032117fac3b", "ZSTD": "37327735b2ff"}
 

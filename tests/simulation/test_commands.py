@@ -1,4 +1,4 @@
-"""The commands of the simulator: what they say, and their exit codes. The runs of most are made up, as bad ones are hard to come by."""
+"""The output and the exit codes of the simulator's commands. Most tests use fake runs, because real failing runs are hard to find."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def call(*arguments: str) -> Result:
 
 
 def made_up(seed: int, *, profile: Profile | None = None, plan: FaultPlan | None = None, **_: Any) -> simulation.Result:
-    """Bad for some seeds, as long as their plan has a kill; the first bad one takes long."""
+    """Returns a fake result, which fails for `BAD_SEEDS` if the plan contains a kill. The lowest failing seed is slow."""
     if seed == min(BAD_SEEDS):
         time.sleep(0.3)
     plan = plan if plan is not None else PLAN
@@ -54,7 +54,7 @@ def made_up(seed: int, *, profile: Profile | None = None, plan: FaultPlan | None
 
 @cache
 def short_plan() -> str:
-    """A file with a short run."""
+    """Returns the path of a plan file for a short run."""
     path = Path(tempfile.mkdtemp()) / "short.plan"
     path.write_text("seed 3\nset duration_ms 700\n200 ms +100 kill n2\n", encoding="utf-8")
     return str(path)
@@ -66,7 +66,7 @@ def _made_up_runs(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(module, "run_seed", made_up)
 
 
-# Bad input
+# Invalid input
 
 
 @pytest.mark.parametrize("command", ["sim", "sim-many", "sim-shrink"])
@@ -207,7 +207,7 @@ def test_profiles_take_turns_by_seed_and_are_told_in_a_table() -> None:
     ]
 
 
-# Smaller ones
+# Scripts and shrinking
 
 
 def test_a_script_is_read_back_as_it_was_written() -> None:

@@ -1,4 +1,4 @@
-"""Compacted topics in the simulator: the table's model finds what is wrong, and whole runs with the cleaner at work are well."""
+"""The model of a compacted topic detects wrong values, and full runs with the log cleaner pass."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each stored counter-example breaks what it says without its rule, and nothing with it; and one can be found anew."""
+"""Each stored counter-example violates its invariant only when its safety rule is disabled, and a search can find one for every rule."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The administrator that deletes records: they go, and it is noticed when more goes than it asked for, or when they stay."""
+"""Records are deleted under load, and the checkers detect a broker that deletes too many or too few."""
 
 from __future__ import annotations
 

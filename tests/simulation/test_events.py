@@ -1,4 +1,4 @@
-"""The event heap: what becomes of tasks whose run ends before they begin."""
+"""The event heap keeps waiting tasks alive, and closes unfinished tasks when a run ends."""
 
 from __future__ import annotations
 

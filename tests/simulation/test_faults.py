@@ -1,4 +1,4 @@
-"""Fault plans as values, and what each kind of fault does to a cluster."""
+"""Parsing and generation of fault plans, and the effect of each kind of fault on a cluster."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def test_five_nodes_survive_rings_and_minorities() -> None:
 
 @pytest.mark.slow
 def test_a_running_cluster_gets_another_setting() -> None:
-    """A topic's is altered, the producers are others, and the nodes are restarted one by one for one of theirs."""
+    """Topic configs are altered dynamically, `acks` replaces the producers, and broker configs trigger a rolling restart."""
     plan = FaultPlan.parse(
         "100 ms +0 set all min.insync.replicas=1\n200 ms +0 set all acks=1\n300 ms +0 set all broker.session.timeout.ms=4321\n"
         "400 ms +0 set all raftkafka.broken.rules=vote-once-per-epoch\n4800 ms +0 set all replication.factor=2"

@@ -1,4 +1,4 @@
-"""Each invariant is silent about a cluster that is well, and speaks when one thing is wrong."""
+"""Each invariant accepts a valid cluster state, and raises a violation for a state with one defect."""
 
 from __future__ import annotations
 
@@ -117,13 +117,13 @@ IN_THE_FIRST = (DirectoryId(b"1"), NO_DIRECTORY_ID, NO_DIRECTORY_ID)
 
 
 def in_directories(*ids: bytes) -> dict[NodeId, BrokerRegistration]:
-    """n1 with these log directories, and the others."""
+    """Returns three broker registrations, in which n1 has the given log directories."""
     first = attrs.evolve(broker(N1), directories=tuple(map(DirectoryId, ids)))
     return {N1: first, N2: broker(N2), N3: broker(N3)}
 
 
 def image_of(*registrations: PartitionRegistration) -> MetadataImage:
-    """A topic of these partitions, and three brokers."""
+    """Returns a metadata image with three brokers and one topic that has these partitions."""
     topic = TopicImage(topic_id=KEY.topic_id, name="records", partitions=dict(enumerate(registrations)))
     return MetadataImage(cluster_id="c", brokers=dict(BROKERS), topics=TopicsImage(by_id={KEY.topic_id: topic}, by_name={"records": topic}))
 
@@ -145,7 +145,7 @@ uncommitted = {"1": {10: None}}
 CASES: dict[str, tuple[Call, Call]] = {
     **SHARE_CASES,
     **FAILURE_DETECTION_CASES,
-    # id: (all is well, one thing is wrong)
+    # id: (a valid call, a violating call)
     "D1": (lambda: replicas.leader_completeness(replica(), partition()), lambda: replicas.leader_completeness(short, partition())),
     "D1a": (
         lambda: replicas.acknowledged_is_committed(10, NAME, partition()),
@@ -532,7 +532,7 @@ def test_an_unclean_election_takes_back_what_was_committed() -> None:
 
 
 def test_a_registration_of_an_earlier_process_that_is_committed_late_is_not_that_of_the_process_that_runs() -> None:
-    """A broker registers, is killed, and leads the quorum when it is back: what it had asked for is committed only then."""
+    """A broker requests registration, is killed, and returns as the quorum leader. Only then is its old registration committed."""
     memory = ClusterMemory(raft=RaftMemory(voters=()), image=MetadataImage(cluster_id=""), processes={N1: ProcessMemory(N1, b"later")})
     for name, known in ((b"early", False), (b"later", True)):
         record = RegisterBrokerRecord(node_id=N1, broker_epoch=9, incarnation_id=name, endpoints=(), rack=None, fenced=True)
@@ -542,7 +542,7 @@ def test_a_registration_of_an_earlier_process_that_is_committed_late_is_not_that
 
 @pytest.mark.parametrize("end_offset", [5, 12])
 def test_what_an_unclean_leader_has_appended_since_is_not_what_it_had(end_offset: int) -> None:
-    """It is seen when its node has settled, and may have appended more by then than it lacked."""
+    """The checker first sees the new leader after its node's step, when it may already have appended more records than it lost."""
     memory = partition()
     memory.elected_uncleanly(replica(start_offset=5, log_end_offset=end_offset), FixedLog(batch(0)))
     assert (memory.true_high_watermark, memory.last_committed) == (5, batch(0))
@@ -585,7 +585,9 @@ def test_the_documentation_lists_every_invariant() -> None:
 
 
 def test_a_vote_for_whom_a_later_leader_hands_over_to_is_none_against_the_one_last_heard() -> None:
-    """The voter follows the leader of epoch 1; the leader of epoch 2, of which it has not heard, has told another to stand for epoch 3."""
+    """The voter follows the leader of epoch 1. The leader of epoch 2, which the voter has never heard from, has told a third node to start
+    an election for epoch 3.
+    """
     heard, voted = voter(N2, role=follower(contact_ms=800)), voter(N2, epoch=3, voted_for=N3)
     raft.no_votes_while_a_leader_lives(heard, voted, 900, 600, with_(quorum(), transfers={2: N3}))
     with pytest.raises(Violation):

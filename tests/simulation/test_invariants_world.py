@@ -1,4 +1,4 @@
-"""The invariants in a real world: they are silent while it is left alone, and notice when a node's state is changed behind its back."""
+"""In a running simulation, the invariants hold for unmodified nodes, and detect corruption of a node's state."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ SETTINGS = WorkloadSettings(topics=1, partitions=1, producers=1, consumers=1, gr
 
 
 class SmallWorld:
-    """Three nodes and a few clients, half a second into their work."""
+    """A simulation of three nodes and a few clients, which has run until more than ten batches were acknowledged."""
 
     def __init__(self, seed: int = 1, *, looks: bool = True) -> None:
         self.world = World(seed, make_node=SimCluster(seed=seed, node_count=3).make_node, settings=WorldSettings(node_count=3))
@@ -45,7 +45,7 @@ class SmallWorld:
         return process.node
 
     def partition(self, *, leads: bool, topic: str = "records") -> Partition:
-        """A replica of the topic, as its node holds it."""
+        """Returns a leader or a follower replica of the topic."""
         for name in self.world.machines:
             for partition in self.node(name).components.replicas.hosted.values():
                 if partition.topic == topic and (partition.leader is not None) == leads:

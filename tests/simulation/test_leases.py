@@ -1,4 +1,4 @@
-"""A controller that hangs, wakes or is slow: no broker believes in a session that is over, and none loses one without need."""
+"""With a paused, resumed or slow controller, no broker relies on an expired session, and no broker loses its session unnecessarily."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ REAL_TIMES = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms
 
 
 def standing(seed, node_count=3):
-    """A cluster at rest, and the name of its controller."""
+    """Returns an idle simulated cluster and the name of its active controller."""
     profile = Profile(node_count=node_count, properties=REAL_TIMES, workload=attrs.evolve(Profile().workload, **QUIET))
     run = Run(seed, profile=profile, plan=FaultPlan(), broken_rules=(), sink=None, detailed=False)
     run._start()

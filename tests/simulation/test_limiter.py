@@ -1,4 +1,4 @@
-"""The administrator that limits the clients: connections are muted, nobody loses anything, and it is noticed when a limit stays."""
+"""Quotas mute connections without losing records, and a quota that cannot be removed is detected."""
 
 from __future__ import annotations
 

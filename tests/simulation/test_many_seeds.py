@@ -1,4 +1,4 @@
-"""No rule broken, no violation: fixed seeds and fresh ones, over all profiles. `make soak` runs two thousand."""
+"""With all safety rules enabled, no invariant is violated for fixed or random seeds in any profile. `make soak` runs two thousand seeds."""
 
 from __future__ import annotations
 

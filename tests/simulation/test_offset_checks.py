@@ -1,4 +1,4 @@
-"""Committed offsets as registers: what may be read, and what may not."""
+"""Committed offsets are checked as registers: a fetch must not return a stale value."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ KEY = "records-0"
 
 
 class _Group:
-    """Writes histories; one process per operation."""
+    """Builds a history of offset commits and fetches, with one process per operation."""
 
     def __init__(self) -> None:
         self.recorder = HistoryRecorder({})

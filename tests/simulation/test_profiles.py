@@ -1,4 +1,4 @@
-"""Profiles from files: strict, and drawn from a seed without one choice shifting another."""
+"""Profile files are validated strictly, and each random choice is drawn from the seed independently of the others."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ def test_a_core_gets_on_while_the_rest_is_dead() -> None:
 
 @pytest.mark.slow
 def test_where_unclean_elections_are_allowed_faults_come_one_at_a_time() -> None:
-    """This seed draws the stop of both replicas in sync while the third one is away."""
+    """This seed plans to stop both in-sync replicas while the third replica is down."""
     result = run_seed(411735084, profile=load_profile("unclean"))
     assert result.plan.faults and result.violations == ()
 

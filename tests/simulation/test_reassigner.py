@@ -1,4 +1,4 @@
-"""The administrator that moves replicas: what it asks for comes about, and it notices when it does not."""
+"""Requested reassignments complete, and the checks detect those that do not."""
 
 from __future__ import annotations
 

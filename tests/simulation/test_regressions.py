@@ -1,4 +1,4 @@
-"""Runs that once broke an invariant: what was wrong is mended, and each must stay good. The faults are written out, as draws may change."""
+"""Regression tests: runs that once violated an invariant. Most fault plans are written out, because random generation may change."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ VOTER_CUT_AFTER_A_KILL = """
 17842 ms +1500 pause n1
 18852 ms +4103 isolate-controller all
 """
-"""A killed voter whose last entry was cut seemed to have nothing stable (Q7)."""
+"""A killed voter whose last entry had been truncated appeared to have no durable entries (Q7)."""
 
 NOBODY_ELSE_HAS_REPLICAS = """
 1085 ms +10 cut-one-way n1 n3
@@ -131,7 +131,7 @@ NOBODY_ELSE_HAS_REPLICAS = """
 6755 ms +92 cut-one-way n4 n1
 7905 ms +1500 stop n4
 """
-"""Two of five brokers had all the load, and traded what it wavered by (B5)."""
+"""Two of five brokers had all the load, and kept swapping leaders in response to small fluctuations (B5)."""
 
 LOSS_FOUND_BEFORE_A_CONTROLLER = """
 605 ms +10 flip-bit n3 925
@@ -149,7 +149,9 @@ LOSS_FOUND_BEFORE_A_CONTROLLER = """
 9468 ms +1386 stop n2
 10073 ms +10 flip-bit n3 595
 """
-"""A damaged node had asked to be registered as whole before it saw its logs, and there was no controller for a second (D9, D2, D14)."""
+"""A node with a corrupt log requested a clean registration before it had checked its logs, and there was no controller for a second (D9,
+D2, D14).
+"""
 
 STOPPED_WHILE_A_PRODUCER_WAITS = """
 401 ms +5581 power-off n2
@@ -179,7 +181,7 @@ STOPPED_WHILE_A_PRODUCER_WAITS = """
 16842 ms +10 stop n3
 18948 ms +2664 stop n1
 """
-"""A leader that stopped had said to a plain producer that its records were not stored; another broker had them."""
+"""A leader that was shutting down told a non-idempotent producer that its records were not stored, although another broker had them."""
 
 SNAPSHOT_NOT_YET_STABLE = """
 82 ms +1500 slow-disk n3 200 ms
@@ -225,7 +227,7 @@ SNAPSHOT_NOT_YET_STABLE = """
 19636 ms +1500 cut n3 n1
 19901 ms +300 stop n3
 """
-"""A node stops while the snapshot that it was sent is being made stable: what it has then is its old log."""
+"""A node stops while a snapshot that it received is being fsynced, so it restarts with its old log."""
 
 ENTRIES_UNDER_A_SNAPSHOT = """
 9 ms +300 slow-disk n2 1000 ms
@@ -240,7 +242,9 @@ ENTRIES_UNDER_A_SNAPSHOT = """
 19306 ms +10 flip-bit n2 881
 19959 ms +5524 cut n1 n2
 """
-"""Entries become stable after a snapshot has taken their place, and before it is stable itself: the leader counts them rightly (Q17)."""
+"""Entries become durable after a snapshot has replaced them, but before the snapshot is durable. The leader is right to
+count them (Q17).
+"""
 
 LAST_LEADER_EMPTIED = """
 224 ms +300 kill n1
@@ -273,7 +277,9 @@ LAST_LEADER_EMPTIED = """
 11114 ms +1500 pause n1
 11553 ms +300 fail-directory n1 174
 """
-"""Of two replicas one gets an empty directory while that of the other fails for a moment: the empty one had led last, and led again."""
+"""One of two replicas gets an empty log directory while the other's directory fails briefly. The empty replica was the last leader, and was
+elected again.
+"""
 LOG_DIRS = load_profile("log-dirs")
 
 STABLE_AT_ONCE = attrs.evolve(
@@ -330,7 +336,7 @@ POWER_LOST_BEFORE_THE_OTHERS_STOP = """
 17196 ms +5168 cut-one-way n3 n1
 19794 ms +300 cut-one-way n3 n1
 """
-"""The coordinator of the group loses power, and both other brokers stop before its session is over (C2)."""
+"""The group coordinator loses power, and both other brokers stop before its session expires (C2)."""
 
 SLOW_TO_LEARN = """
 101 ms +300 isolate n4
@@ -360,7 +366,7 @@ SLOW_TO_LEARN = """
 18096 ms +300 slow-network n1 n2 50 ms
 18269 ms +1500 slow-disk n4 1000 ms
 """
-"""A broker's disk takes seconds for one fsync: all that time it knows nothing of a topic that all others have."""
+"""One fsync takes seconds on a broker, which meanwhile does not know a topic that all other brokers know."""
 
 READ_BEHIND_A_CUT = """
 800 ms +1500 isolate-leader all 847

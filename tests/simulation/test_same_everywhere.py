@@ -1,5 +1,7 @@
-"""The same seed gives the same run on every machine: the last digit of a logarithm, which libraries of mathematics do not agree on, decides
-nothing. Hash order is seen to in `test_cluster`, another version of Python in the browser's tests, and the codecs in `test_codecs`."""
+"""A seed gives the same run on every computer, even though math libraries disagree on the last digit of a logarithm.
+
+`test_cluster` covers hash order, the browser tests cover another version of Python, and `test_codecs` covers the codecs.
+"""
 
 from __future__ import annotations
 

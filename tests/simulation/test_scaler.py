@@ -1,4 +1,4 @@
-"""The operator that adds machines and takes others away: the cluster goes on, and what it leaves behind is noticed."""
+"""The cluster keeps working while hosts are added and removed, and leftover references to a removed host are detected."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Failure detection on default settings: lapses are pauses, refused connections are hints, and timeouts adapt."""
+"""Failure detection with default configs: a session lapse only delays requests, a refused connection is only a hint, and timeouts adapt."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ PRODUCE, METADATA = 0, 3
 
 
 class Cluster:
-    """A simulated cluster at rest with one partition, and the events that its nodes log from now on."""
+    """An idle simulated cluster with one partition, and the events that its nodes log from now on."""
 
     def __init__(self, seed=1, node_count=3):
         self.world, self.controller = standing(seed, node_count)
-        self.world.checks.clear()  # they know nothing of the records that these tests produce
+        self.world.checks.clear()  # the checkers do not know the records that these tests produce
         self.world.machine_checks.clear()
         self.client = self.world.add_client()
         self.events = []

@@ -1,4 +1,4 @@
-"""When the lock of a record counts as held, and what a share group has read."""
+"""The conditions under which an acquisition lock counts as held, and the check that a share group has consumed every record."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The simulated shell with small nodes: what a node sees of links, disks, time and its own end."""
+"""Tests the simulator's runtime with minimal nodes: links, disks, time, crashes and shutdowns."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .fake_nodes import CONTROL_PORT, PingNode
 
 
 class Pair:
-    """A world of two ping nodes."""
+    """A simulation of two ping nodes."""
 
     def __init__(self, seed: int = 1) -> None:
         self.world = World(seed, make_node=PingNode, settings=WorldSettings(node_count=2))
@@ -102,7 +102,7 @@ def test_a_paused_process_catches_up_with_all_it_missed() -> None:
     pair.world.run_for(100)
     pongs = pair.node("n1").pongs
     assert len(pongs) > answered + 45
-    assert sorted(pongs) == list(range(len(pongs)))  # syncs that run together end in any order
+    assert sorted(pongs) == list(range(len(pongs)))  # concurrent fsyncs complete in any order
 
 
 def test_a_clean_stop_ends_the_process_and_a_start_during_it_follows_it() -> None:

@@ -1,4 +1,4 @@
-"""Shrinking, on runs that are made up: what fails is a function of the plan and the profile."""
+"""Tests shrinking with fake runs, whose failure is a simple function of the fault plan and the profile."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from raftkafka.simulation.shrink import Budget, Case, Failure, NothingFails, Seq
 from raftkafka.simulation.world import Violation
 
 Breaks = Callable[[Profile, FaultPlan], str | None]
-"""The name of the invariant that a run breaks, if any."""
+"""Returns the name of the invariant that a run violates, or None."""
 
 
 def kill(at_ms: int, node: str = "n1") -> Fault:
@@ -50,7 +50,7 @@ def _result(seed: int, profile: Profile, plan: FaultPlan, findings: tuple[Violat
 
 @attrs.frozen
 class Wide:
-    """As if several runs went on at once."""
+    """An evaluator that pretends to run `width` cases in parallel."""
 
     inner: SequentialEvaluator
     width: int
@@ -61,7 +61,7 @@ class Wide:
 
 
 def pair_breaks(profile: Profile, plan: FaultPlan) -> str | None:
-    """Broken when n1 is killed and n2 is paused afterwards."""
+    """Violates D1 if n1 is killed and n2 is paused afterwards."""
     kills = [fault.at_ms for fault in plan.faults if fault.kind is FaultKind.KILL and fault.node == "n1"]
     pauses = [fault.at_ms for fault in plan.faults if fault.kind is FaultKind.PAUSE and fault.node == "n2"]
     return "D1" if kills and pauses and min(kills) <= max(pauses) else None

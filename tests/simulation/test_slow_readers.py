@@ -1,4 +1,4 @@
-"""Who does not read fills buffers, loses nothing by reading late, and harms nobody."""
+"""A client that stops reading fills the buffers of its connection, but loses no data and does not affect other clients."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from raftkafka.simulation.trace import Trace
 
 
 class End:
-    """One machine with one connection."""
+    """A host with one connection."""
 
     def __init__(self) -> None:
         self.got: list[bytes] = []

@@ -1,4 +1,4 @@
-"""What is remembered of transactions by looking at the logs alone, and what of it is noticed at once."""
+"""The transaction and producer checkers derive their state from the logs alone, and detect violations as batches are appended."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ STATES = PartitionKey(TopicId(bytes(15) + b"\2"), 0)
 
 
 class WrittenLog(FixedLog):
-    """A log with its bytes, led in epoch 0."""
+    """A log mirror that keeps the bytes of its batches, all in leader epoch 0."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -56,7 +56,7 @@ class WrittenLog(FixedLog):
 
 
 class Silent:
-    """A coordinator that answers nobody."""
+    """A stub coordinator with no loaded state."""
 
     def read_end_offset(self, partition: int) -> None: ...
 
@@ -64,7 +64,7 @@ class Silent:
 
 
 class Watched:
-    """A partition and the log of transactions, looked at whenever something is written."""
+    """A data partition and the transaction log, which are checked after every write."""
 
     def __init__(self) -> None:
         self.meant = MeantTransactions()
@@ -75,7 +75,7 @@ class Watched:
         self.decide(TransactionStatus.EMPTY)
 
     def decide(self, status: TransactionStatus, *partitions: TopicPartition) -> None:
-        """The log of transactions says this, committed."""
+        """Appends and commits a record with this status to the transaction log."""
         transaction = Transaction(
             producer_id=PRODUCER, producer_epoch=EPOCH, timeout_ms=1, update_ms=0, status=status, partitions=dict.fromkeys(partitions)
         )
@@ -86,7 +86,7 @@ class Watched:
         self.eye.check(view, self._state_memory, self._states, coordinator)
 
     def append(self, *written: bytes) -> None:
-        """The leader of the partition appends this."""
+        """Appends batches to the data partition as its leader."""
         new = [self._log.write(each) for each in written]
         self.eye.appended(replica(), self._memory, self._log, new)
         self.eye.check_appends()
@@ -124,7 +124,7 @@ def test_t6_batch_that_no_coordinator_knows_of_is_noticed() -> None:
 
 
 def test_t4_marker_of_the_transaction_before_ends_no_other() -> None:
-    """Producers of the first generation have the same epoch in both."""
+    """With transaction protocol version 1, both transactions have the same producer epoch."""
     watched = Watched()
     watched.decide(TransactionStatus.ONGOING, PLACE)
     watched.decide(TransactionStatus.PREPARE_ABORT, PLACE)
@@ -145,14 +145,14 @@ def test_t6_part_of_a_committed_transaction_that_is_aborted_is_noticed() -> None
 def test_t7_commit_that_its_producer_has_not_asked_for_is_noticed() -> None:
     watched = Watched()
     watched.meant.begin(PRODUCER, EPOCH).is_commit_asked = True
-    watched.meant.begin(PRODUCER, EPOCH)  # it has heard nothing, and goes on
+    watched.meant.begin(PRODUCER, EPOCH)  # the producer got no response, and begins its next transaction
     watched.decide(TransactionStatus.ONGOING, PLACE)
     with pytest.raises(Violation, match="T7"):
         watched.decide(TransactionStatus.PREPARE_COMMIT, PLACE)
 
 
 def committed(*written: Sequence[bytes], bumps_epoch_per_transaction: bool = True) -> ProducerChecker:
-    """All of it is committed, one part after the other."""
+    """Returns a checker that has seen these lists of batches being committed, one list at a time."""
     eye, log, memory = ProducerChecker(lambda producer_id: bumps_epoch_per_transaction), WrittenLog(), PartitionMemory(KEY)
     for part in written:
         end_offset = [log.write(each) for each in part][-1].next_offset

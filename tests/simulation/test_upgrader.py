@@ -1,4 +1,4 @@
-"""The administrator that changes `transaction.version`: transactions are written at every level, and go on over each change."""
+"""Transactions commit at every level of `transaction.version`, and continue across each change."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The page that shows a run, and the messages and lines that it is made of."""
+"""The HTML viewer of a run, and the messages and trace lines that it shows."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def film() -> tuple[RunRecorder, Result]:
 
 @cache
 def filmed() -> tuple[RunRecorder, Result]:
-    """The same film for every test that only looks at it."""
+    """Returns one cached recording for all tests that only read it."""
     return film()
 
 

@@ -1,4 +1,4 @@
-"""What a node computes takes virtual time: who computes for longer than its session lasts is dead to the others."""
+"""A node's computation takes virtual time, and a node that computes for longer than its session timeout is fenced."""
 
 from __future__ import annotations
 

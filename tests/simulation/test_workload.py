@@ -1,4 +1,4 @@
-"""A broker that loses, doubles, reorders, rolls back or changes what it was given is found out by the clients and their history."""
+"""The clients and their history detect a broker that loses, duplicates, reorders, rolls back or corrupts records."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ WORKLOAD = WorkloadSettings(
     admin_interval_ms=0,
     acks_one_share=0,
     plain_share=0,
-    odd_share=0,  # the stand-in stores what it gets, and mends no header
+    odd_share=0,  # the fake broker stores batches as they arrive, and does not correct their headers
     static_share=0,
     crash_share=0.01,
     leave_share=0.1,
@@ -30,7 +30,7 @@ WORKLOAD = WorkloadSettings(
 
 
 def run_with(damage: Damage, *, seed: int = 3, resends: bool = False) -> Result:
-    # Two batches of two producers have no order that could be wrong.
+    # Batches from different producers have no defined order, so reordering is detectable only with a single producer.
     producers = 1 if damage is Damage.REORDER else WORKLOAD.producers
     workload = attrs.evolve(WORKLOAD, producers=producers, plain_share=1.0 if resends else 0.0, resending_share=1.0)
     profile = Profile(node_count=1, duration_ms=2_000, workload=workload)

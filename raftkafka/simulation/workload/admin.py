@@ -1,8 +1,8 @@
-"""The administrator: topics created, deleted and given more partitions, configurations changed and read, groups deleted.
+"""An admin client that creates, deletes and expands topics, alters and describes their configs, and deletes groups.
 
-Its topics are its own: nobody writes to them. What it did must be there at the end (`check_topics`).
+It uses scratch topics, to which no producer writes. At the end of a run, `check_topics` verifies that its changes took effect.
 
-Invariant: an operation that failed definitely changed nothing; one whose outcome is not known may happen at any time from then on.
+Invariant: an operation that definitely failed changed nothing. An operation with an unknown outcome may take effect at any later time.
 """
 
 from __future__ import annotations
@@ -36,15 +36,16 @@ FIRST_RETENTION_MS = 600_000_000
 SCRATCH_TOPICS = ("scratch-a", "scratch-b", "scratch-c")
 
 UNSURE = frozenset({ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_CONTROLLER, ErrorCode.UNKNOWN_SERVER_ERROR})
-"""Codes after which the operation may have happened all the same."""
+"""Error codes that leave the outcome unknown: the operation may still have taken effect."""
 REFUSED_AGAIN = frozenset({ErrorCode.TOPIC_ALREADY_EXISTS, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INVALID_PARTITIONS})
-"""What an operation gets that has happened already: a broker forwards it again when the controller was deposed in the middle of it, as
-Kafka's brokers do."""
+"""Error codes that a repeated operation gets if its first attempt succeeded. As in Apache Kafka, a broker forwards a request again if the
+controller loses its leadership while handling it.
+"""
 
 
 @attrs.frozen(kw_only=True)
 class TopicState:
-    """What the controller may hold of a topic: `partitions` 0 when it does not exist."""
+    """A possible state of a topic in the controller. `partitions` is 0 if the topic does not exist."""
 
     partitions: int = 0
     retention_ms: int = 0
@@ -53,11 +54,11 @@ class TopicState:
 NO_TOPIC = TopicState()
 
 Change = Callable[[TopicState], TopicState | None]
-"""What an operation makes of a state; none where it is refused."""
+"""Returns the state of a topic after an operation, or None if the controller rejects the operation in the given state."""
 
 
 class Admin:
-    """Does one operation after the other until `running` is false."""
+    """Runs random admin operations, one at a time, until `running` is false."""
 
     def __init__(self, *, client: SimClient, recording: Recording, interval_ms: int, replication_factor: int) -> None:
         self.running = True
@@ -154,7 +155,7 @@ class Admin:
         )
 
     async def describe_config(self, topic: str) -> None:
-        """A broker may be behind; what it says is recorded and not judged until the end."""
+        """Describes a topic's config. The response is recorded but not checked, because the broker's metadata may be stale."""
         resource = DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=topic, configuration_keys=[CONFIG_KEY])
         await self._ask(
             "describe-config",
@@ -165,7 +166,7 @@ class Admin:
         )
 
     async def delete_group(self, topic: str) -> None:
-        """A group that nobody is in."""
+        """Deletes a group that has no members."""
         group = f"nobody-of-{topic}"
         await self._ask(
             "delete-group",
@@ -176,7 +177,7 @@ class Admin:
         )
 
     def _retention(self) -> int:
-        """A value that was not set before."""
+        """Returns a `retention.ms` value that has not been used before."""
         self._next_retention_ms += 1
         return self._next_retention_ms
 
@@ -191,7 +192,7 @@ class Admin:
         code_of: Callable[[Any], int],
         change: Change,
     ) -> None:
-        """An operation on a topic. `change` says what it makes of a state, none where it is refused."""
+        """Runs an operation on a topic, and updates the topic's possible states with `change`."""
         topic = value["topic"]
         before = self.possible[topic]
         after = [changed for changed in map(change, before) if changed is not None]
@@ -205,7 +206,7 @@ class Admin:
         self._close(topic)
 
     def _close(self, topic: str) -> None:
-        """Adds the states that operations of unknown outcome would make of the possible ones, whenever they happen."""
+        """Adds every state that operations with an unknown outcome could produce from the possible states, in any order."""
         states = dict.fromkeys(self.possible[topic])
         waiting = list(states)
         while waiting:
@@ -243,10 +244,10 @@ class Admin:
             self._process = recording.next_process()
         return outcome
 
-    # At the end
+    # Final check
 
     async def check_topics(self) -> None:
-        """Asks what there is of each topic, and complains when that is none of the states it may be in."""
+        """Describes each topic, and reports a problem if the topic is in none of its possible states."""
         for topic in SCRATCH_TOPICS:
             state = await self._state_of(topic)
             if state not in self.possible[topic]:

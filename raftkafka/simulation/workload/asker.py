@@ -1,9 +1,10 @@
-"""A client that asks where a partition's records are, by all the questions that ListOffsets knows and in all its versions.
+"""A client that sends ListOffsets requests with every kind of timestamp, in many protocol versions.
 
-While the run goes on any answer is right that is no error, or one after which a client asks again. In the end, when every partition has
-been read, the answers must be those that its records give: the first record of that time or later, and one with the greatest time of all.
+During the run, any successful response or retriable error is accepted. After every partition has been read at the end of the run, the
+responses must match the records: a timestamp lookup returns the first record at or after that time, and a max timestamp lookup returns a
+record with the largest timestamp.
 
-Sources: KIP-79 (by time), KIP-734 (the greatest time), KIP-405 (local and tiered logs).
+Sources: KIP-79 (lookup by timestamp), KIP-734 (max timestamp), KIP-405 (local and tiered logs).
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ Log = Sequence[tuple[int, int]]
 
 
 class Asker:
-    """Asks until `running` is false."""
+    """Sends random ListOffsets requests until `running` is false."""
 
     def __init__(self, *, client: SimClient, recording: Recording, slots: Sequence[Slot], interval_ms: int) -> None:
         self.running = True
@@ -54,7 +55,7 @@ class Asker:
         self.finished = True
 
     async def check(self, logs: Mapping[Slot, Log]) -> None:
-        """Of partitions that were read whole, and that nobody writes to."""
+        """Checks timestamp lookups against `logs`. The partitions must have been read completely, and all producers must have stopped."""
         rng = self._client.rng
         for slot, log in logs.items():
             times = [(self._recording.time_of(value), offset) for offset, value in log]
@@ -79,7 +80,7 @@ class Asker:
             await self._client.retry_pause()
 
     async def _ask(self, slot: Slot, timestamp: int, version: int) -> tuple[int, int] | None:
-        """The time and the offset that a leader answers; none when there was an error."""
+        """Returns the timestamp and the offset from the leader's response, or None after an error."""
         leader = await self._known.find_leader(slot)
         if leader is None:
             return None

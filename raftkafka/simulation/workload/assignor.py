@@ -1,8 +1,9 @@
-"""How the leader of a group gives partitions to its members.
+"""The partition assignors that a group leader runs in the classic protocol.
 
-Range (eager): of each topic, each member gets a run of neighbouring partitions; before, everybody has given up everything.
-Cooperative-sticky (KIP-429): members keep what they own, up to a fair share. What has to move is given to nobody in this generation: its
-owner gives it up and joins again, and the next generation gives it to somebody else.
+Range (eager): all members revoke all their partitions, and each member then gets a contiguous range of each topic's partitions.
+
+Cooperative-sticky (KIP-429): members keep the partitions they own, up to a fair share. A partition that has to move stays unassigned for
+one generation. Its owner revokes it and rejoins, and the next generation assigns it to another member.
 """
 
 from __future__ import annotations
@@ -22,19 +23,19 @@ PROTOCOL_VERSION = 1
 
 
 def encode_subscription(topics: Sequence[str], owned: Sequence[Slot]) -> bytes:
-    """What a member tells the leader of its group."""
+    """Encodes the subscription that a member sends in JoinGroup."""
     parts = [OwnedTopicPartition(topic=topic, partitions=partitions) for topic, partitions in _by_topic(owned).items()]
     return write_versioned(ConsumerProtocolSubscription(topics=list(topics), owned_partitions=parts), PROTOCOL_VERSION)
 
 
 def encode_assignment(slots: Sequence[Slot]) -> bytes:
-    """What the leader tells a member."""
+    """Encodes the assignment that the group leader sends in SyncGroup."""
     parts = [AssignedTopicPartition(topic=topic, partitions=partitions) for topic, partitions in _by_topic(slots).items()]
     return write_versioned(ConsumerProtocolAssignment(assigned_partitions=parts), PROTOCOL_VERSION)
 
 
 def decode_assignment(data: bytes) -> list[Slot]:
-    """The partitions that the leader gave; empty bytes are none."""
+    """Returns the partitions in an encoded assignment. Empty bytes mean no partitions."""
     if not data:
         return []
     assignment, _ = read_versioned(ConsumerProtocolAssignment, data)
@@ -42,7 +43,7 @@ def decode_assignment(data: bytes) -> list[Slot]:
 
 
 def assign_range(subscriptions: Mapping[str, bytes], partition_counts: Mapping[str, int]) -> dict[str, list[Slot]]:
-    """The partitions of each member, by its id. The ids' order decides who gets the odd ones."""
+    """Returns the range assignment by member id. If the partitions do not divide evenly, the members with the lowest ids get one more."""
     members = sorted(subscriptions)
     assigned: dict[str, list[Slot]] = {member: [] for member in members}
     topics_of = {member: read_versioned(ConsumerProtocolSubscription, subscriptions[member])[0].topics for member in members}
@@ -60,7 +61,7 @@ def assign_range(subscriptions: Mapping[str, bytes], partition_counts: Mapping[s
 
 
 def assign_cooperative(subscriptions: Mapping[str, bytes], partition_counts: Mapping[str, int]) -> dict[str, list[Slot]]:
-    """The partitions of each member in this generation, by its id. All members want the same topics."""
+    """Returns this generation's cooperative-sticky assignment by member id. All members must subscribe to the same topics."""
     members = sorted(subscriptions)
     slots = [(topic, partition) for topic, count in sorted(partition_counts.items()) for partition in range(count)]
     owner: dict[Slot, str] = {}

@@ -1,4 +1,4 @@
-"""What producers write: batches of records whose values are numbers that nobody else writes."""
+"""The record batches that simulated producers write. Each record's value is a number that is unique within the run."""
 
 from __future__ import annotations
 
@@ -14,26 +14,29 @@ from raftkafka.storage.record_batch import CRC_START, Record, build_batch, crc_m
 
 SEPARATOR = b" "
 MAX_TIMESTAMP_START, MAX_TIMESTAMP_END = 35, 43
-"""Where the header says the greatest time of the records."""
+"""The byte range of the max timestamp in a batch header."""
 KEY_COUNT = 8
 
 
 class BatchState(enum.Enum):
-    """Where a batch is on its way. A new one has no sequence number yet."""
+    """The state of a batch in its producer's queue. A new batch has no sequence number yet."""
 
     NEW = "new"
     SENT = "sent"
     REFUSED = "refused"
-    """It waits a moment before it is sent again."""
+    """The batch was not acknowledged, and is waiting out the retry backoff."""
     READY = "ready"
-    """It is to be sent again."""
+    """The backoff has passed, and the batch can be resent."""
     DONE = "done"
 
 
 @attrs.frozen(kw_only=True)
 class Delivery:
-    """How a batch ended: `base_offset` when it was acknowledged (-1: the broker only said that it has it), else `error`, and whether it
-    certainly is not in the log."""
+    """The final result of sending a batch.
+
+    An acknowledged batch has a `base_offset`, which is -1 if the broker only reported it as a duplicate. A failed batch has an `error`, and
+    `definite` is true if the batch is certainly not in the log.
+    """
 
     error: str | None = None
     base_offset: int = -1
@@ -42,8 +45,9 @@ class Delivery:
 
 @attrs.define(eq=False, kw_only=True)
 class Batch:
-    """One batch. `payload` are its bytes, the same whenever it is sent; `unsure` means that some broker may have appended it, as far as the
-    codes of answers say."""
+    """A batch that a producer is sending. Retries send the same `payload`. `unsure` is true if, judging by the responses so far, a broker
+    may have appended the batch.
+    """
 
     slot: Slot
     values: Sequence[int]
@@ -52,15 +56,15 @@ class Batch:
     state: BatchState = BatchState.NEW
     payload: bytes = b""
     number: int = 0
-    """How many batches its queue sent before it."""
+    """The number of batches that its queue sent before this one."""
     sequence: int = -1
     timestamp_ms: int = -1
-    """The time of its records, set when it is first sent."""
+    """The timestamp of the records, which is set when the batch is first sent."""
     unsure: bool = False
     unanswered: bool = False
-    """Whether nobody has said what became of it when it was sent last."""
+    """Whether the outcome of the last attempt is unknown."""
     resent_unanswered: int = 0
-    """How often it was sent again although nobody had said what became of it: so many times more it may be in the log."""
+    """The number of retries after an attempt with an unknown outcome. Each of them may add one duplicate to the log."""
 
 
 def build_payload(
@@ -73,7 +77,7 @@ def build_payload(
     compression: Compression,
     padding_bytes: int,
 ) -> bytes:
-    """The bytes of a batch of these values. The odd ones have a key."""
+    """Returns an encoded batch with one record per value. Records with an odd-numbered value have a key."""
     padding = SEPARATOR + b"." * padding_bytes if padding_bytes else b""
     records = [Record(0, timestamp_ms, b"k%d" % (value % KEY_COUNT) if value % 2 else None, b"%d" % value + padding) for value in values]
     return build_batch(
@@ -86,13 +90,15 @@ def build_payload(
 
 
 def identity_of(data: memoryview, position: int, size_bytes: int) -> bytes:
-    """The bytes of a batch that no broker changes: all but offset, epoch, checksum and the greatest time, which it writes itself."""
+    """Returns the bytes of a batch that a broker never changes. The offset, the leader epoch, the checksum and the max timestamp are left
+    out, because the broker overwrites them.
+    """
     before = data[position + CRC_START : position + MAX_TIMESTAMP_START]
     return b"".join((before, data[position + MAX_TIMESTAMP_END : position + size_bytes]))
 
 
 def values_in(data: memoryview, position: int) -> list[int] | None:
-    """The values of a batch, decoded; none when it is damaged or nothing that a producer of a run writes."""
+    """Returns the decoded values of a batch, or None if the batch is corrupt or was not written by a simulated producer."""
     if not crc_matches(data, read_header(data, position), position):
         return None
     records = decode_records(data, position)

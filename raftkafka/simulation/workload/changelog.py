@@ -62,7 +62,9 @@ class ChangelogClients:
         self._writers: list[LedgerWriter] = []
 
     def start(self) -> None:
-        """Starts the producers. Each also commits offsets in its transactions, which the cleaner meets in `__consumer_offsets`."""
+        """Starts the producers. Each one also commits offsets in its transactions, so that the log cleaner finds transactional records in
+        `__consumer_offsets`.
+        """
         settings, rng = self._settings, self._world.rng("changelog")
         self._writers = [
             LedgerWriter(

@@ -1,4 +1,4 @@
-"""All clients of a run: made from settings and chance, started, and stopped one kind after the other."""
+"""Creates all clients of a run from its settings and seed, starts them, and stops them in stages."""
 
 from __future__ import annotations
 
@@ -57,23 +57,23 @@ from raftkafka.simulation.world import World
 GROUP = "readers"
 TOPIC_NAMES = ("records", "orders", "events", "payments")
 GROUP_PARTITIONS = 2
-"""Of the topic of groups, as `simulation.cluster` sets it."""
+"""The partition count of `__consumer_offsets`, as configured in `simulation.cluster`."""
 CREATE_TIMEOUT_MS = 3_000
 ACKS_ALL = -1
 SET = 0
-"""Of the operations on a setting."""
+"""The SET operation of IncrementalAlterConfigs."""
 MS_PER_SECOND = 1_000
 PIPELINE_LANES = 6
-"""Lanes per partition that keep a pipelining producer sending while it waits for responses."""
+"""Send loops per partition, which keep a pipelining producer sending while it waits for responses."""
 KEPT_FOR_EVER = CreatableTopicConfig(name="retention.ms", value="-1")
-"""Whether a transaction is whole can be told only while all of it is there."""
+"""Disables retention, because atomicity can be checked only while all records of a transaction are still in the log."""
 
 PRODUCE_VERSIONS = (8, 9, 11, 13)
 FETCH_VERSIONS = (11, 12, 12, 16, 17)
 
 
 class Clients:
-    """The clients of one world. `recording` is what they saw."""
+    """All clients of one run. `recording` holds their history."""
 
     def __init__(self, world: World, settings: WorkloadSettings) -> None:
         self.settings = settings
@@ -109,7 +109,7 @@ class Clients:
     # The phases of a run
 
     async def create_topics(self) -> None:
-        """Until every topic of the workload exists."""
+        """Creates the workload's topics, and retries until all of them exist."""
         client = self._world.add_client()
         for topic in self.topics:
             while not await self._create_topic(client, topic):
@@ -129,7 +129,7 @@ class Clients:
             await self.shares.begin_at_the_start()
 
     async def create_past(self, past: PreloadSettings) -> None:
-        """Until the topics exist that a run's past is in."""
+        """Creates the topics that will be preloaded with data, and retries until all of them exist."""
         client = self._world.add_client()
         while past.archive_partitions and not await self._create_topic(client, ARCHIVE, partitions=past.archive_partitions):
             await client.retry_pause()
@@ -142,7 +142,7 @@ class Clients:
             await client.retry_pause()
 
     def start(self) -> None:
-        """All clients begin."""
+        """Starts all clients."""
         heap = self._world.heap
         self.producers = [self._make_producer(number) for number in range(self.settings.producers)]
         self.consumers = [self._make_consumer() for _ in range(self.settings.consumers)]
@@ -227,7 +227,7 @@ class Clients:
             self.shares.start()
 
     def replace_producers(self, *, acks: int) -> None:
-        """Others write from now on, with another `acks`; those before them finish what they have begun."""
+        """Starts new producers with a different `acks`. The old producers finish their pending batches and stop."""
         for producer in self.producers:
             producer.running = False
         self._style = Style(acks=acks, idempotent=acks == ACKS_ALL)
@@ -237,7 +237,7 @@ class Clients:
             producer.start()
 
     async def configure_topics(self, key: str, value: str) -> None:
-        """Until every topic of the workload has this setting."""
+        """Sets a config on every topic of the workload, and retries until that succeeds."""
         client = self._world.add_client()
         config = AlterableConfig(name=key, config_operation=SET, value=value)
         request = IncrementalAlterConfigsRequest(
@@ -258,8 +258,12 @@ class Clients:
             await client.retry_pause()
 
     def calm_down(self) -> None:
-        """What was asked for must finish now, limits are lifted, the same partitions stay hot, and members stay in their group: one that
-        dies keeps its partitions for a session, so a group in which that goes on need never settle."""
+        """Stops the disruptive clients, so that the cluster can converge.
+
+        Pending reassignments and scaling steps finish, quotas are removed, the hot partitions stop changing, and group members stop
+        crashing and leaving. A crashed member keeps its partitions until its session expires, so a group whose members keep crashing might
+        never stabilize.
+        """
         for member in self.members:
             member.is_restless = False
         if self.dead_clients is not None:
@@ -274,7 +278,7 @@ class Clients:
             self.scaler.running = False
 
     def stop_writing(self) -> None:
-        """Producers and the administrator finish what they have begun."""
+        """Tells the producers and the admin clients to finish their pending operations and stop."""
         for producer in self.producers:
             producer.running = False
         for other in (self.admin, self.deleter, self.mover, self.asker, self.guest, self.upgrader):
@@ -305,7 +309,9 @@ class Clients:
         return FinalReader(client=self._world.add_client(), recording=self.recording, slots=self.slots)
 
     def _crowded(self, partitions: int) -> list[CreatableReplicaAssignment]:
-        """All on the first few brokers, as before others came; empty: where the cluster likes."""
+        """Returns a replica assignment that uses only the first `crowded_brokers` brokers, as if the others had joined later. If that
+        setting is 0, the list is empty and the controller places the replicas.
+        """
         brokers, factor = self.settings.crowded_brokers, self._replication_factor()
         return [
             CreatableReplicaAssignment(
@@ -314,10 +320,12 @@ class Clients:
             for partition in range(partitions if brokers else 0)
         ]
 
-    # What a run waits for
+    # Conditions that a run waits for
 
     def stuck_since(self, since_us: int) -> list[str]:
-        """Which partitions have not acknowledged a batch that was begun after this moment, and whether the group is not settled."""
+        """Returns one message for each partition that has not acknowledged a batch created after `since_us`, for an unstable group, and for
+        an unfinished scaling step.
+        """
         latest = self.recording.last_acknowledged_us
         slots = [*self.slots, *(each for kind in (self.table, self.changelog, self.ledger) if kind is not None for each in kind.slots)]
         found = [f"{key_of(slot)} acknowledged no batch" for slot in slots if latest.get(slot, -1) <= since_us]
@@ -336,18 +344,20 @@ class Clients:
         return all(producer.finished for producer in self.producers) and all(other.finished for other in others)
 
     def group_is_stable(self) -> bool:
-        """Whether each partition is read by exactly one member, as the members see it."""
+        """Returns whether each partition is assigned to exactly one member, according to the members."""
         held = [slot for member in self.members for slot in member.assigned]
         return not self.members or sorted(held) == sorted(self.slots)
 
     def group_committed(self, next_offsets: Mapping[Slot, int], first_offsets: Mapping[str, int]) -> bool:
-        """Whether the group has committed everything up to these offsets that is still there: below the first ones nobody can read."""
+        """Returns whether the group has committed up to `next_offsets`. Records below `first_offsets` have been deleted and count as
+        consumed.
+        """
         done = self.recording.committed
         return not self.members or all(
             max(done.get(slot, 0), first_offsets.get(key_of(slot), 0)) >= offset for slot, offset in next_offsets.items()
         )
 
-    # Making
+    # Creating clients
 
     def _client(self) -> SimClient:
         client = self._world.add_client()
@@ -364,7 +374,7 @@ class Clients:
         if style.idempotent and number < settings.librdkafka_producers:
             style = attrs.evolve(style, like_librdkafka=True, max_in_flight=settings.max_in_flight)
             lanes = PIPELINE_LANES * len(self.slots)
-            is_odd = False  # An odd batch is random, and would not keep its timestamps when it is rebuilt for a new epoch.
+            is_odd = False  # An unusual batch is random, and would not keep its timestamps when it is rebuilt for a new epoch.
         per_lane_ms = MS_PER_SECOND * settings.producers * lanes // max(1, settings.batches_per_second)
         return Producer(
             client=client,

@@ -1,6 +1,7 @@
-"""Reads what is committed, as consumers with `isolation.level=read_committed` do: up to the last stable offset, without what was aborted.
+"""Reads records like a consumer with `isolation.level=read_committed`: up to the last stable offset, and without aborted records.
 
-Sources: KIP-98: a producer's batches are dropped from the first offset that the answer names for it up to its ABORT marker.
+Source: KIP-98. For each aborted transaction in a fetch response, the consumer drops that producer's batches from the transaction's first
+offset up to its ABORT marker.
 """
 
 from __future__ import annotations
@@ -20,11 +21,11 @@ MAX_WAIT_MS = 200
 MAX_BYTES = 4_096
 
 Found = list[tuple[int, int]]
-"""Offsets and values."""
+"""A list of (offset, value) pairs."""
 
 
 class CommittedReader:
-    """Reads partitions of some topics for one client."""
+    """Reads committed records from the given topics on behalf of one client."""
 
     def __init__(self, client: SimClient, topics: Sequence[str], recording: Recording) -> None:
         self._client = client
@@ -32,7 +33,9 @@ class CommittedReader:
         self._known = KnownCluster(client, topics)
 
     async def read(self, slot: Slot, position: int) -> tuple[Found, int]:
-        """What is committed from an offset on, at most a few kilobytes, and where to go on; nothing when the leader cannot say now."""
+        """Fetches up to a few kilobytes from `position`, and returns the committed records and the next position. Returns no records if the
+        fetch fails.
+        """
         records, next_position = await self._fetch(slot, position)
         return _numbers(records), next_position
 
@@ -61,7 +64,7 @@ class CommittedReader:
         return found, next_position
 
     async def read_all(self, slot: Slot, end_offset: int) -> Found:
-        """What is committed up to an offset; waits until a leader has it."""
+        """Returns all committed records up to `end_offset`. Retries until a leader serves them."""
         return _numbers(await self.read_all_records(slot, end_offset))
 
     async def read_all_records(self, slot: Slot, end_offset: int) -> list[Record]:
@@ -72,7 +75,7 @@ class CommittedReader:
             before = position
             more, position = await self._fetch(slot, position)
             found += more
-            if position == before:  # perhaps a leader that was replaced, and does not know it
+            if position == before:  # the broker may be a deposed leader that does not know it yet
                 self._known.suspect(slot)
         return found
 

@@ -1,6 +1,7 @@
-"""A consumer without a group: it follows partitions that it chose, and now and then chooses others, seeks, or crashes and starts again.
+"""A consumer with manually assigned partitions. It occasionally changes its assignment, seeks, or crashes and restarts.
 
-In the history its positions begin anew where it seeks: an `assign` of nothing comes before the `assign` of the partitions.
+A seek is recorded in the history as an empty `assign` followed by an `assign` of the partitions, which resets the positions that the
+checker expects.
 """
 
 from __future__ import annotations
@@ -18,11 +19,11 @@ POLL_TIMEOUT_MS = 1_000
 
 
 Records = Mapping[str, list[list[int]]]
-"""(offset, value) pairs by key."""
+"""Lists of (offset, value) pairs by partition name."""
 
 
 async def record_poll(recording: Recording, fetcher: Fetcher, process: int, *, who: str, timeout_ms: int = POLL_TIMEOUT_MS) -> Records:
-    """One poll as an operation; what it gave."""
+    """Polls once, records the poll in the history, and returns the records."""
     index = recording.invoke(process, "poll", [["poll"]])
     records = await fetcher.poll(timeout_ms)
     text = ", ".join(f"{key} {found[0][0]}..{found[-1][0]}" for key, found in records.items())
@@ -64,7 +65,7 @@ class Consumer:
         self._fetcher.assign(())
 
     def _move(self) -> None:
-        """Other partitions, or other positions in the same ones."""
+        """Picks a random set of partitions, and half of the time also seeks in them."""
         rng = self._client.rng
         old = self._fetcher.positions
         slots = [slot for slot in self._slots if rng.random() < 0.7] or list(self._slots)
@@ -82,7 +83,9 @@ class Consumer:
         return Position(slot=slot, offset=rng.choice(choices))
 
     def _crash(self) -> None:
-        """The process ends; another one goes on from where this one was, as one does that keeps its positions itself."""
+        """Simulates a crash and a restart. The new process resumes at the old positions, like an application that stores its
+        own offsets.
+        """
         name = self._client.name
         self._recording.instant(self._process, "crash", None, who=name, text=f"process {self._process}")
         positions = [
@@ -102,7 +105,7 @@ class Consumer:
 
 
 class FinalReader:
-    """Reads every partition from its beginning to where it ends when `run` begins, for the verdict."""
+    """Reads every partition for the final check, from its start to the end offset that it has when `run` is called."""
 
     def __init__(self, *, client: SimClient, recording: Recording, slots: Sequence[Slot]) -> None:
         self._client = client
@@ -110,7 +113,7 @@ class FinalReader:
         self._slots = slots
         self._known = KnownCluster(client, dict.fromkeys(topic for topic, _ in slots))
         self.logs: dict[Slot, list[tuple[int, int]]] = {slot: [] for slot in slots}
-        """Each partition, (offset, value) by (offset, value)."""
+        """The (offset, value) pairs that were read from each partition."""
 
     async def run(self) -> None:
         recording, client = self._recording, self._client

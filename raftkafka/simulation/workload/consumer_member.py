@@ -1,6 +1,7 @@
-"""A member of a consumer group, with the new protocol (KIP-848): it asks the coordinator again and again, and does what it is told.
+"""A member of a consumer group that uses the KIP-848 protocol: it sends heartbeats, and reconciles the assignments in the responses.
 
-What it is to give back it commits first, then stops to read, and then says so. When it is fenced it drops everything and joins again.
+To revoke a partition, the member commits its offsets, stops fetching, and then acknowledges the revocation. A fenced member drops all its
+partitions and rejoins.
 
 Sources: KIP-848; the Java client's heartbeat and membership managers.
 """
@@ -26,11 +27,11 @@ REBALANCE_TIMEOUT_MS = 4_000
 POLL_TIMEOUT_MS = 100
 JOIN, LEAVE = 0, -1
 LOST = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.FENCED_INSTANCE_ID})
-"""After these it is nobody, and what it had belongs to others."""
+"""Error codes that mean that the member is no longer in the group and has lost its partitions."""
 
 
 class ConsumerMember:
-    """Takes part until `running` is false."""
+    """Consumes as a member of the group until `running` is false."""
 
     def __init__(
         self,
@@ -44,7 +45,7 @@ class ConsumerMember:
     ) -> None:
         self.running = True
         self.is_restless = True
-        """Whether it dies or leaves now and then."""
+        """Whether the member occasionally crashes or leaves the group."""
         self.finished = False
         self._client = client
         self._recording = recording
@@ -63,16 +64,16 @@ class ConsumerMember:
         )
         self._says_all = True
         self._interval_us = 0
-        """After what time the coordinator wants to hear of it again."""
+        """The heartbeat interval that the coordinator has requested."""
         self._begin_anew()
 
     @property
     def assigned(self) -> Sequence[Slot]:
-        """What it reads now."""
+        """The partitions that the member is currently consuming."""
         return self._reader.assigned
 
     def _begin_anew(self) -> None:
-        """Another process, with an id of its own."""
+        """Resets the membership as for a new process, with a new member id."""
         self._membership.member_id = str(uuid.UUID(bytes=self._client.rng.randbytes(16), version=4))
         self._membership.generation = JOIN
         self._says_all = True
@@ -91,10 +92,10 @@ class ConsumerMember:
         self._reader.keep_only(())
         self.finished = True
 
-    # Asking
+    # Heartbeats
 
     async def _ask(self) -> bool:
-        """One heartbeat, and what follows from its answer; whether it was answered well."""
+        """Sends a heartbeat and applies the response. Returns whether both succeeded."""
         member = self._membership
         all_said = self._says_all
         request = ConsumerGroupHeartbeatRequest(
@@ -140,7 +141,9 @@ class ConsumerMember:
         self._says_all = True
 
     async def _take(self, slots: Sequence[Slot]) -> bool:
-        """Gives up what is not its own any more, and goes on from the committed offsets in what is new; whether that went well."""
+        """Revokes the partitions that are not in `slots`, and starts the new ones at their committed offsets. Returns whether that
+        succeeded.
+        """
         if self._reader.has_others_than(slots):
             await self._commit()
             self._reader.keep_only(slots)
@@ -175,7 +178,7 @@ class ConsumerMember:
             self._refused(ErrorCode(refused))
 
     async def _leave(self) -> None:
-        """Tells the coordinator; when it does not hear of it, the session ends."""
+        """Leaves the group. If the request is lost, the coordinator removes the member when its session expires."""
         member = self._membership
         if member.generation != JOIN:
             request = ConsumerGroupHeartbeatRequest(

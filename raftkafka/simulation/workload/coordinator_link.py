@@ -1,4 +1,4 @@
-"""A client's way to the coordinator of its group, or of its transactional id."""
+"""Finds the group, transaction or share coordinator for a client, and sends requests to it."""
 
 from __future__ import annotations
 
@@ -14,21 +14,21 @@ WRONG_COORDINATOR = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_
 
 
 class CoordinatorLink:
-    """Asks the coordinator, finding it first where it is not known."""
+    """Sends requests to a coordinator. If its address is not known, FindCoordinator is sent first."""
 
     def __init__(self, client: SimClient, group: str, *, key_type: int = GROUP) -> None:
-        """`group` is a transactional id where `key_type` says so."""
+        """`group` is the coordinator key: a group id, a transactional id or a share partition key, depending on `key_type`."""
         self.group = group
         self._key_type = key_type
         self._client = client
         self._address: Address | None = None
 
     def forget(self) -> None:
-        """The broker asked was not the coordinator, or gave no answer."""
+        """Discards the cached address, after the broker failed to respond or turned out not to be the coordinator."""
         self._address = None
 
     async def exists(self) -> bool:
-        """Whether the group has a coordinator, which the first question for one may bring about."""
+        """Returns whether a coordinator is available. The first lookup may trigger the creation of its internal topic."""
         try:
             await self._find()
         except RequestLost:
@@ -36,7 +36,7 @@ class CoordinatorLink:
         return True
 
     async def call(self, api_key: int, message: object, *, timeout_ms: int = 3_000) -> Any:
-        """The coordinator's response; raises `RequestLost`, after which the coordinator is sought anew."""
+        """Returns the coordinator's response. If there is none, raises `RequestLost`, and the next call looks the coordinator up again."""
         address = self._address or await self._find()
         try:
             return await self._client.call(address, api_key, message, timeout_ms=timeout_ms)

@@ -47,7 +47,9 @@ class _Rejected(Exception):
 
 @attrs.frozen(kw_only=True)
 class _DeadClient:
-    """`is_present` asks the coordinator whether it still has the client; `check` gets the time since the client's death."""
+    """A client that has died. `is_present` returns whether the coordinator still knows the client, and `check` is called with the time
+    since its death.
+    """
 
     link: CoordinatorLink
     topic: str

@@ -1,8 +1,9 @@
-"""An administrator that deletes records: of some partition, everything before an offset that is committed (DeleteRecords, KIP-107).
+"""An admin client that deletes the records of a random partition up to a committed offset (DeleteRecords, KIP-107).
 
-In the history each of its operations is a `delete`: records before the offset may be gone from its beginning on, unless it failed.
+Each request is a `delete` operation in the history. Unless it definitely fails, records below its offset may disappear as soon as it is
+invoked.
 
-Invariant: it never asks for more than a leader has said to be committed, so a refusal of the offset is worth telling.
+Invariant: the offset never exceeds a high watermark that a leader has reported, so a rejection of the offset is reported as a problem.
 """
 
 from __future__ import annotations
@@ -21,12 +22,12 @@ from raftkafka.simulation.workload.recording import Recording, error_name
 
 TIMEOUT_MS = 2_000
 UNSURE = frozenset({ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.KAFKA_STORAGE_ERROR})
-"""Codes after which the records may be gone all the same: the leader deletes first, and waits for its followers then."""
+"""Error codes that leave the outcome unknown, because the leader deletes the records first and then waits for its followers."""
 REFUSED = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_LEADER_EPOCH})
 
 
 class Deleter:
-    """Does one deletion after the other until `running` is false."""
+    """Sends DeleteRecords requests, one at a time, until `running` is false."""
 
     def __init__(self, *, client: SimClient, recording: Recording, slots: Sequence[Slot], interval_ms: int) -> None:
         self.running = True
@@ -59,7 +60,7 @@ class Deleter:
         await self._delete(slot, leader, min(offset, end_offset))
 
     async def _bound(self, slot: Slot, leader: Leader, which: int) -> int | None:
-        """Where the leader says that the partition begins, or is committed to; none when it does not say."""
+        """Returns the partition's earliest or latest offset according to the leader, or None after an error."""
         topic, partition = slot
         what = ListOffsetsPartition(partition_index=partition, current_leader_epoch=leader.epoch, timestamp=which)
         request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=topic, partitions=[what])])

@@ -1,7 +1,7 @@
-"""An administrator that moves replicas between the log directories of their brokers, in the middle of everything else.
+"""An admin client that moves replicas between the log directories of a broker while the other clients run.
 
-It asks a broker what lies where, and for a move to another directory of the same broker. Nobody is to notice that: what the producers were
-promised, and what the readers find, is the business of the other clients.
+It describes a broker's log directories, and then requests a move to another directory of the same broker. Moves must be invisible to
+producers and consumers, whose own checks detect any lost or changed records.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.recording import Recording
 
 EXPECTED_REFUSALS = frozenset({ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.REPLICA_NOT_AVAILABLE})
-"""The directory has failed, or the replica has gone, between the two questions."""
+"""These errors occur if the directory fails or the replica is removed between the two requests."""
 
 
 class DirectoryMover:
-    """Asks for one move after the other until `running` is false."""
+    """Requests moves, one at a time, until `running` is false."""
 
     def __init__(self, *, client: SimClient, recording: Recording, interval_ms: int) -> None:
         self.running = True

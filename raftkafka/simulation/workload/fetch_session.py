@@ -1,7 +1,7 @@
-"""A consumer's fetch session with one broker: only what has changed is asked for again.
+"""The client side of an incremental fetch session with one broker. Each request lists only the partitions that have changed.
 
-Source: KIP-227. Epoch 0 asks for a new session with everything in it; a broker that makes none answers with id 0; an error of the session,
-or no answer, begins it anew.
+Source: KIP-227. Epoch 0 requests a new session and lists all partitions. A broker that creates no session responds with session id 0. After
+a session error or a lost response, the client starts a new session.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ LAST_EPOCH = 2**31 - 1
 
 
 class FetchSession:
-    """What the broker holds for this client. With `enabled` false each fetch names everything and makes no session."""
+    """Tracks the partitions in the broker's session. If `enabled` is false, every fetch lists all partitions and creates no session."""
 
     def __init__(self, *, enabled: bool) -> None:
         self._enabled = enabled
@@ -25,7 +25,7 @@ class FetchSession:
         self._held: dict[Slot, FetchPartition] = {}
 
     def fill(self, request: FetchRequestData, wanted: Sequence[FetchPartition]) -> None:
-        """Puts into a request what must be said so that the broker fetches just what is wanted."""
+        """Sets the session fields and the partition lists of `request`, so that the broker fetches exactly `wanted`."""
         if not self._enabled:
             request.partitions, request.session_epoch = list(wanted), FINAL_EPOCH
             return
@@ -41,7 +41,7 @@ class FetchSession:
         request.session_id, request.session_epoch = self._id, self._epoch
 
     def answered(self, session_id: int) -> None:
-        """The broker answered without an error of the session."""
+        """Advances the session after a response without a session error."""
         if not self._enabled:
             return
         if session_id == 0:
@@ -51,7 +51,7 @@ class FetchSession:
             self._epoch = self._epoch + 1 if self._epoch < LAST_EPOCH else 1
 
     def begin_anew(self) -> None:
-        """The broker does not know the session, or perhaps did not get the last request."""
+        """Starts a new session, because the broker does not know this one or may have missed the last request."""
         self._id = self._epoch = 0
 
 

@@ -1,11 +1,11 @@
-"""The positions of a consumer and how it fetches from them: one fetch in flight to each leader, as Kafka's consumers do.
+"""Tracks a consumer's positions and fetches from them. Like Kafka's consumers, it keeps at most one fetch in flight per leader.
 
-A consumer that learns of a new leader first asks it where the epoch of the last record that it read ends there (KIP-320): a smaller
-offset than its position means that records it has read are gone.
+After a leader change, the consumer validates its position (KIP-320): it requests the end offset of the leader epoch of the last record that
+it read. An end offset below the position means that records that it has read were truncated.
 
 Invariants
-- Records are handed over once, in the order of their offsets, without a gap, from the position on.
-- What an answer says of a partition counts only if the partition has not been taken away or moved since it was asked for.
+- Polls return each record once, in offset order and without gaps, starting at the position.
+- The response for a partition is ignored if the consumer has dropped the partition, or changed its position, since the request was sent.
 
 Sources: KIP-320, KIP-227 (sessions: `fetch_session`), KIP-951 (leader hints).
 """
@@ -44,18 +44,20 @@ MAX_BYTES = 1 << 20
 
 @attrs.define(eq=False, kw_only=True)
 class Position:
-    """Where a consumer is in a partition. `offset` is the next to read; `EARLIEST` or `LATEST` until the leader has said where that is."""
+    """A consumer's position in a partition. `offset` is the next offset to fetch, or `EARLIEST` or `LATEST` until ListOffsets has resolved
+    it.
+    """
 
     slot: Slot
     offset: int
     consumed: int = -1
-    """The offset after the last record that a poll handed over; -1 until one did."""
+    """The offset after the last record that a poll returned, or -1 if no poll has returned any."""
     epoch: int = NO_EPOCH
     """The leader epoch of the last record fetched."""
     leader_epoch: int = NO_EPOCH
-    """Of the leader that the position was checked with, or that was asked last."""
+    """The epoch of the leader that last validated this position or was last fetched from."""
     busy: bool = False
-    """Something is asked about it."""
+    """Whether a request for this position is in flight."""
     not_before_us: int = 0
 
 
@@ -66,7 +68,7 @@ class _Fetched:
 
 
 class Fetcher:
-    """Fetches what `positions` name while somebody polls."""
+    """Fetches the partitions in `positions` while the consumer polls."""
 
     def __init__(
         self, *, client: SimClient, known: KnownCluster, recording: Recording, sends_last_epoch: bool = False, uses_sessions: bool = False
@@ -84,22 +86,24 @@ class Fetcher:
         self._woken: Promise[None] | None = None
 
     def assign(self, positions: Sequence[Position]) -> None:
-        """These and no others are read from now on. What was fetched from a position that stays is kept: the position is behind it."""
+        """Replaces the assignment. Buffered records of the positions that remain are kept, because those positions are
+        already past them.
+        """
         self.positions = {position.slot: position for position in positions}
         self._buffered = [fetched for fetched in self._buffered if self._is_current(fetched.position)]
 
     def restart(self) -> None:
-        """The program that fetches ends: what it held is gone."""
+        """Discards all positions, buffered records and fetch sessions, as a crash does."""
         self.assign(())
         self._sessions.clear()
 
     @property
     def has_records(self) -> bool:
-        """Whether the next poll has something to hand over at once."""
+        """Whether records are buffered, so that the next poll returns immediately."""
         return bool(self._buffered)
 
     async def poll(self, timeout_ms: int) -> dict[str, list[list[int]]]:
-        """What has come of the partitions: (offset, value) pairs by key; empty when nothing comes in time."""
+        """Returns the fetched (offset, value) pairs by partition name. The result is empty if nothing arrives within the timeout."""
         self._ask()
         if not self._buffered:
             woken: Promise[None] = Promise()
@@ -115,10 +119,10 @@ class Fetcher:
             found.setdefault(key_of(each.position.slot), []).extend(each.records)
         return found
 
-    # Asking
+    # Requests
 
     def _ask(self) -> None:
-        """Asks each leader that has nothing to answer now for all that is wanted of it."""
+        """Sends the next request for each idle position: a metadata refresh, an offset lookup, a validation or a fetch."""
         now_us = self._client.heap.now_us
         wanted: dict[int, tuple[Leader, list[Position]]] = {}
         for position in self.positions.values():
@@ -151,7 +155,7 @@ class Fetcher:
         self._client.heap.spawn(learn())
 
     def _again(self, position: Position) -> None:
-        """The position is asked about again after a pause."""
+        """Schedules a retry for the position after a random backoff."""
         pause_us = (25 + self._client.rng.randrange(50)) * US_PER_MS
         position.not_before_us = self._client.heap.now_us + pause_us
         self._client.heap.after(pause_us, self._ask)
@@ -178,7 +182,7 @@ class Fetcher:
         promise = self._client.request(leader.address, ApiKey.FETCH, request)
         promise.then(lambda: self._fetched(leader, positions, promise))
 
-    # Answers
+    # Responses
 
     def _fetched(self, leader: Leader, positions: list[Position], promise: Promise[Any]) -> None:
         self._asked.pop(leader.node_id, None)
@@ -262,7 +266,7 @@ class Fetcher:
                 values = values_in(data, at)
                 if values is None:
                     self._problem(f"{key_of(position.slot)} has a batch at offset {header.base_offset} that nobody sent")
-                    values = ()  # a real consumer would stop here; this one goes on, since there may be more to find
+                    values = ()  # a real consumer would stop here; this one continues in order to find more problems
             if header.base_offset > position.offset:
                 self._problem(f"{key_of(position.slot)}: offset {header.base_offset} follows {position.offset - 1}")
             elif header.next_offset <= position.offset:
@@ -276,10 +280,10 @@ class Fetcher:
     def _problem(self, text: str) -> None:
         self._recording.problem(f"{self._client.name}: {text}")
 
-    # Where a position is
+    # Resolving and validating positions
 
     def _validate(self, position: Position, leader: Leader) -> None:
-        """There is a new leader: does it have what was read?"""
+        """Checks with OffsetForLeaderEpoch that a new leader has the records that were already read."""
         topic, partition = position.slot
         what = OffsetForLeaderPartition(partition=partition, current_leader_epoch=leader.epoch, leader_epoch=position.epoch)
         request = OffsetForLeaderEpochRequest(replica_id=-1, topics=[OffsetForLeaderTopic(topic=topic, partitions=[what])])
@@ -297,7 +301,7 @@ class Fetcher:
         promise.then(answered)
 
     def _look_up(self, position: Position, leader: Leader) -> None:
-        """The leader says where the partition begins or ends."""
+        """Resolves `EARLIEST` or `LATEST` to an offset with ListOffsets."""
         topic, partition = position.slot
         what = ListOffsetsPartition(partition_index=partition, current_leader_epoch=leader.epoch, timestamp=position.offset)
         request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=topic, partitions=[what])])
@@ -319,7 +323,9 @@ class Fetcher:
         promise.then(answered)
 
     def _outcome(self, position: Position, promise: Promise[Any]) -> Any:
-        """What was answered about a position's partition; none, and asking again later, when that was an error."""
+        """Returns the response for the position's partition. Returns None if the position was replaced, or after an error, in which case a
+        retry is scheduled.
+        """
         position.busy = False
         if not self._is_current(position):
             return None
@@ -335,6 +341,6 @@ class Fetcher:
         return outcome
 
     def _truncated(self, position: Position, end_offset: int) -> None:
-        """The leader has less than was read: what consumers saw is gone."""
+        """Reports that records that the consumer had read were truncated, and rewinds the position."""
         self._problem(f"{key_of(position.slot)} was read up to {position.offset} and ends at {end_offset} for epoch {position.epoch}")
         position.offset = max(0, end_offset)

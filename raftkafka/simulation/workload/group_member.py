@@ -1,8 +1,9 @@
-"""A member of a consumer group, with the classic protocol: join, sync, heartbeat, poll, commit, and again after each rebalance.
+"""A member of a consumer group that uses the classic protocol. It joins, syncs, and then heartbeats, polls and commits until the next
+rebalance.
 
-Eager: before it joins again a member commits what it has read and gives up its partitions; after it, it goes on from the committed
-offsets. Cooperative: it keeps its partitions and its positions, gives up only what the next generation does not leave to it, and joins once
-more then.
+With eager rebalancing, the member commits its offsets and revokes all partitions before it rejoins, and then resumes from the committed
+offsets. With cooperative rebalancing, it keeps its partitions and positions. It revokes only the partitions that the next generation takes
+away, and then rejoins once more.
 
 Sources: KIP-62 (rebalance timeout), KIP-345 (static members), KIP-394 (member ids), KIP-429 (cooperative rebalances), the Java client's
 AbstractCoordinator.
@@ -41,7 +42,7 @@ POLL_TIMEOUT_MS = 300
 
 
 class GroupMember:
-    """Takes part until `running` is false."""
+    """Consumes as a member of the group until `running` is false."""
 
     def __init__(
         self,
@@ -56,7 +57,7 @@ class GroupMember:
     ) -> None:
         self.running = True
         self.is_restless = True
-        """Whether it dies or leaves now and then."""
+        """Whether the member occasionally crashes or leaves the group."""
         self.finished = False
         self._client = client
         self._recording = recording
@@ -78,7 +79,7 @@ class GroupMember:
 
     @property
     def assigned(self) -> Sequence[Slot]:
-        """What it reads now; with the eager protocol nothing between two generations."""
+        """The partitions that the member is currently consuming. With the eager protocol, there are none during a rebalance."""
         return self._reader.assigned
 
     async def run(self) -> None:
@@ -97,7 +98,7 @@ class GroupMember:
     # Joining
 
     async def _join(self) -> list[Slot] | None:
-        """The partitions of this member in the next generation; none when the attempt failed."""
+        """Joins and syncs. Returns the member's partitions in the new generation, or None if the attempt failed."""
         member = self._membership
         request = JoinGroupRequest(
             group_id=self._coordinator.group,
@@ -143,7 +144,7 @@ class GroupMember:
         return decode_assignment(bytes(response.assignment))
 
     async def _assignments(self, joined: JoinGroupResponse) -> list[SyncGroupRequestAssignment]:
-        """What the leader of the group gives to each member."""
+        """Computes the assignments of all members. Only the group leader calls this."""
         if joined.skip_assignment:
             return []
         while not all(map(self._known.partition_count, self._topics)):
@@ -154,7 +155,9 @@ class GroupMember:
         return [SyncGroupRequestAssignment(member_id=each, assignment=encode_assignment(slots)) for each, slots in assigned.items()]
 
     def _refused(self, code: int) -> None:
-        """The coordinator would not: the member begins anew as far as the code says."""
+        """Handles an error from the coordinator: forgets the coordinator or the member id if the code requires it, and
+        schedules a rejoin.
+        """
         if code in WRONG_COORDINATOR:
             self._coordinator.forget()
         elif code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID):
@@ -162,8 +165,9 @@ class GroupMember:
         self._rejoin = True
 
     async def _take(self, slots: list[Slot]) -> bool:
-        """Gives up what is not in the new generation, and goes on from the committed offsets in what was not there before; whether that
-        went well, and needs no other generation."""
+        """Revokes the partitions that are not in `slots`, or starts the new ones at their committed offsets. Returns False if the member
+        must rejoin.
+        """
         self._rejoin = False
         if self._reader.has_others_than(slots):
             await self._commit()
@@ -177,7 +181,7 @@ class GroupMember:
         return True
 
     async def _committed(self, slots: list[Slot]) -> Mapping[Slot, int] | None:
-        """The committed offsets of partitions; none when they cannot be learned in this generation."""
+        """Returns the committed offsets of the partitions, or None if ten attempts fail."""
         for _ in range(10):
             committed = await self._reader.committed(slots)
             if committed is not None or not self.running:
@@ -185,10 +189,10 @@ class GroupMember:
             await self._client.retry_pause()
         return None
 
-    # A generation
+    # Consuming within a generation
 
     async def _consume(self) -> None:
-        """Reads and commits until something ends the generation."""
+        """Polls and commits until the member has to rejoin, crashes, leaves or is stopped."""
         rng, settings = self._client.rng, self._settings
         self._client.heap.spawn(self._beat(self._membership.generation))
         while self.running and not self._rejoin:
@@ -210,7 +214,7 @@ class GroupMember:
             self._reader.keep_only(())
 
     async def _beat(self, generation: int) -> None:
-        """Heartbeats, until the generation is over for this member."""
+        """Sends heartbeats until the member leaves this generation."""
         member = self._membership
         while self.running and not self._rejoin and member.generation == generation:
             request = HeartbeatRequest(
@@ -240,7 +244,7 @@ class GroupMember:
             self._refused(refused)
 
     async def _leave(self) -> None:
-        """Tells the coordinator; a static member says nothing, its place is kept until its session ends."""
+        """Leaves the group. A static member sends no request, so the coordinator keeps it until its session expires."""
         member = self._membership
         if member.member_id and member.instance_id is None:
             identity = MemberIdentity(member_id=member.member_id)

@@ -1,4 +1,4 @@
-"""Committing a group's offsets and asking for them, as operations of the history."""
+"""Commits and fetches a group's offsets, and records these operations in the history."""
 
 from __future__ import annotations
 
@@ -31,26 +31,28 @@ REFUSED_COMMIT = frozenset(
         ErrorCode.GROUP_ID_NOT_FOUND,
     }
 )
-"""After these certainly nothing was committed."""
+"""Error codes that guarantee that nothing was committed."""
 
 
 @attrs.define(eq=False, kw_only=True)
 class Membership:
-    """Who a member is to its coordinator."""
+    """A member's identity, as its coordinator knows it."""
 
     instance_id: str | None
     member_id: str = ""
     generation: int = -1
     is_compared: bool = True
-    """Whether its commits are of a generation that all members have together; in the new protocol each has its own epoch."""
+    """Whether all members share one generation, so that commits can be checked against it. In the KIP-848 protocol, each member has its own
+    epoch.
+    """
 
     def forget(self) -> None:
-        """It is nobody again."""
+        """Clears the member id and the generation."""
         self.member_id, self.generation = "", -1
 
 
 class GroupOffsets:
-    """The offsets of one group, for one client."""
+    """Commits and fetches the offsets of one group on behalf of one client."""
 
     def __init__(self, *, client: SimClient, coordinator: CoordinatorLink, recording: Recording) -> None:
         self._client = client
@@ -58,7 +60,7 @@ class GroupOffsets:
         self._recording = recording
 
     async def commit(self, offsets: Mapping[Slot, int], member: Membership, *, process: int) -> tuple[OpType, int]:
-        """Commits next offsets; how that ended, and the error code."""
+        """Commits the offsets of the next records to consume. Returns the outcome and the error code."""
         value = {key_of(slot): offset for slot, offset in offsets.items()}
         index = self._recording.invoke(process, "commit", value)
         error: str | None = None
@@ -87,7 +89,7 @@ class GroupOffsets:
         return outcome, code
 
     async def fetch(self, slots: Sequence[Slot], *, process: int) -> dict[Slot, int] | None:
-        """The committed offsets of those that have one; none when the coordinator did not say."""
+        """Returns the committed offsets of the partitions that have one, or None if the request failed."""
         index = self._recording.invoke(process, "committed", {})
         known = dict(self._recording.committed)
         commits_known = self._recording.commits_known() if self._recording.commits_known is not None else 0

@@ -1,7 +1,7 @@
-"""What a member of a group reads, and how far it has committed it: the same in both protocols.
+"""Polling and committing for a group member, shared by the classic and the KIP-848 protocol.
 
-What a member gets and gives up is in the history as an `assign` of what it has from then on, so that it must read on without a gap in all
-that it keeps.
+Each assignment change is recorded in the history as an `assign` of the member's complete new assignment. The checker therefore requires the
+member to continue without a gap in the partitions that it keeps.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from raftkafka.simulation.workload.recording import Recording, slots_text
 
 
 class GroupReader:
-    """The reading half of a member; the other half asks the coordinator what to read."""
+    """Polls and commits the partitions of one member. The member itself obtains the assignment from the coordinator."""
 
     def __init__(
         self,
@@ -31,9 +31,9 @@ class GroupReader:
         membership: Membership,
         epoch_name: str,
     ) -> None:
-        """`epoch_name` is what the protocol calls the number that a membership has."""
+        """`epoch_name` is the text that precedes the generation or the member epoch in the trace."""
         self.assigned: Sequence[Slot] = ()
-        """What the member reads now."""
+        """The partitions that the member is currently consuming."""
         self.has_uncommitted = False
         self._client = client
         self._recording = recording
@@ -45,15 +45,16 @@ class GroupReader:
         self._process = recording.next_process()
 
     async def poll(self, timeout_ms: int) -> Records:
-        """What there is to read."""
+        """Polls once, and returns the records."""
         records = await record_poll(self._recording, self._fetcher, self._process, who=self._client.name, timeout_ms=timeout_ms)
         self.has_uncommitted |= bool(records)
         return records
 
     async def commit(self) -> int | None:
-        """Commits what has been read, if anything; the error code when that was refused, 0 when it did not get as far as the coordinator.
+        """Commits the consumed offsets, if there are any.
 
-        The member is another process afterwards if nobody knows whether it happened.
+        If the commit definitely failed, returns the error code, or 0 if the request did not reach the coordinator. Otherwise returns None.
+        After an unknown outcome, the member continues under a new process number in the history.
         """
         offsets = {position.slot: position.consumed for position in self._fetcher.positions.values() if position.consumed >= 0}
         if not offsets:
@@ -66,28 +67,28 @@ class GroupReader:
         return code if outcome is OpType.FAIL else None
 
     async def committed(self, slots: Sequence[Slot]) -> Mapping[Slot, int] | None:
-        """What the group has committed in these partitions; none when nobody says."""
+        """Returns the group's committed offsets for these partitions, or None if the request failed."""
         return await self._offsets.fetch(slots, process=self._process)
 
     def has_others_than(self, slots: Collection[Slot]) -> bool:
-        """Whether there is something to give up when only these are to stay."""
+        """Returns whether the member consumes any partition that is not in `slots`."""
         return any(slot not in slots for slot in self._fetcher.positions)
 
     def not_read(self, slots: Collection[Slot]) -> list[Slot]:
-        """Those that would be new."""
+        """Returns the partitions in `slots` that the member does not consume yet."""
         return [slot for slot in slots if slot not in self._fetcher.positions]
 
     def keep_only(self, slots: Collection[Slot]) -> None:
-        """Gives up all others; it goes on where it is in what stays."""
+        """Revokes all partitions except `slots`, which keep their positions."""
         self._assign([position for slot, position in self._fetcher.positions.items() if slot in slots])
 
     def add(self, slots: Sequence[Slot], committed: Mapping[Slot, int]) -> None:
-        """Reads these too, from what was committed on."""
+        """Adds partitions, starting at their committed offsets or else at the earliest offset."""
         new = [Position(slot=slot, offset=committed.get(slot, EARLIEST)) for slot in slots]
         self._assign([*self._fetcher.positions.values(), *new])
 
     def crash(self) -> None:
-        """The process ends without a word, and another one begins."""
+        """Simulates a crash and a restart, without notifying the coordinator."""
         self._recording.instant(self._process, "crash", None, who=self._client.name, text=f"process {self._process}")
         self._fetcher.restart()
         self.assigned = ()
@@ -96,7 +97,7 @@ class GroupReader:
         self._process = self._recording.next_process()
 
     def _assign(self, positions: Sequence[Position]) -> None:
-        """It has these from now on, and no others."""
+        """Replaces the assignment, and records the change in the history."""
         if not positions and not self.assigned:
             return
         self._fetcher.assign(positions)

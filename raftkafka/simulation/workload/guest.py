@@ -1,7 +1,7 @@
-"""A guest: a client that may read only while an administrator allows it, which he does and takes back all the time.
+"""A client whose READ ACL is repeatedly created and deleted by an admin client.
 
-Invariant that it holds the cluster to: once the answer says that a right is gone, no fetch that is sent after that has records, whatever
-the guest was allowed before, and whichever broker it asks.
+Checked invariant: after DeleteAcls has succeeded, no later fetch returns records. This holds on every broker, and also in a fetch session
+that was opened while the ACL existed.
 """
 
 from __future__ import annotations
@@ -23,7 +23,9 @@ MAX_WAIT_MS = 200
 
 
 class Guest:
-    """Is let in and put out until `running` is false. `host` is the administrator, who knows the cluster."""
+    """Creates the ACL, fetches, deletes the ACL and fetches again, until `running` is false. `host` is the admin client, which also fetches
+    the metadata.
+    """
 
     def __init__(self, *, client: SimClient, host: SimClient, recording: Recording, slots: Sequence[Slot], interval_ms: int) -> None:
         self.running = True
@@ -34,7 +36,7 @@ class Guest:
         self._slots = slots
         self._interval_ms = interval_ms
         self._given_late: set[str] = set()
-        """Topics that he may have been allowed to read without an answer: the request may be carried out at any later time."""
+        """Topics for which a CreateAcls request got no response. Such a request may take effect at any later time."""
         self._known = KnownCluster(host, dict.fromkeys(topic for topic, _ in slots))
 
     async def run(self) -> None:
@@ -57,7 +59,7 @@ class Guest:
             self._recording.problem(f"{GUEST} has read {key_of(slot)} after the right to it was taken away")
 
     async def _fetch(self, slot: Slot, leader: Leader, *, session_id: int, session_epoch: int) -> FetchResponseData | None:
-        """What a broker answers; none when it does not. In a session the partition need not be named again."""
+        """Returns the broker's fetch response, or None if there is none. An incremental fetch does not list the partition again."""
         wanted = [] if session_id else [FetchPartition(slot[0], self._known.topic_id(slot[0]), slot[1], 0, MAX_BYTES)]
         request = FetchRequestData(
             partitions=wanted, max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, session_id=session_id, session_epoch=session_epoch
@@ -94,7 +96,7 @@ class Guest:
         return await self._ask(f"{GUEST} may read {topic} no more", ApiKey.DELETE_ACLS, DeleteAclsRequest(filters=[wanted]))
 
     async def _ask(self, text: str, api_key: int, request: object) -> bool:
-        """Whether it has certainly happened."""
+        """Sends an ACL change, and returns whether it definitely succeeded."""
         try:
             response = await self._host.call_any_broker(api_key, request)
         except RequestLost:

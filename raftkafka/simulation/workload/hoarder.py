@@ -1,6 +1,6 @@
-"""A client that asks for more than it reads: many fetches at once, and their answers late, or never.
+"""A slow consumer, which sends many fetches at once and reads the responses late or never.
 
-What it is given it looks at no further. It is there for the brokers, whose answers wait in buffers that are full.
+It ignores the records. Its purpose is to fill the brokers' send buffers.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot
 FETCH_VERSION = 12
 MOST_AT_ONCE = 40
 LONGEST_SILENCE_MS = 2_500
-"""Shorter than the time after which a client gives up its requests."""
+"""The longest pause in reading. It is shorter than the client's request timeout."""
 
 
 class Hoarder:
-    """Asks until `running` is false."""
+    """Sends bursts of fetches until `running` is false."""
 
     def __init__(self, *, client: SimClient, slots: Sequence[Slot]) -> None:
         self.running = True

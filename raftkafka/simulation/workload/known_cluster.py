@@ -1,6 +1,6 @@
-"""What one client knows of the cluster: brokers, leaders with their epochs, topic ids. It is learned from Metadata and from leader hints.
+"""A client's metadata cache: brokers, partition leaders with their epochs, and topic ids. Metadata responses and leader hints update it.
 
-Invariant: of a topic (by its id), a leader of an older epoch never replaces one of a newer epoch (KIP-320).
+Invariant: for a given topic id, a leader with an older epoch never replaces a leader with a newer epoch (KIP-320).
 Sources: KIP-320 (leader epochs), KIP-516 (topic ids), KIP-951 (leader hints).
 """
 
@@ -19,17 +19,17 @@ from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.events import Promise
 
 Slot = tuple[str, int]
-"""A topic's name and a partition."""
+"""A topic name and a partition number."""
 
 
 def key_of(slot: Slot) -> str:
-    """What a history calls a partition."""
+    """Returns the partition's name as used in the history, such as `orders-0`."""
     return f"{slot[0]}-{slot[1]}"
 
 
 @attrs.frozen
 class Leader:
-    """Where a partition's leader is, as far as is known."""
+    """The last known leader of a partition."""
 
     node_id: int
     epoch: int
@@ -44,11 +44,11 @@ class _Partition:
 
 
 class KnownCluster:
-    """The metadata of one client. One request for it is in flight at a time; whoever wants to learn meanwhile waits for that one."""
+    """The metadata cache of one client. At most one Metadata request is in flight, and concurrent refreshes wait for it."""
 
     def __init__(self, client: SimClient, topics: Iterable[str]) -> None:
         self.topics = list(topics)
-        """What is asked for."""
+        """The topics for which metadata is requested."""
         self._client = client
         self._brokers: dict[int, Address] = {}
         self._topic_ids: dict[str, bytes] = {}
@@ -57,7 +57,7 @@ class KnownCluster:
         self._waiting: list[Promise[None]] = []
 
     def leader(self, slot: Slot) -> Leader | None:
-        """The leader to ask now; none when it is not known or the last one known was wrong."""
+        """Returns the cached leader, or None if it is unknown or has been invalidated."""
         known = self._partitions.get(slot)
         if known is None or known.suspect:
             return None
@@ -68,7 +68,9 @@ class KnownCluster:
         return self._topic_ids.get(topic, ZERO_ID)
 
     async def slots(self, topics: Sequence[Any]) -> list[Slot]:
-        """What a coordinator names by the ids of topics, which are learned if need be. Each has a `topic_id` and `partitions`."""
+        """Converts a coordinator's assignment, whose items have a `topic_id` and `partitions`, to partitions by topic name. Refreshes the
+        metadata until all topic ids are known.
+        """
         while True:
             names = {bytes(self.topic_id(topic)): topic for topic in self.topics}
             if all(bytes(topic.topic_id) in names for topic in topics):
@@ -76,20 +78,20 @@ class KnownCluster:
             await self.learn()
 
     def partition_count(self, topic: str) -> int:
-        """As the last metadata said; 0 of an unknown topic."""
+        """Returns the topic's cached partition count, or 0 if the topic is unknown."""
         return self._counts.get(topic, 0)
 
     def address(self, node_id: int) -> Address | None:
         return self._brokers.get(node_id)
 
     def suspect(self, slot: Slot) -> None:
-        """The broker asked did not lead, or gave no answer: the leader must be learned again."""
+        """Invalidates the cached leader, after the broker returned an error or did not respond."""
         known = self._partitions.get(slot)
         if known is not None:
             known.suspect = True
 
     def hint(self, slot: Slot, leader: tuple[int, int] | None, endpoints: Iterable[tuple[int, Address]]) -> None:
-        """A response named a (leader id, leader epoch), and perhaps where brokers are."""
+        """Applies a leader hint from a response: a (leader id, leader epoch) pair, and any broker endpoints."""
         self._brokers.update(endpoints)
         if leader is not None and leader[0] >= 0:
             known = self._partitions.get(slot)
@@ -97,7 +99,7 @@ class KnownCluster:
                 self._partitions[slot] = _Partition(leader[0], leader[1])
 
     async def find_leader(self, slot: Slot) -> Leader | None:
-        """The leader, learned if need be; none, after a pause, when it could not be learned now."""
+        """Returns the leader, after refreshing the metadata if necessary. If the leader is still unknown, backs off and returns None."""
         leader = self.leader(slot)
         if leader is None:
             await self.learn()
@@ -107,7 +109,7 @@ class KnownCluster:
         return leader
 
     async def learn(self) -> None:
-        """Asks some broker, and takes what it says as far as it is news."""
+        """Refreshes the metadata from any broker. Leaders with a stale epoch are ignored."""
         promise: Promise[None] = Promise()
         self._waiting.append(promise)
         if len(self._waiting) == 1:

@@ -1,4 +1,6 @@
-"""Somebody who watches how far a group is: it asks one coordinator again and again, as dashboards do, and finds another when refused."""
+"""A consumer lag monitor. Like a dashboard, it keeps fetching a group's offsets from one coordinator, and looks for another only after an
+error.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,7 @@ PAUSE_MS = 200
 
 
 class LagWatcher:
-    """Asks until `running` is false."""
+    """Fetches the group's committed offsets until `running` is false."""
 
     def __init__(self, *, client: SimClient, recording: Recording, group: str, slots: Sequence[Slot]) -> None:
         self.running = True

@@ -1,9 +1,9 @@
-"""What transactions wrote, and what became of each: the truth that a reader of committed records is held against.
+"""A record of what each transaction wrote and of its outcome. The results of `read_committed` consumers are checked against it.
 
 Invariants
-- Every value is a number that nobody else writes.
-- A transaction is one of three: committed, certainly not committed, or unknown, when nobody said what became of a commit. Of an unknown one
-  either all is there or nothing.
+- Every value is a number that is unique within the run.
+- A transaction is committed, definitely not committed, or unknown because its commit got no definite response. If it is unknown, either all
+  or none of its records must be visible.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from raftkafka.simulation.workload.known_cluster import Slot, key_of
 
 
 class Outcome(enum.Enum):
-    """As far as its client can say."""
+    """The outcome of a transaction, as far as its producer knows."""
 
     OPEN = "open"
     COMMITTED = "committed"
@@ -28,7 +28,7 @@ class Outcome(enum.Enum):
 
 @attrs.define(eq=False, kw_only=True)
 class Written:
-    """One transaction."""
+    """The values that one transaction wrote, and its outcome."""
 
     who: str
     number: int
@@ -47,7 +47,7 @@ class Ledger:
         self.transactions: list[Written] = []
 
     def begin(self, who: str) -> Written:
-        """Another transaction."""
+        """Adds a new open transaction, and returns it."""
         written = Written(who=who, number=len(self.transactions))
         self.transactions.append(written)
         return written
@@ -57,7 +57,7 @@ class Ledger:
         return sum(written.outcome is Outcome.COMMITTED for written in self.transactions)
 
     def judge(self, found: Mapping[Slot, Sequence[int]]) -> Iterator[str]:
-        """What is wrong with what a reader of committed records has found, in all partitions to their ends."""
+        """Yields a message for each duplicate or atomicity violation in `found`, which holds all committed values of every partition."""
         counts = {slot: Counter(values) for slot, values in found.items()}
         for slot, count in counts.items():
             for value, times in count.items():

@@ -1,4 +1,4 @@
-"""The clients with transactions: who writes them, who transforms what was committed, who reads it; and the verdict on what they found."""
+"""The transactional clients of a run (producers, transformers and a `read_committed` consumer), and the final check of their results."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ READ_PAUSE_MS = 100
 
 
 class LedgerClients:
-    """Of one run."""
+    """The transactional clients of one run."""
 
     def __init__(self, world: World, settings: WorkloadSettings, recording: Recording) -> None:
         self.topics = (LEDGER, TRANSFORMED)
@@ -36,7 +36,7 @@ class LedgerClients:
         self._seen: dict[tuple[Slot, int], int] = {}
 
     def start(self) -> None:
-        """They begin."""
+        """Starts the producers, the transformers and the consumer."""
         settings, rng = self._settings, self._world.rng("ledger")
         self._writers = [
             LedgerWriter(
@@ -80,7 +80,7 @@ class LedgerClients:
         return all(writer.finished for writer in self._writers)
 
     async def _read_on(self) -> None:
-        """Follows what is committed while all goes on."""
+        """Consumes committed records during the run, so that `read_back` can check that reads are repeatable."""
         client = self._world.add_client()
         reader = CommittedReader(client, self.topics, self._recording)
         positions = {(topic, partition): 0 for topic in self.topics for _, partition in self.slots}
@@ -92,7 +92,9 @@ class LedgerClients:
             await client.heap.sleep(1 + client.rng.randrange(2 * READ_PAUSE_MS))
 
     async def read_back(self) -> None:
-        """When nobody writes any more: waits for open transactions to end, reads all, and judges it. Raises `Violation`."""
+        """Waits for open transactions to end, reads all partitions, and checks the result. Call it after the producers have stopped. Raises
+        `Violation`.
+        """
         client = self._world.add_client()
         reader = CommittedReader(client, self.topics, self._recording)
 

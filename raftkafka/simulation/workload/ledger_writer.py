@@ -1,7 +1,8 @@
-"""Writes transactions of a few batches over several partitions, and lives as programs do: it aborts, takes too long, dies, and is replaced
-while it only sleeps.
+"""A producer that writes transactions of a few batches across several partitions. Like a real application, it sometimes aborts, times out,
+crashes, or is replaced while it is only paused.
 
-Invariant: one that was replaced goes on as if nothing had happened, until somebody tells it. What it then writes must never be read.
+Invariant: a replaced (zombie) producer continues until it gets an error. Its further writes must never become visible to `read_committed`
+consumers.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from raftkafka.simulation.world import World
 
 @attrs.define(eq=False, kw_only=True)
 class LedgerWriter:
-    """One transactional id, and the processes that have it one after the other. `finished` when the last of them has ended."""
+    """One transactional id and the successive processes that use it. `finished` is true when all of them have exited."""
 
     world: World
     settings: WorkloadSettings
@@ -41,7 +42,7 @@ class LedgerWriter:
         return self._processes == 0
 
     def start(self) -> None:
-        """A process begins, whatever others there are."""
+        """Starts a new process, even if an earlier one is still running."""
         self._processes += 1
         self.world.heap.spawn(self._live())
 
@@ -69,7 +70,7 @@ class LedgerWriter:
                     values = self.recording.next_values(rng.randint(1, 3))
                     written.values.setdefault(slot, []).extend(values)
                     await producer.send(slot, values, self.key_and_value)
-                    if rng.random() < 0.02:  # it hangs for longer than its transaction may take
+                    if rng.random() < 0.02:  # stall for longer than the transaction timeout
                         await heap.sleep(self.settings.transaction_timeout_ms + rng.randrange(2_000))
                 if group is not None:
                     await producer.commit_offsets(group, dict.fromkeys(written.values, written.number))
@@ -101,7 +102,7 @@ class LedgerWriter:
         self._processes -= 1
 
     async def _end(self, producer: TransactionalClient, written: Written, *, commits: bool) -> None:
-        written.outcome = Outcome.UNKNOWN if commits else Outcome.ABORTED  # unless somebody says more
+        written.outcome = Outcome.UNKNOWN if commits else Outcome.ABORTED  # this stays if the response is lost
         await producer.end(commits=commits)
         written.outcome = Outcome.COMMITTED if commits else Outcome.ABORTED
         self._note(producer.client.name, written, written.outcome.value)
@@ -110,9 +111,9 @@ class LedgerWriter:
                 self.recording.acknowledged(slot, begun_us=producer.client.heap.now_us)
 
     async def _recover(self, producer: TransactionalClient, *, is_fenced: bool, is_replaced: bool) -> bool:
-        """Aborts what has failed; whether the process may go on."""
+        """Aborts a failed transaction, and returns whether the process may continue."""
         if is_replaced:
-            return False  # it has heard of its successor, or soon will
+            return False  # its successor has fenced it, or soon will
         if not is_fenced:
             try:
                 await producer.end(commits=False)

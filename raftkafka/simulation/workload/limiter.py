@@ -1,8 +1,8 @@
-"""An administrator that limits the clients: quotas for each client, each user and the changes of topics, and settings of brokers, set and
-taken away in the middle of everything else.
+"""An admin client that sets and removes quotas and dynamic broker configs while the other clients run. It uses byte rate and controller
+mutation quotas, per client id and per user.
 
-Nobody is to lose anything by that. A client whose connection is muted for longer than it waits for an answer gives the connection up, as
-Kafka's clients do; once the limits are lifted everything must go on (`liveness`), and nothing of them be left (`check`).
+Throttling must not lose any data. Like Kafka's clients, a client closes a connection that is muted for longer than its request timeout.
+After the quotas are removed, all clients must make progress (`liveness`), and no quota may remain (`check`).
 """
 
 from __future__ import annotations
@@ -24,22 +24,22 @@ from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.recording import Recording, error_name
 
 ENTITIES = (CLIENT_ID, USER)
-"""Of whom: each client for itself, or all of them together (nobody logs in)."""
+"""A client id quota applies to each client separately. A user quota is shared by all clients, because they do not authenticate."""
 RATES = {
     PRODUCER_BYTE_RATE: (1_000, 5_000, 50_000),
     CONSUMER_BYTE_RATE: (1_000, 5_000, 50_000),
     CONTROLLER_MUTATION_RATE: (1, 5),
 }
 SETTINGS = {"log.segment.bytes": "2000000", "log.index.interval.bytes": "100", "log.flush.interval.messages": "3"}
-"""Settings of brokers that change what they do, and nothing that a client could tell."""
+"""Dynamic broker configs that change a broker's behaviour in ways that clients cannot observe."""
 SET, DELETE = 0, 1
 
 Quota = tuple[str, str]
-"""(type of the entity, key)."""
+"""An (entity type, quota key) pair."""
 
 
 class Limiter:
-    """Does one operation after the other until `running` is false; then it lifts all limits."""
+    """Makes random changes, one at a time, until `running` is false, and then removes all quotas."""
 
     def __init__(self, *, client: SimClient, recording: Recording, interval_ms: int) -> None:
         self.running = True
@@ -70,7 +70,7 @@ class Limiter:
         await self._alter([(rng.choice(ENTITIES), rng.choice(list(RATES)))], None)
 
     async def change_setting(self) -> None:
-        """All brokers get a setting, or lose it."""
+        """Sets or deletes a cluster-wide default for a broker config."""
         rng = self._client.rng
         name = rng.choice(list(SETTINGS))
         value = rng.choice((SETTINGS[name], None))
@@ -85,12 +85,14 @@ class Limiter:
         self._note(f"{name}={value} for all brokers", response.responses[0].error_code)
 
     async def lift(self) -> None:
-        """Takes all quotas away, until that has certainly happened."""
+        """Removes all quotas, and retries until that definitely succeeds."""
         while not await self._alter([(entity, key) for entity in ENTITIES for key in RATES], None):
             await self._client.retry_pause()
 
     async def check(self) -> None:
-        """Complains about a quota that is left. What was set without an answer may have come late: it is taken away once more."""
+        """Reports any quota that remains. It first removes all quotas once more, because a request without a response may have taken effect
+        late.
+        """
         while True:
             await self.lift()
             try:
@@ -104,7 +106,7 @@ class Limiter:
             return
 
     async def _alter(self, quotas: Sequence[Quota], value: float | None) -> bool:
-        """Gives everybody of these kinds a quota, or (None) takes it away; whether that certainly happened."""
+        """Sets the default quotas for these entity types, or removes them if `value` is None. Returns whether that definitely succeeded."""
         by_entity: dict[str, list[OpData]] = {}
         for entity, key in quotas:
             by_entity.setdefault(entity, []).append(OpData(key=key, value=value or 0.0, remove=value is None))

@@ -1,14 +1,14 @@
-"""Batches that are odd and legal: what other people's clients write, and what nobody would, within the format.
+"""Record batches that are valid but unusual. Some imitate third-party clients, and others only explore the limits of the format.
 
-The header's greatest time is wrong or missing (Sarama writes none, kafkajs that of the first message), or the base time is no record's.
-Records have no time, or times years apart and in any order; keys and values are empty or none; header keys are no UTF-8. Any codec is used,
-snappy in both of its framings.
+The header's max timestamp may be wrong or missing (Sarama writes none, and kafkajs writes that of the first message), and the base
+timestamp may match no record. Records may have no timestamp, or timestamps that are days apart and out of order. Keys may be empty or null,
+values may be null, and header keys may be invalid UTF-8. All codecs are used, including both snappy framings.
 
 Invariants
-- Every batch of these is accepted by Apache Kafka, which writes the greatest time of the records into its header.
-- The record's number, by which the run knows it, is at the start of its value, or of its key where there is no value.
+- Apache Kafka accepts every such batch, and writes the records' largest timestamp into its header.
+- The number that identifies a record in the run is at the start of its value, or of its key if the value is null.
 
-Sources: the record batch chapter of the Kafka protocol guide; KIP-32 (a record without a time has -1).
+Sources: the record batch chapter of the Kafka protocol guide; KIP-32 (a record without a timestamp has -1).
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ from raftkafka.storage.record_batch import HEADER, HEADER_SIZE, LENGTH_OVERHEAD,
 
 MS_PER_DAY = 86_400_000
 LONGEST_AGO_MS = 5 * MS_PER_DAY
-"""Nothing is so old that it expires, unless a profile wants that."""
+"""Records are young enough to survive retention, unless a profile shortens it."""
 FURTHEST_AHEAD_MS = 1_800_000
-"""A broker refuses what is more than an hour ahead of its clock, which may be wrong, too."""
+"""A broker rejects timestamps that are more than an hour ahead of its clock, and that clock may be skewed."""
 HEADER_KEYS = (b"trace", "Größe".encode(), b"caf\xe9", b"\xff\xfe\x00", b"")
 
 
 class OddBatches:
-    """Makes the payloads of one producer. `times` gets the time of each value."""
+    """Builds the unusual batches of one producer, and stores the timestamp of each value in `times`."""
 
     def __init__(self, rng: random.Random, times: MutableMapping[int, int]) -> None:
         self._rng = rng
@@ -47,7 +47,7 @@ class OddBatches:
         compression: Compression,
         padding_bytes: int,
     ) -> bytes:
-        """The bytes of a batch of these values, as `batch.build_payload` gives them."""
+        """Returns an encoded batch of these values. The signature matches `batch.build_payload`."""
         rng = self._rng
         times = self._choose_times(len(values), timestamp_ms)
         self._times.update(zip(values, times, strict=True))

@@ -1,19 +1,20 @@
-"""The batches of one producer on their way to one partition, as Kafka's idempotent producers send them.
+"""One producer's queue of batches for one partition. It follows the rules of Kafka's idempotent producers.
 
 Invariants
-- Batches get their sequence numbers in the order in which they are first sent, one after the other. The newest is at most `max_in_flight`
-  batches from the oldest unfinished one, wherever that was sent: a broker recognises no more than the last five of a producer.
-- What is sent again is the same bytes. While one batch is to be sent again, no new one is sent, and only the first unfinished one is.
-- A batch that an idempotent producer gives up ends that producer's incarnation (`on_broken`): a gap in its sequence numbers would stay.
-- A leader that was deposed answers NOT_LEADER_OR_FOLLOWER only for what it has not appended, or has cut off again. A plain producer that
-  sends such a batch again (`resends`) therefore makes no double; after a time-out, or without an answer, it may.
+- Batches get consecutive sequence numbers in the order in which they are first sent. The batches from the oldest unfinished one to the
+  newest number at most `max_in_flight`, even across leaders, because a broker deduplicates only a producer's last five batches.
+- A retry sends the same bytes. While any batch awaits a retry, no new batch is sent, and only the first unfinished batch is retried.
+- An idempotent producer that gives up on a batch needs a new epoch or id (`on_broken`), because its sequence would have a permanent gap.
+- A deposed leader returns NOT_LEADER_OR_FOLLOWER only for a batch that it did not append or has truncated. A non-idempotent producer that
+  retries such a batch (`resends`) therefore creates no duplicate. It may create one after a timeout or a lost response.
 
-A producer that is `like_librdkafka` differs in two ways. After an error or a leader change it waits for the partition's outstanding
-responses, and then pipelines again. And OUT_OF_ORDER_SEQUENCE_NUMBER for a batch behind an unacknowledged one is reported (`on_gap`): the
-producer then renumbers the batches of all its partitions. For the first unacknowledged batch, both clients treat that error as fatal.
+A producer that is `like_librdkafka` differs in two ways. After an error or a leader change, it waits for the partition's outstanding
+responses before it pipelines again. It also reports OUT_OF_ORDER_SEQUENCE_NUMBER for a batch that follows an unacknowledged one (`on_gap`),
+and the producer then renumbers the batches of all its partitions. For the first unacknowledged batch, both clients treat that error as
+fatal.
 
-Sources: librdkafka's rd_kafka_handle_idempotent_Produce_error; KIP-98, KIP-360, KIP-951; the Java client's Sender and TransactionManager:
-OUT_OF_ORDER_SEQUENCE_NUMBER is worth a retry unless the batch is the next one in order.
+Sources: librdkafka's rd_kafka_handle_idempotent_Produce_error; KIP-98, KIP-360, KIP-951; the Java client's Sender and TransactionManager,
+which retry OUT_OF_ORDER_SEQUENCE_NUMBER unless the batch is the next one in order.
 """
 
 from __future__ import annotations
@@ -52,14 +53,16 @@ REFUSED_BEFORE_APPEND = frozenset(
         ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
     }
 )
-"""After these nothing was appended. Any other code may come after the append, as far as a client can know."""
+"""Error codes that guarantee that nothing was appended. A client must assume that any other error may follow an append."""
 
 NOT_IN_THE_LOG = REFUSED_BEFORE_APPEND | {ErrorCode.NOT_LEADER_OR_FOLLOWER}
-"""After these the batch is in no log that counts: here more is demanded of a broker than a client can rely on elsewhere."""
+"""Error codes after which the batch must not survive in the log. This is a stronger guarantee than clients can rely on with
+other brokers.
+"""
 
 
 class Identity:
-    """A producer's id, epoch and incarnation, as its queues share it."""
+    """A producer's id, epoch and incarnation number, shared by its queues."""
 
     def __init__(self) -> None:
         self.producer_id = -1
@@ -68,7 +71,7 @@ class Identity:
 
 
 class PartitionQueue:
-    """`run` sends; `add` gives it batches, whose `done` promises it keeps."""
+    """Sends the batches of one partition. `add` enqueues a batch, and `run` sends it and resolves its `done` promise."""
 
     def __init__(
         self,
@@ -85,9 +88,9 @@ class PartitionQueue:
         on_response: Callable[[], None] = lambda: None,
         payload: Callable[..., bytes] = build_payload,
     ) -> None:
-        """`payload` makes the bytes of a batch, see `batch.build_payload`."""
+        """`payload` encodes a batch, like `batch.build_payload`."""
         self.held = False
-        """Whether nothing may be sent now, since the producer is getting a new id."""
+        """Whether sending is paused while the producer obtains a new id or epoch."""
         self._slot = slot
         self._client = client
         self._known = known
@@ -118,13 +121,13 @@ class PartitionQueue:
         self.wake()
 
     def wake(self) -> None:
-        """Something has changed: perhaps there is something to send now."""
+        """Wakes `run`, so that it checks whether a batch can be sent."""
         woken, self._woken = self._woken, None
         if woken is not None:
             woken.resolve(None)
 
     def restart(self, error: str) -> None:
-        """The producer begins anew: what was sent and not acknowledged is given up, sequences start at 0."""
+        """Fails all sent but unacknowledged batches and resets the sequence to 0, for a new incarnation of the producer."""
         given_up, self._in_flight = self._in_flight, []
         self._next_sequence = 0
         self._last_acknowledged = -1
@@ -147,7 +150,7 @@ class PartitionQueue:
         self._last_acknowledged = -1
 
     async def run(self) -> None:
-        """Sends until closed."""
+        """Sends batches until the queue is closed."""
         while not self._closed:
             if self._sendable() is None:
                 self._woken = Promise()
@@ -233,11 +236,11 @@ class PartitionQueue:
         )
         recording.sent.append(sent)
 
-    # Answers
+    # Responses
 
     def _answered(self, batch: Batch, promise: Promise[Any], leader: Leader, sent_us: int) -> None:
         if batch.state is not BatchState.SENT:
-            return  # it was given up
+            return  # the producer has already given up on this batch
         try:
             response = promise.result()
         except RequestLost as lost:
@@ -270,7 +273,7 @@ class PartitionQueue:
             self._give_up(batch, error_name(code), is_final=True)
 
     def _refused(self, batch: Batch, error: str) -> None:
-        """Not acknowledged: it is sent again after a pause, unless its time is over or sending it again could append it twice."""
+        """Schedules a retry after a backoff. Fails the batch if its delivery timeout has passed or a retry could create a duplicate."""
         expired = self._client.heap.now_us - batch.begun_us > self._delivery_timeout_us
         may_double = batch.unsure and not (self._style.idempotent or self._style.resends)
         if expired or self._closed or may_double:
@@ -287,9 +290,9 @@ class PartitionQueue:
         self._client.heap.after(pause_ms * US_PER_MS, ready)
 
     def _give_up(self, batch: Batch, error: str, *, is_final: bool = False) -> None:
-        # A leader that knows nothing of a producer takes any sequence for its first one (retention may have deleted what came before).
-        # So when the very first batch went to a leader that was deposed, and the next one to its successor, the first is rightly refused;
-        # Kafka does so, too.
+        # A leader without state for a producer accepts any first sequence number, because retention may have deleted the earlier batches.
+        # So if the very first batch went to a deposed leader and the second to its successor, the first is correctly rejected. Apache Kafka
+        # does the same.
         is_overtaken = batch.sequence == 0 <= self._last_acknowledged
         is_of_sequence = error in ("OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID")
         if is_final and batch.sequence >= 0 and is_of_sequence and not is_overtaken:
@@ -297,11 +300,11 @@ class PartitionQueue:
             self._recording.problem(f"{who}: {key} refused sequence {batch.sequence}, the next one in order, with {error}")
         self._in_flight.remove(batch)
         if self._style.idempotent:
-            self._on_broken()  # first: finishing a batch may send the next one, which must not leave a gap
+            self._on_broken()  # must come first: finishing a batch may send the next one, which must not leave a gap
         self._finish(batch, Delivery(error=error, definite=not batch.unsure))
 
     def _expire(self) -> None:
-        """No leader is known: batches whose time is over are given up."""
+        """Fails the batches whose delivery timeout has passed while no leader is known."""
         latest_us = self._client.heap.now_us - self._delivery_timeout_us
         while self._new and self._new[0].begun_us < latest_us:
             batch = self._new.popleft()

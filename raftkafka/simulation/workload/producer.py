@@ -1,12 +1,13 @@
-"""A producer: an identity, a queue for each partition, and lanes that write, each a process of the history with one batch at a time.
+"""A simulated producer, with one queue per partition and several concurrent send loops.
 
-Several lanes to one partition are what makes several batches be in flight there.
+Each send loop is a process in the history, and has one batch outstanding at a time. Several batches are in flight for a partition when
+several loops write to it.
 
 A producer that is `like_librdkafka` recovers from a sequence gap in any partition by draining all partitions, bumping its epoch locally,
 and resending every unacknowledged batch with new sequence numbers. A leader cannot recognize these as duplicates, so the cluster must not
 provoke this while it holds a batch for which the producer has no acknowledgement.
 
-Sources: KIP-98 (producer ids), KIP-360 (a producer that loses a batch raises its epoch), docs/chaos/checker.md (result classes).
+Sources: KIP-98 (producer ids), KIP-360 (a producer that loses a batch bumps its epoch), docs/checker.md (result classes).
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ LAST_EPOCH = 2**15 - 1
 
 
 class Producer:
-    """Writes until `running` is false; `finished` when every batch has ended after that."""
+    """Produces until `running` is false. `finished` becomes true when all pending batches have then completed."""
 
     def __init__(
         self,
@@ -65,7 +66,7 @@ class Producer:
         return self._unfinished == 0
 
     def start(self) -> None:
-        """Its tasks begin."""
+        """Obtains a producer id if one is needed, and starts the queues and the send loops."""
         heap = self._client.heap
         self._hold(True)
         self._renew(new_id=True)
@@ -88,7 +89,7 @@ class Producer:
     # Writing
 
     async def _write(self) -> None:
-        """One lane."""
+        """Runs one send loop."""
         rng, heap = self._client.rng, self._client.heap
         process = self._recording.next_process()
         await heap.sleep(rng.randrange(self._interval_ms))
@@ -105,7 +106,9 @@ class Producer:
                 queue.close()
 
     async def _write_batch(self, process: int) -> bool:
-        """Writes a batch and waits for its end; whether the process may go on."""
+        """Sends a batch and waits for the result. Returns False if the outcome is unknown, in which case the loop needs a new process
+        number.
+        """
         rng, recording = self._client.rng, self._recording
         slot = rng.choice(self._slots) if self._skew is None else self._skew.choose(rng)
         values = recording.next_values(rng.randint(1, self._settings.max_records_per_batch))
@@ -156,13 +159,13 @@ class Producer:
             self._renew(new_id=False)
 
     def _crash(self, process: int) -> None:
-        """The program ends and starts again: all it had not finished is lost, and the new one gets a new id."""
+        """Simulates a crash and a restart. Batches in flight fail, and the producer obtains a new id."""
         self._recording.instant(process, "crash", None, who=self._client.name, text=f"process {process}")
         self._client.crash()
         self._restart("the producer crashed", new_id=True)
 
     def _restart(self, error: str, *, new_id: bool) -> None:
-        """A new incarnation: with the next epoch, as a client raises it by itself, or with a new id."""
+        """Fails the batches in flight and starts a new incarnation, with a locally bumped epoch or with a new producer id."""
         self._draining = False
         self._hold(True)
         for queue in self._queues.values():
@@ -170,7 +173,7 @@ class Producer:
         self._renew(new_id=new_id)
 
     def _renew(self, *, new_id: bool) -> None:
-        """Queues are held until the incarnation has its id."""
+        """Bumps the epoch or requests a new producer id, and then resumes the queues."""
         identity = self._identity
         identity.stream = self._recording.next_stream()
         if self._renewing:
@@ -206,7 +209,7 @@ class Producer:
 
 
 def outcome_of(delivery: Delivery) -> OpType:
-    """The class of a batch's end."""
+    """Returns the history's result class for a delivery: ok, fail or info."""
     if delivery.error is None:
         return OpType.OK
     return OpType.FAIL if delivery.definite else OpType.INFO

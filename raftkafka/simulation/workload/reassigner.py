@@ -1,11 +1,12 @@
-"""An administrator that moves replicas: reassignments of the workload's partitions and of the group's, cancels, throttles, elections.
+"""An admin client that reassigns the partitions of the workload and of `__consumer_offsets`. It also cancels reassignments, sets
+replication throttles and triggers preferred leader elections.
 
-What was asked for must have come about at the end (`check`), and a reassignment must not be stuck (`liveness`). Each target has at least as
-many replicas as an acknowledgement needs, so that nothing is lost by what is asked for; throttles are lifted at the end.
+Accepted reassignments must be complete at the end of the run (`check`), and none may get stuck (`liveness`). Each target has at least
+`min.insync.replicas` replicas, so a reassignment cannot lose acknowledged records. Throttles are removed at the end.
 
-Invariant: a partition ends with the last target that was granted, or with one whose request has no known outcome. After a cancel nobody
-here can tell where it ends, until the next target is granted; after one without a known outcome never again. The same holds after a move
-that a controller began by itself.
+Invariant: a partition ends up on the last accepted target, or on a target whose request had an unknown outcome. After a cancellation, or a
+move that the controller started itself, the partition is not checked until another target is accepted. After a cancellation with an unknown
+outcome, it is never checked again.
 """
 
 from __future__ import annotations
@@ -36,16 +37,18 @@ from raftkafka.simulation.workload.recording import Recording, error_name
 
 TIMEOUT_MS = 3_000
 TIMEOUTS_MS = (20, TIMEOUT_MS)
-"""How long the controller waits until all brokers know of a move: now and then the next one comes before some of them do."""
+"""How long the controller waits for all brokers to learn of a reassignment. With the short timeout, the next one may arrive
+before they do.
+"""
 SET, DELETE = 0, 1
 RATES = ("20000", "200000", None)
-"""Bytes in a second; none takes the rate away."""
+"""Throttle rates in bytes per second. None removes the throttle."""
 GROUPS_TOPIC = "__consumer_offsets"
 EXPECTED_REFUSALS = frozenset(
     {
         ErrorCode.NO_REASSIGNMENT_IN_PROGRESS,
-        ErrorCode.INVALID_REPLICA_ASSIGNMENT,  # a broker is not registered yet, or a cancel would be an unclean election
-        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,  # of the group's topic, which is created when it is first used
+        ErrorCode.INVALID_REPLICA_ASSIGNMENT,  # a broker is not registered yet, or cancelling would need an unclean election
+        ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,  # `__consumer_offsets` is created on first use
     }
 )
 
@@ -53,7 +56,7 @@ Replicas = frozenset[int]
 
 
 class Reassigner:
-    """Does one operation after the other until `running` is false."""
+    """Runs random operations, one at a time, until `running` is false, and then removes all throttles."""
 
     def __init__(
         self,
@@ -76,12 +79,12 @@ class Reassigner:
         self._min_replicas = min_replicas
         self._interval_ms = interval_ms
         self._granted: dict[Slot, Replicas] = {}
-        """The last target that was granted, if there was no cancel since."""
+        """The last accepted target of each partition, unless it has since been cancelled."""
         self._late: dict[Slot, dict[Replicas, None]] = {}
-        """Targets whose requests have no known outcome: they may be granted at any time."""
+        """Targets whose requests had an unknown outcome. They may take effect at any time."""
         self._late_cancels: dict[Slot, None] = {}
         self._moved_us: dict[Slot, int] = {}
-        """When a controller last moved a replica of a partition by itself."""
+        """The time at which the controller last moved a replica of each partition on its own."""
 
     async def run(self) -> None:
         rng = self._client.rng
@@ -98,7 +101,7 @@ class Reassigner:
     # Operations
 
     async def reassign(self) -> None:
-        """Some partitions get other replicas, more, fewer, or another order."""
+        """Reassigns a few partitions to random replica lists of random length."""
         rng = self._client.rng
         targets: dict[Slot, list[int] | None] = {}
         for slot in self._some_slots():
@@ -110,7 +113,7 @@ class Reassigner:
         await self._alter("cancel reassignment of", dict.fromkeys(self._some_slots()))
 
     async def elect(self) -> None:
-        """Preferred leaders everywhere."""
+        """Triggers a preferred leader election for all partitions."""
         try:
             response = await self._client.call_any_broker(
                 ApiKey.ELECT_LEADERS, ElectLeadersRequest(election_type=0, topic_partitions=None, timeout_ms=TIMEOUT_MS)
@@ -121,12 +124,14 @@ class Reassigner:
         self._recording.note(self._client.name, f"elect preferred leaders: {count} partitions {error_name(response.error_code)}")
 
     async def throttle(self) -> None:
-        """One broker gets a rate for replicas that are not in sync, or loses it; all topics of the workload are throttled from then on."""
+        """Sets or removes one broker's replication throttle, and marks all replicas of the workload's topics as throttled."""
         rng = self._client.rng
         await self._set_rate(rng.choice(self._node_ids), rng.choice(RATES))
 
     async def _set_rate(self, node_id: int, rate: str | None) -> bool:
-        """Whether the broker certainly has this rate now. All must be lifted at the end: one may be below what the producers write."""
+        """Sets a broker's throttle rate, and returns whether that definitely succeeded. Throttles must be removed at the end, because a
+        rate may be below the produce rate.
+        """
         resources = throttle_resources(node_id, rate, list(dict.fromkeys(topic for topic, _ in self._slots)))
         try:
             response = await self._client.call_any_broker(
@@ -184,7 +189,7 @@ class Reassigner:
                 self._late.setdefault(slot, {})[frozenset(replicas)] = None
 
     def heard(self, who: str, what: ObservedEvent) -> None:
-        """A controller moves replicas by itself, too: where they are then nobody has asked for."""
+        """Stops checking a partition when the controller moves one of its replicas on its own."""
         if what.kind == "replica-moving":
             topic, _, partition = str(what.fields["partition"]).rpartition("-")
             slot = topic, int(partition)
@@ -195,17 +200,17 @@ class Reassigner:
         if code and code not in EXPECTED_REFUSALS:
             self._recording.problem(f"{self._client.name}: reassignment of {key_of(slot)} was refused with {error_name(code)}")
         if replicas is None and code in (ErrorCode.NONE, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS):
-            # Forwarded again after its controller was deposed, a cancel that was done is refused the second time.
+            # A broker forwards a cancellation again after a controller change, and the second attempt fails if the first one succeeded.
             self._granted.pop(slot, None)
         elif self._moved_us.get(slot, -1) >= begun_us:
-            self._granted.pop(slot, None)  # nobody here can tell which was decided first
+            self._granted.pop(slot, None)  # the client cannot know whether its request or the controller's move came first
         elif replicas is not None and code == ErrorCode.NONE and slot not in self._late_cancels:
             self._granted[slot] = frozenset(replicas)
 
-    # At the end
+    # Final check
 
     async def check(self) -> None:
-        """Asks where the partitions are, and complains where that is not what was asked for."""
+        """Reports each partition whose replicas match none of its possible targets."""
         topics = dict.fromkeys(topic for topic, _ in self._granted)
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic) for topic in topics], allow_auto_topic_creation=False)
         while topics:
@@ -226,7 +231,9 @@ class Reassigner:
 
 
 def throttle_resources(node_id: int, rate: str | None, topics: Sequence[str]) -> list[AlterConfigsResource]:
-    """What gives a broker a rate for replicas of these topics that are not in sync, or takes the rate away."""
+    """Returns the config changes that throttle a broker's out-of-sync replicas of these topics, or that remove the throttle if `rate` is
+    None.
+    """
     operation = SET if rate else DELETE
     rates = [AlterableConfig(name=name, config_operation=operation, value=rate) for name in (LEADER_RATE, FOLLOWER_RATE)]
     replicas = [AlterableConfig(name=name, config_operation=SET, value="*") for name in (LEADER_REPLICAS, FOLLOWER_REPLICAS)]

@@ -1,11 +1,11 @@
-"""The history of a run, as its clients write it: process numbers, unique values, operations with their virtual times.
+"""Records the history of a run: the clients' operations with their virtual times. It also hands out process numbers and unique values.
 
 Invariants
-- A process has one operation at a time; after one whose outcome is not known its number is never used again (`next_process`).
-- No value is written twice, in the whole run.
-- Each operation's end is a line of the trace; an empty poll is not worth one.
+- A process runs one operation at a time. After an unknown outcome, its number is never used again (`next_process`).
+- No value is written twice in a run.
+- Every completed operation, except for an empty poll, adds a line to the trace.
 
-Source: docs/chaos/checker.md.
+Source: docs/checker.md.
 """
 
 from __future__ import annotations
@@ -30,64 +30,72 @@ NEMESIS = "nemesis"
 
 @attrs.frozen(kw_only=True)
 class SentBatch:
-    """A batch as its producer meant it. `stream` is the producer's incarnation: within one, batches of a slot keep their order."""
+    """A batch as its producer sent it. `stream` identifies the producer's incarnation, within which the batches of a partition keep their
+    order.
+    """
 
     slot: Slot
     values: Sequence[int]
     stream: int
     keeps_order: bool
     timestamp_ms: int = -1
-    """Of all its records, unless `Recording.odd_times` has others."""
+    """The timestamp of all records in the batch, except for those listed in `Recording.odd_times`."""
 
 
 class SentBytes(NamedTuple):
-    """What a consumer must find where it finds the bytes of a batch."""
+    """The values and the max timestamp that a consumer must see when it fetches a batch."""
 
     values: Sequence[int]
     greatest_time: int
 
 
 class Recording:
-    """Shared by all clients of a run."""
+    """The history of a run, and the callbacks of the invariant checkers. All clients share one instance."""
 
     def __init__(self, heap: EventHeap, trace: Trace, options: Mapping[str, Any]) -> None:
         self.heap = heap
         self.options = dict(options)
         self.problems: list[str] = []
-        """What a client saw that no broker may show, and that the history cannot say."""
+        """Incorrect broker behaviour that a client observed, and that the history cannot express."""
         self.sent: list[SentBatch] = []
         self.acknowledged_count = 0
         self.last_acknowledged_us: dict[Slot, int] = {}
-        """When the newest acknowledged batch of each partition was begun."""
+        """The creation time of the newest acknowledged batch of each partition."""
         self.committed: dict[Slot, int] = {}
-        """What the group committed last."""
+        """The offsets that the group committed last."""
         self.deleted: dict[Slot, int] = {}
-        """Before this offset records of a partition may be gone: somebody has asked for it, or retention has taken them."""
+        """For each partition, the offset below which records may have been deleted by DeleteRecords or by retention."""
         self.deletion_told: Callable[[Slot, int], None] | None = None
-        """Called when somebody begins to ask for a deletion."""
+        """Called before a client sends a DeleteRecords request."""
         self.newest_generation = -1
-        """The group's newest generation whose assignments a member has been given."""
+        """The newest generation of the group in which a member has received its assignment."""
         self.sent_bytes: dict[bytes, SentBytes] = {}
-        """Each batch that was sent by its identity (`batch.identity_of`): what a consumer fetches needs no decoding."""
+        """Every sent batch, keyed by `batch.identity_of`, so that consumers do not need to decode fetched batches."""
         self.odd_times: dict[int, int] = {}
-        """By value the time of a record that has another one than its batch was made at."""
+        """The timestamps of the records in unusual batches, by value."""
         self.told: Callable[[str, Any], None] | None = None
-        """Called with f and value of every operation that succeeds; it may raise `Violation`."""
+        """Called with the name (`f`) and the value of every successful operation. It may raise `Violation`."""
         self.ack_told: Callable[[Slot, int, int], None] | None = None
         """Called when a batch is acknowledged, with its partition, the broker, and the time at which the request was sent."""
         self.end_told: Callable[[Slot, int, int, Mapping[int, int]], None] | None = None
         self.ends_known: Callable[[Slot], Mapping[int, int]] | None = None
-        """Called when a leader has said where a partition ends: the partition, the leader's epoch, the end."""
+        """`end_told` is called when a leader returns a partition's latest offset, with the partition, the leader epoch, the offset, and the
+        result that `ends_known` returned when the request was sent.
+        """
         self.commit_told: Callable[[int, int, str], None] | None = None
-        """Called when a commit has succeeded: its generation, the newest one that had begun when it was sent, what it was."""
+        """Called after a successful offset commit, with its generation, the newest generation when it was sent, and a description."""
         self.commit_begins: Callable[[str, str, Iterable[Slot]], Callable[[str], None]] | None = None
-        """Called when a member asks for a commit: its group, its id, and where; returns what to call with a text when it is accepted."""
+        """Called before an offset commit, with the group, the member id and the partitions. It returns a callback, which is called with a
+        description if the commit succeeds.
+        """
         self.commits_known: Callable[[], int] | None = None
         self.offsets_told: Callable[[Mapping[str, int], int], None] | None = None
-        """Called when a coordinator has said what is committed: by partition, and what `commits_known` said when it was asked."""
+        """Called after an OffsetFetch, with the offsets by partition name and the result that `commits_known` returned when the request was
+        sent.
+        """
         self.transactions = MeantTransactions()
         self._times: list[tuple[int, int]] = []
-        """For `time_of`: the first value and the time of each batch that was sent, in their order."""
+        """The first value and the timestamp of each sent batch, sorted by value, for `time_of`."""
         self._trace = trace
         self._recorder = HistoryRecorder(self.options)
         self._begun: dict[int, str] = {}
@@ -96,28 +104,28 @@ class Recording:
         self._next_stream = 0
 
     def next_process(self) -> int:
-        """A process number that nobody had."""
+        """Returns an unused process number."""
         self._next_process += 1
         return self._next_process
 
     def next_stream(self) -> int:
-        """A number for one incarnation of a producer."""
+        """Returns an unused number that identifies one incarnation of a producer."""
         self._next_stream += 1
         return self._next_stream
 
     def next_values(self, count: int) -> range:
-        """Values that nobody wrote."""
+        """Returns `count` values that have not been written before."""
         start = self._next_value
         self._next_value += count
         return range(start, self._next_value)
 
     def acknowledged(self, slot: Slot, *, begun_us: int) -> None:
-        """A batch was acknowledged."""
+        """Records that a batch was acknowledged."""
         self.acknowledged_count += 1
         self.last_acknowledged_us[slot] = max(begun_us, self.last_acknowledged_us.get(slot, 0))
 
     def time_of(self, value: int) -> int:
-        """The time of the record that has this value; -1 when it has none."""
+        """Returns the timestamp of the record with this value, or -1 if it has none."""
         if len(self._times) < len(self.sent):
             self._times = [(batch.values[0], batch.timestamp_ms) for batch in sorted(self.sent, key=lambda batch: batch.values[0])]
         odd = self.odd_times.get(value)
@@ -126,13 +134,13 @@ class Recording:
     # Operations
 
     def invoke(self, process: int, f: str, value: Any) -> int:
-        """An operation begins; its number."""
+        """Records the start of an operation, and returns its index."""
         index = self._recorder.invoke(time_ns=self.heap.now_us * NS_PER_US, process=process, f=f, value=value)
         self._begun[index] = f
         return index
 
     def complete(self, index: int, outcome: OpType, value: Any, *, who: str, text: str = "", error: str | None = None) -> None:
-        """An operation ends. `text` says for the trace what it was about; without one there is no line."""
+        """Records the end of an operation. `text` describes it in the trace; if it is empty, no line is added."""
         self._recorder.complete(index, time_ns=self.heap.now_us * NS_PER_US, type=outcome, value=value, error=error)
         f = self._begun.pop(index)
         if text:
@@ -141,13 +149,13 @@ class Recording:
             self.told(f, value)
 
     def deletion_begins(self, slot: Slot, offset: int) -> None:
-        """From now on records before the offset may be gone."""
+        """Records that the records below `offset` may be deleted from now on."""
         self.deleted[slot] = max(offset, self.deleted.get(slot, 0))
         if self.deletion_told is not None:
             self.deletion_told(slot, offset)
 
     def expired(self, slot: Slot, offset: int) -> None:
-        """Retention has taken the records before an offset away, which nobody asked for and the history must know."""
+        """Records in the history that retention has deleted the records below `offset`."""
         if offset > self.deleted.get(slot, 0):
             self.deleted[slot] = offset
             value = {key_of(slot): offset}
@@ -155,19 +163,19 @@ class Recording:
             self.complete(index, OpType.INFO, value, who="world", text=f"{key_of(slot)} before {offset} by retention")
 
     def instant(self, process: int, f: str, value: Any, *, who: str, text: str) -> None:
-        """An operation that takes no time and succeeds."""
+        """Records an operation that succeeds instantly."""
         self.complete(self.invoke(process, f, value), OpType.OK, value, who=who, text=text)
 
     def nemesis(self, fault: str, value: Mapping[str, Any]) -> None:
-        """A fault begins or ends."""
+        """Records the start or the end of a fault."""
         self._recorder.info(time_ns=self.heap.now_us * NS_PER_US, process=NEMESIS, f=fault, value=dict(value))
 
     def note(self, who: str, text: str) -> None:
-        """A line of the trace alone."""
+        """Adds a line to the trace, but not to the history."""
         self._trace.line(who, text)
 
     def problem(self, text: str) -> None:
-        """Something wrong that belongs to no operation."""
+        """Reports incorrect behaviour that the history cannot express."""
         self.problems.append(text)
 
     def history(self) -> History:
@@ -175,7 +183,7 @@ class Recording:
 
 
 def error_name(code: int) -> str:
-    """The name of an error code, as histories say it."""
+    """Returns the name of an error code, as written in histories."""
     try:
         return ErrorCode(code).name
     except ValueError:
@@ -183,5 +191,5 @@ def error_name(code: int) -> str:
 
 
 def slots_text(slots: Sequence[Slot]) -> str:
-    """Partitions for a line of the trace."""
+    """Formats partitions for a line of the trace."""
     return " ".join(map(key_of, slots)) or "nothing"

@@ -1,9 +1,11 @@
-"""Moves replicas as an operator's tools do: looks where they are, plans, asks for throttled reassignments in batches, lifts throttles.
+"""Moves replicas as an operator's tools do: it reads the placement, makes a plan, runs throttled reassignments in batches, and removes the
+throttles.
 
-Any step may be lost or refused while machines fail: it is repeated until what was wanted is there, so it does not matter how far it got.
+Any request may be lost or rejected while faults are injected. Each step is idempotent, and is retried until it has taken effect.
 
-Invariant: a partition keeps its number of replicas. What a broker says may be old: a partition that was being moved then has more of them,
-and a plan made of that would keep them all. So the lowest number that was ever seen counts, and other placements are read again.
+Invariant: a partition keeps its replication factor. Stale metadata may show a partition in the middle of a reassignment, with extra
+replicas that a plan would then keep. The lowest replica count ever seen is therefore taken as the replication factor, and any other
+placement is read again.
 """
 
 from __future__ import annotations
@@ -32,15 +34,15 @@ from raftkafka.simulation.world import CLIENT_PORT
 TIMEOUT_MS = 2_000
 LOOK_EVERY_MS = 100
 PATIENCE = 30
-"""How often it is looked before a throttle is taken for the reason that a batch does not end."""
+"""The number of polls after which the throttle is removed, on the assumption that it keeps a batch from completing."""
 BATCH = 4
-"""How many partitions move at a time."""
+"""The number of partitions that are reassigned at a time."""
 RATES = ("50000", "500000", None)
-"""Bytes in a second of a throttled reassignment."""
+"""Throttle rates in bytes per second. None means no throttle."""
 
 
 class Placement:
-    """Brokers and partitions as one broker knew them."""
+    """The brokers and the replica assignments, according to one broker's metadata."""
 
     def __init__(self, brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedPartition]) -> None:
         self.brokers = brokers
@@ -51,12 +53,12 @@ class Placement:
         return [broker.node_id for broker in self.brokers if broker.is_live]
 
     def on(self, node_id: NodeId) -> list[str]:
-        """The partitions that have a replica there."""
+        """Returns the names of the partitions that have a replica on this broker."""
         return [partition.name for partition in self.partitions if node_id in partition.replicas]
 
 
 class ReplicaMover:
-    """The steps of one administrator."""
+    """Rebalances and drains brokers on behalf of one admin client."""
 
     def __init__(self, client: SimClient, recording: Recording) -> None:
         self._client = client
@@ -64,7 +66,7 @@ class ReplicaMover:
         self._replica_counts: dict[PartitionKey, int] = {}
 
     async def placement(self) -> Placement:
-        """Where everything is while nothing moves. Brokers that are fenced, or not registered, are not there."""
+        """Waits until no partition has extra replicas, and returns the placement. It omits fenced and unregistered brokers."""
         while True:
             placement = await self._ask_placement()
             counts = self._replica_counts
@@ -91,13 +93,13 @@ class ReplicaMover:
         return Placement(brokers, partitions)
 
     async def share(self, node_id: NodeId) -> None:
-        """A broker that has come gets its share."""
+        """Moves a fair share of the replicas to a newly added broker."""
         placement = await self.placement()
         if node_id in placement.live:
             await self._carry_out(fair_share(placement.brokers, placement.partitions).moves, placement.live)
 
     async def drain(self, node_id: NodeId) -> None:
-        """Until nothing is on a broker any more; topics may be created there meanwhile."""
+        """Moves replicas off a broker until it has none, including those of topics that are created in the meantime."""
         while (placement := await self.placement()).on(node_id):
             others = [broker for broker in placement.brokers if broker.node_id != node_id]
             brokers = [*others, PlacedBroker(node_id=node_id, is_live=False, takes_replicas=False)]
@@ -110,7 +112,7 @@ class ReplicaMover:
             await self._carry_out(plan.moves, placement.live)
 
     async def _carry_out(self, moves: Sequence[ReplicaMove], nodes: Sequence[NodeId]) -> None:
-        """In batches, with a throttle on these nodes, or without."""
+        """Runs the moves in batches, with a random throttle or no throttle on `nodes`."""
         if not moves:
             return
         topics = list(dict.fromkeys(move.name.rpartition("-")[0] for move in moves))
@@ -123,7 +125,7 @@ class ReplicaMover:
             looked = 0
             while await self._are_moving(batch):
                 looked += 1
-                if looked == PATIENCE and rate is not None:  # more may be written than is copied
+                if looked == PATIENCE and rate is not None:  # the produce rate may exceed the throttle
                     await self._throttle(nodes, topics, None)
                     rate = None
                 await self._client.heap.sleep(LOOK_EVERY_MS)
@@ -131,7 +133,7 @@ class ReplicaMover:
             await self._throttle(nodes, topics, None)
 
     async def _begin(self, moves: Sequence[ReplicaMove]) -> None:
-        """Asks for one batch. What is refused is left: who wanted it looks again."""
+        """Submits one batch of reassignments. Rejected partitions are not retried here; the caller may plan them again."""
         by_topic: dict[str, list[ReassignablePartition]] = {}
         for move in moves:
             partition = ReassignablePartition(partition_index=move.key.partition, replicas=list(move.new_replicas))
@@ -150,7 +152,7 @@ class ReplicaMover:
         return any(f"{topic.name}-{each.partition_index}" in names for topic in response.topics for each in topic.partitions)
 
     async def _throttle(self, nodes: Sequence[NodeId], topics: Sequence[str], rate: str | None) -> None:
-        """Each broker is asked for its own, unless it has gone for good."""
+        """Sets or removes the throttle by contacting each broker directly. Skips brokers that have been decommissioned."""
         for node_id in nodes:
             address = Address(f"n{node_id}", CLIENT_PORT)
             request = IncrementalAlterConfigsRequest(resources=throttle_resources(node_id, rate, topics))
@@ -167,7 +169,7 @@ class ReplicaMover:
             self._note(f"{f'throttle broker {node_id} to {rate}' if rate else f'lift the throttle of broker {node_id}'}: {codes}")
 
     async def call(self, api_key: int, request: object, *, done: Callable[[Any], bool] = lambda response: True) -> Any:
-        """The first response that is `done`, of some broker."""
+        """Sends the request to any broker until a response satisfies `done`, and returns that response."""
         while True:
             try:
                 response = await self._client.call_any_broker(api_key, request)
@@ -182,6 +184,6 @@ class ReplicaMover:
 
 
 def _is_decided(response: Any) -> bool:
-    """Whether each resource was changed, or is not there any more."""
+    """Returns whether each resource was either altered or no longer exists."""
     gone = (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     return all(each.error_code in gone for each in response.responses)

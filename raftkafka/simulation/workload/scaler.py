@@ -1,11 +1,11 @@
-"""An operator who makes the cluster bigger and smaller while it works, controllers included, until none of the first machines may be left.
+"""An operator that adds and removes brokers and controller quorum voters while the cluster runs. It may replace every original host.
 
-Scale out: a machine is switched on, registers, gets its fair share of replicas, and a vote. Scale in: a machine is drained, its vote is
-taken away, it stops cleanly, is unregistered, and its disk is thrown away: it can come back later as another one. A machine that dies
-for good is treated in the same way, but for what needs it.
+Scale out: a host starts, registers, usually becomes a voter, and gets a fair share of the replicas. Scale in: a host is drained, removed
+from the voters, shut down gracefully and unregistered. Its disk is erased, so it can return later as a new node. A host that fails
+permanently goes through the same steps, except for those that need it to be running.
 
-What is begun is finished, also when machines fail in the middle of it, and nothing of a machine that was taken away is left in the cluster
-(invariant E1).
+The operator completes every change that it starts, even if faults interrupt it. Afterwards, the cluster metadata must not refer to a
+removed host (invariant E1).
 """
 
 from __future__ import annotations
@@ -29,25 +29,25 @@ METADATA_TOPIC = "__cluster_metadata"
 LOOK_EVERY_MS = 100
 ADD_TIMEOUT_MS = 2_000
 SILENCE_MS = 1_000
-"""A voter that has not caught up for so long is not counted on."""
+"""A voter that has not caught up for this long is considered unhealthy."""
 MIN_VOTERS = 2
 VOTE_SHARE = 0.8
-"""How many of the machines that come get a vote."""
+"""The fraction of added hosts that become voters."""
 
 
 class Scaler:
-    """Adds and removes machines until `running` is false; `finished` when what was begun then is done."""
+    """Adds and removes hosts until `running` is false. `finished` becomes true when the last change is complete."""
 
     def __init__(
         self, *, world: World, client: SimClient, recording: Recording, interval_ms: int, min_members: int, death_share: float
     ) -> None:
-        """`death_share` is how many of the machines that go have died."""
+        """`death_share` is the fraction of removals in which the host fails permanently before it is drained."""
         self.running = True
         self.finished = False
         self.doing = "nothing"
-        """The step under way, for who waits for it."""
+        """A description of the current step, for liveness reports."""
         self.retired: dict[NodeId, None] = {}
-        """Brokers that were taken away for good, and have not come back as others."""
+        """The ids of the brokers that were removed and have not been added again."""
         self._world = world
         self._client = client
         self._recording = recording
@@ -75,7 +75,7 @@ class Scaler:
 
     async def _scale_out(self, name: str) -> None:
         node_id = NodeId(int(name[1:]))
-        self.retired.pop(node_id, None)  # from now on the number is that of another machine
+        self.retired.pop(node_id, None)  # the id now belongs to a new node
         self._begin(f"scale out: {name} starts")
         self._world.take_into_service(name)
         while node_id not in (await self._mover.placement()).live:
@@ -87,7 +87,7 @@ class Scaler:
         await self._mover.share(node_id)
 
     async def _add_voter(self, node_id: NodeId) -> None:
-        """Until it is one."""
+        """Adds the node as a voter, and retries until it is one."""
         while True:
             quorum = await self._quorum()
             if any(voter.replica_id == node_id for voter in quorum.current_voters):
@@ -111,7 +111,7 @@ class Scaler:
         machine = self._world.machines[name]
         voters = [each.replica_id for each in (await self._quorum()).current_voters]
         if node_id in voters and len(voters) <= MIN_VOTERS:
-            return  # the last ones stay: others must get a vote first
+            return  # another voter must be added before this one can be removed
         may_die = can_lose_records(self._world, name) and can_lose_disk(self._world, name)
         has_died = may_die and self._client.rng.random() < self._death_share
         if has_died:
@@ -129,7 +129,7 @@ class Scaler:
         machine.stop()
         while machine.process is not None:
             await self._client.heap.sleep(LOOK_EVERY_MS)
-        await self._remove_voter(node_id)  # if it joins by itself it may have done so again
+        await self._remove_voter(node_id)  # with auto-join, it may have become a voter again
         if not has_died:
             machine.erase()
         self._begin(f"scale in: {name} is drained of what came late")
@@ -143,7 +143,9 @@ class Scaler:
         self._recording.note(self._client.name, f"{name} is gone")
 
     async def _remove_voter(self, node_id: NodeId) -> None:
-        """Until it is none. It is asked for only while all others are at work, so that those that are left are a quorum."""
+        """Removes the node from the voters, and retries until it is not one. The request is sent only while all other voters are caught up,
+        so that they can form a quorum.
+        """
         self._world.is_changing_voters = True
         while True:
             quorum = await self._quorum()
@@ -170,7 +172,7 @@ class Scaler:
         self._recording.note(self._client.name, f"{what}: {error_name(response.error_code)} {response.error_message or ''}".rstrip())
 
     async def _quorum(self) -> PartitionData:
-        """As its leader sees it."""
+        """Returns the state of the controller quorum, as described by its leader."""
         topic = RequestTopicData(topic_name=METADATA_TOPIC, partitions=[RequestPartitionData(partition_index=0)])
 
         def is_known(response: Any) -> bool:

@@ -1,4 +1,4 @@
-"""What the clients of a run do, as values: a profile has `WorkloadSettings`, and from them and chance each run gets its `Style`."""
+"""The settings of the simulated clients. A profile has `WorkloadSettings`, from which each run draws a random `Style`."""
 
 from __future__ import annotations
 
@@ -11,35 +11,36 @@ from raftkafka.storage.compression import Compression
 
 @attrs.frozen(kw_only=True)
 class WorkloadSettings:
-    """How many clients of each kind, what they write and read, and how. Times are virtual."""
+    """The number of clients of each kind, and their behaviour. All times are virtual, and each `*_share` is a fraction between 0 and 1."""
 
     topics: int = 2
     partitions: int = 2
-    """Of each topic."""
+    """The number of partitions of each topic."""
     replication_factor: int = 3
     min_insync_replicas: int = 2
     crowded_brokers: int = 0
-    """On so many of the first brokers all replicas are placed at the beginning; 0: on all."""
+    """If not 0, all replicas are initially placed on this many brokers, starting with broker 1."""
 
     producers: int = 3
-    """Each writes to every partition."""
+    """The number of producers. Each one writes to every partition."""
     batches_per_second: int = 50
-    """Of all producers together, when nothing is in their way."""
+    """The combined rate of all producers, when nothing delays them."""
     skew: float = 0.0
-    """How unevenly the partitions are written: the n-th hottest gets a share like 1 / n ** skew."""
+    """The load skew: the n-th hottest partition gets a share of the batches proportional to 1 / n ** skew."""
     skew_shift_ms: int = 3_000
-    """How long the same ones are hot."""
+    """The interval at which the hot partitions change."""
     max_records_per_batch: int = 5
     max_in_flight: int = 5
     delivery_timeout_ms: int = 12_000
-    """A batch that is not acknowledged in this time is given up, and its producer begins anew."""
+    """A batch that is not acknowledged within this time fails, and an idempotent producer then bumps its epoch."""
     acks_one_share: float = 0.08
-    """In how many runs the producers want the leader's acknowledgement alone, so that acknowledged records may be lost."""
+    """The fraction of runs in which the producers use `acks=1`, so that acknowledged records may be lost."""
     plain_share: float = 0.1
-    """In how many runs the producers are not idempotent."""
+    """The fraction of runs in which the producers use `acks=all` without idempotence."""
     resending_share: float = 0.5
-    """In how many of these they retry whatever was not acknowledged, as librdkafka does when nothing is configured: what had no answer may
-    then be there twice, and nothing else. In the others they do not retry what may have been appended."""
+    """The fraction of those runs in which the producers retry every unacknowledged batch, as librdkafka does by default. Only batches with
+    an unknown outcome may then be duplicated. In the other runs, the producers do not retry a batch that may have been appended.
+    """
 
     librdkafka_producers: int = 0
     """How many of the producers, if they are idempotent, pipeline and recover as librdkafka does, and read their responses late."""
@@ -47,113 +48,123 @@ class WorkloadSettings:
     """The longest time for which such a producer reads no response."""
 
     odd_share: float = 0.3
-    """How many producers write batches that are odd and legal (`odd_batch`)."""
+    """The fraction of producers that write valid but unusual batches (`odd_batch`)."""
     question_interval_ms: int = 0
-    """Mean pause of a client that asks for offsets in every way there is; 0: there is none."""
+    """The mean interval between the requests of the ListOffsets client. 0 disables this client."""
 
     hoarders: int = 0
-    """Clients that ask for more than they read."""
+    """The number of slow consumers, which send many fetches and read the responses late."""
 
     consumers: int = 2
-    """Without a group: each follows every partition, or some of them."""
+    """The number of consumers without a group. Each one reads some or all of the partitions."""
     poll_pause_ms: int = 100
-    """Mean time that a consumer works on what it has polled."""
+    """The mean time that a consumer spends processing the result of a poll."""
     move_share: float = 0.01
-    """How many polls a consumer goes before it takes other partitions or another position."""
+    """The probability that a consumer changes its assignment or seeks after a poll."""
     crash_share: float = 0.003
-    """How many polls or batches a client goes before its process crashes."""
+    """The probability that a client crashes, per poll or per batch."""
 
     group_members: int = 2
     consumer_protocol_share: float = 0.0
-    """How many members speak the new protocol (KIP-848)."""
+    """The fraction of group members that use the KIP-848 protocol."""
     session_timeout_ms: int = 6_000
     heartbeat_ms: int = 500
     leave_share: float = 0.006
-    """How many polls a member goes before it leaves the group and joins again."""
+    """The probability that a member leaves and rejoins its group after a poll."""
     static_share: float = 0.3
-    """How many members have a group instance id."""
+    """The fraction of group members that are static (have a group instance id)."""
 
     share_members: int = 0
-    """Members of a share group."""
+    """The number of share group members."""
     share_start_ms: int = 0
-    """When they come, to read what is written from then on; 0: they are there at once, and read everything."""
+    """The delay before the share group starts and reads from the latest offsets. If 0, it starts at once and reads from the earliest
+    offsets.
+    """
 
     dead_client_interval_ms: int = 0
-    """The pause between clients that die as group members or with an open transaction; 0: there are none."""
+    """The interval between clients that die as group members or with an open transaction. 0 disables them."""
 
     lag_watchers: int = 0
-    """Clients that keep asking what the group has committed."""
+    """The number of clients that keep fetching the group's committed offsets."""
 
     admin_interval_ms: int = 1_500
-    """Mean pause between the administrator's operations; 0: there is none."""
+    """The mean interval between the topic operations of the admin client. 0 disables this client."""
     table_writers: int = 0
-    """Clients that write keys of a compacted topic of their own; 0: there is none."""
+    """The number of producers that write to a compacted topic. If 0, the topic is not created."""
     table_partitions: int = 2
     table_keys: int = 6
-    """Of each writer in each partition."""
+    """The number of keys per producer and partition."""
     table_interval_ms: int = 60
-    """Mean pause of a writer between two batches."""
+    """The mean interval between the batches of each of these producers."""
     table_restart_share: float = 0.03
-    """How many batches a writer goes before it begins anew, as another producer."""
+    """The probability that such a producer restarts with a new producer id before a batch."""
     table_delete_share: float = 0.2
-    """How many writes are deletions."""
+    """The fraction of writes that are tombstones."""
     table_patience_ms: int = 3_000
-    """A reader that takes longer may rightly miss a deletion; less than the topic's delete.retention.ms."""
+    """A read that takes longer than this is not checked, because it may legitimately miss a tombstone. It must be less than the topic's
+    `delete.retention.ms`.
+    """
 
     changelog_writers: int = 0
-    """Transactional ids that write keys of a compacted topic, with `table_partitions` and `table_keys`; 0: there is none."""
+    """The number of transactional ids that write to a compacted changelog topic, which is sized by `table_partitions` and `table_keys`."""
 
     transactional_writers: int = 0
-    """Transactional ids that write over all partitions of a topic of their own; 0: there is none."""
+    """The number of transactional ids that write across all partitions of a separate topic."""
     transformers: bool = False
-    """Whether what they have committed is consumed, transformed and produced, each partition by one transactional id."""
+    """Whether each partition of that topic has a consume-transform-produce loop with its own transactional id."""
     transactions_old_share: float = 0.4
-    """How many of them are of the generation whose epoch stays the same from transaction to transaction."""
+    """The fraction of transactional producers that use transaction protocol version 1, which keeps the epoch across transactions."""
     transactions_careless: bool = False
-    """Whether those of the old generation go on after an end that nobody answered: it may then end the next transaction."""
+    """Whether version 1 producers keep their epoch after an EndTxn request got no response. The delayed request may then end the next
+    transaction.
+    """
     transaction_interval_ms: int = 60
-    """Mean pause between two transactions of a writer."""
+    """The mean interval between the transactions of one producer."""
     transaction_linger_ms: int = 0
     """A transaction stays open for a random time up to this after its last write."""
     transaction_timeout_ms: int = 4_000
     transaction_patience_ms: int = 12_000
-    """How long a client sends a request again before it gives the transaction up."""
+    """How long a producer retries a request before it gives up on the transaction."""
     hanging_transaction_interval_ms: int = 0
-    """Mean pause between transactions that no coordinator owns (`orphan_writer`); 0: there are none."""
+    """The mean interval between transactions that no coordinator owns (`orphan_writer`). 0 disables them."""
     transaction_abort_share: float = 0.2
     transaction_death_share: float = 0.02
-    """How many transactions a process goes before another one takes its place; half of them only sleep, and wake up."""
+    """The probability, per transaction, that a new process takes over the transactional id. Half of the old processes crash, and the others
+    pause and then continue as zombies.
+    """
 
     delete_interval_ms: int = 0
-    """Mean pause between deletions of records; 0: nothing is deleted on request."""
+    """The mean interval between DeleteRecords requests. 0 disables them."""
     reassign_interval_ms: int = 0
-    """Mean pause between reassignments, cancels and elections on request; 0: there are none."""
+    """The mean interval between requested reassignments, cancellations, throttles and leader elections. 0 disables them."""
     move_log_interval_ms: int = 0
-    """Mean pause between moves of logs to other directories of their brokers; 0: there are none."""
+    """The mean interval between replica moves to another log directory of the same broker. 0 disables them."""
     scale_interval_ms: int = 0
-    """Mean pause between changes of the machines that the cluster has; 0: there are none."""
+    """The mean interval between additions and removals of hosts. 0 disables them."""
     death_share: float = 0.0
-    """How many of the machines that are taken away have died, with their disk."""
+    """The fraction of removed hosts that first fail permanently and lose their disk."""
     limit_interval_ms: int = 0
-    """Mean pause between changes of quotas and of brokers' settings; 0: there are none."""
+    """The mean interval between changes to quotas and dynamic broker configs. 0 disables them."""
     upgrade_interval_ms: int = 0
-    """Mean pause between changes of `transaction.version`; 0: there are none."""
+    """The mean interval between changes to `transaction.version`. 0 disables them."""
     guest_interval_ms: int = 0
-    """Mean pause between visits of a client whose right to read is given and taken away; 0: there is none."""
+    """The mean interval between the rounds of the ACL client, whose READ ACL is created and deleted in each round. 0
+    disables this client.
+    """
 
 
 @attrs.frozen(kw_only=True)
 class Style:
-    """How the producers of one run work."""
+    """The delivery guarantees that all producers of one run use."""
 
     acks: int
     idempotent: bool
     resends: bool = False
-    """Without being idempotent: whether what may have been appended is sent again."""
+    """Whether a non-idempotent producer retries a batch that may have been appended."""
 
     @property
     def options(self) -> dict[str, object]:
-        """What a history says of it."""
+        """These guarantees as options of a history, which tell the checker what to expect."""
         return {
             "acks": "all" if self.acks == -1 else str(self.acks),
             "idempotent": self.idempotent,
@@ -164,7 +175,7 @@ class Style:
 
 
 def draw_style(rng: random.Random, settings: WorkloadSettings) -> Style:
-    """Which guarantees the producers of a run ask for."""
+    """Returns random delivery guarantees for the producers of a run."""
     roll = rng.random()
     if roll < settings.acks_one_share:
         return Style(acks=1, idempotent=False)
@@ -176,7 +187,7 @@ def draw_style(rng: random.Random, settings: WorkloadSettings) -> Style:
 
 @attrs.frozen(kw_only=True)
 class ProducerStyle:
-    """How one producer works."""
+    """The config of one producer."""
 
     acks: int
     idempotent: bool
@@ -189,7 +200,7 @@ class ProducerStyle:
 
 
 def draw_producer_style(rng: random.Random, settings: WorkloadSettings, style: Style) -> ProducerStyle:
-    """Most batches are small and plain, as most of what is worth finding does not need more."""
+    """Returns a random producer config. It favours small batches and no compression, which is enough to find most bugs."""
     return ProducerStyle(
         acks=style.acks,
         idempotent=style.idempotent,

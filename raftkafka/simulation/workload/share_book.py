@@ -1,4 +1,4 @@
-"""What the members of a share group were given in a run, and what they have said of it; whoever checks the run hears of it."""
+"""Tracks the records that a share group's members acquired and acknowledged, and reports both to the invariant checker."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ NO_LEADERSHIP = -1
 
 @attrs.define(eq=False, kw_only=True)
 class GivenRecords:
-    """Records that a member got with one answer, as (offset, value). `asked_us` is when it had asked for them."""
+    """The (offset, value) pairs that a member acquired in one response. `asked_us` is the time at which it sent the request."""
 
     who: str
     slot: Slot
@@ -23,51 +23,51 @@ class GivenRecords:
     delivery_count: int
     node_id: int
     leadership: int
-    """The epoch in which the broker led the partition when it was asked; `NO_LEADERSHIP` when it did not."""
+    """The broker's leader epoch when the request was sent, or `NO_LEADERSHIP` if the broker was not the leader."""
     asked_us: int
     locked_until_us: int
     side: Side
-    """The member's end of the connection: what was given on it is free when the broker sees it close."""
+    """The member's end of the connection. The broker releases the records when it sees the connection close."""
     is_held: bool = True
-    """Whether the member has said nothing that could free them."""
+    """Whether the member has not yet sent any request that could release the records."""
 
     @property
     def is_connected(self) -> bool:
-        """Whether the member has still the connection to the broker on which it got them."""
+        """Whether the connection on which the member acquired the records is still open."""
         return self.side.open and self.side.peer.open
 
     def is_surely_locked(self, now_us: int) -> bool:
-        """Whether the broker that gave them, if it still leads, can have no reason to give them to anybody else."""
+        """Returns whether the acquisition lock is certainly still held, provided that the broker is still the leader."""
         return self.is_held and now_us < self.locked_until_us and self.is_connected
 
 
 class ShareListener(Protocol):
-    """Who checks what members are told; its methods may raise `Violation`."""
+    """A checker of the responses that share group members receive. Its methods may raise `Violation`."""
 
     def leadership(self, slot: Slot, node_id: int) -> int:
-        """The epoch in which a broker leads a partition now, or `NO_LEADERSHIP`."""
+        """Returns the broker's current leader epoch for the partition, or `NO_LEADERSHIP` if it is not the leader."""
 
     def given(self, given: GivenRecords, now_us: int) -> None:
-        """A member got records."""
+        """Called when a member acquires records."""
 
     def done_with(self, slot: Slot, offsets: Sequence[int], now_us: int) -> None:
-        """A broker has confirmed that they are accepted, or rejected."""
+        """Called when a broker confirms that these offsets were accepted or rejected."""
 
     def is_done_up_to(self, slot: Slot, offset: int) -> bool:
-        """Whether the durable state of the group says so."""
+        """Returns whether the group's durable state shows all records below `offset` as finished."""
 
 
 class ShareBook:
-    """Of one group and one run. `listener` is none where the nodes are not ours.
+    """The deliveries and acknowledgements of one share group in one run. `listener` is None if the nodes are not real broker nodes.
 
-    A group that does not read everything reads all from the first record that any member was given.
+    If `reads_everything` is false, the group must consume every record from the lowest offset that any member acquired.
     """
 
     def __init__(self, *, reads_everything: bool = True) -> None:
         self._reads_everything = reads_everything
         self.listener: ShareListener | None = None
         self.fastest_clock = 1.0
-        """How fast the clock of a broker may run: its locks end sooner by that."""
+        """The highest possible rate of a broker's clock. A fast clock makes acquisition locks expire sooner."""
         self._done: dict[Slot, dict[int, None]] = {}
         self._read_up_to: dict[Slot, int] = {}
         self._first_given: dict[Slot, int] = {}
@@ -76,7 +76,7 @@ class ShareBook:
         return NO_LEADERSHIP if self.listener is None else self.listener.leadership(slot, node_id)
 
     def given(self, given: GivenRecords, now_us: int) -> None:
-        """A member got records."""
+        """Records that a member has acquired records."""
         first_offset = given.records[0][0]
         if first_offset < self._first_given.get(given.slot, first_offset + 1):
             self._first_given[given.slot] = first_offset
@@ -85,14 +85,17 @@ class ShareBook:
             self.listener.given(given, now_us)
 
     def done_with(self, slot: Slot, offsets: Sequence[int], now_us: int, *, is_certain: bool) -> None:
-        """A member has accepted or rejected them. Uncertain: nobody has answered, and they may be given to others or not."""
+        """Records that a member has accepted or rejected these offsets. If `is_certain` is false, the outcome is unknown and they may be
+        redelivered.
+        """
         self._done.setdefault(slot, {}).update(dict.fromkeys(offsets))
         if is_certain and self.listener is not None:
             self.listener.done_with(slot, offsets, now_us)
 
     def unread(self, logs: Mapping[Slot, Sequence[tuple[int, int]]], log_starts: Mapping[str, int]) -> list[str]:
-        """The first record of each partition that no member is done with, by what the members say and by what is durable. What
-        retention has taken since the logs were read is owed to nobody."""
+        """Describes each partition that the group has not finished, according to the members or to the durable state. Records that
+        retention has deleted since `logs` were read do not have to be consumed.
+        """
         found = []
         for slot, log in logs.items():
             first_offset = 0 if self._reads_everything else self._first_given.get(slot)

@@ -1,4 +1,4 @@
-"""The members of a run's share group, which reads all topics of the workload: from their beginning, or from when it comes."""
+"""The share group of a run. It consumes all topics of the workload, from the earliest offsets or from the time at which it starts."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ from raftkafka.simulation.world import World
 
 GROUP = "workers"
 SET = 0
-"""Of the operations on a setting."""
+"""The SET operation of IncrementalAlterConfigs."""
 
 
 class ShareClients:
-    """Of one run."""
+    """The share group members of one run."""
 
     def __init__(self, world: World, settings: WorkloadSettings, recording: Recording, topics: Sequence[str]) -> None:
         self.book = ShareBook(reads_everything=not settings.share_start_ms)
@@ -37,7 +37,7 @@ class ShareClients:
         self._members: list[ShareMember] = []
 
     async def begin_at_the_start(self) -> None:
-        """Until the group has the setting that lets it read what is there before it, if it should."""
+        """Sets the group's `share.auto.offset.reset` to `earliest`, unless the group starts late. Retries until that succeeds."""
         if self._settings.share_start_ms:
             return
         client = self._world.add_client()
@@ -56,7 +56,7 @@ class ShareClients:
             await client.retry_pause()
 
     def start(self) -> None:
-        """They begin."""
+        """Starts the members."""
         self._members = [
             ShareMember(
                 client=self._world.add_client(),
@@ -80,5 +80,5 @@ class ShareClients:
             member.running = False
 
     def unread(self, logs: Mapping[Slot, Sequence[tuple[int, int]]], log_starts: Mapping[str, int]) -> list[str]:
-        """What the group is not done with."""
+        """Describes each partition that the group has not finished consuming."""
         return self.book.unread(logs, log_starts)

@@ -1,7 +1,7 @@
-"""A member of a share group (KIP-932): it fetches from the leaders of its partitions, works, and says what became of each record.
+"""A member of a share group (KIP-932). It fetches from the leaders of its partitions, processes the records, and acknowledges them.
 
-Mostly it accepts. Some records it releases, rejects or keeps for longer, of some it says nothing until their lock ends, and now and then
-its process dies. It speaks in the next fetch, or in a request for that alone.
+It accepts most records. It releases, rejects or renews some, lets the locks of others expire, and occasionally crashes. Acknowledgements
+are sent with the next ShareFetch or in a separate ShareAcknowledge request.
 
 Source: KIP-932; the Java client's ShareConsumeRequestManager.
 """
@@ -36,16 +36,16 @@ MAX_BYTES = 65_536
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
 FINAL = (ACCEPT, REJECT)
 CERTAIN_SHARE = 0.99
-"""Of the time of a lock: brokers have clocks of their own."""
+"""The fraction of a lock's duration that the member relies on, because broker clocks drift."""
 NOT_HEARD = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)
-"""After these nothing has changed; after others what was said may have been written."""
+"""Error codes that guarantee that an acknowledgement had no effect. After any other error, it may have been written."""
 SILENT_SHARE, RENEW_SHARE, RELEASE_SHARE, REJECT_SHARE = 0.03, 0.05, 0.05, 0.02
-"""Of what it was given."""
+"""The probabilities that acquired records are ignored, renewed, released or rejected."""
 
 
 @attrs.define(eq=False, kw_only=True)
 class _Session:
-    """With one broker. `given` waits for a word, and `ignored` gets none."""
+    """A share session with one broker. The records in `given` await an acknowledgement, and those in `ignored` will never get one."""
 
     address: Address
     epoch: int = OPEN_SESSION
@@ -54,14 +54,14 @@ class _Session:
     ignored: list[GivenRecords] = attrs.field(factory=list)
 
     def ends(self) -> None:
-        """Others may get what was given in it."""
+        """Marks all records of the session as no longer held, so that other members may acquire them."""
         for given in (*self.given, *self.ignored):
             given.is_held = False
 
 
 @attrs.frozen
 class _Said:
-    """What is said of records: one type for each."""
+    """An acknowledgement of acquired records, with one acknowledge type per record."""
 
     given: GivenRecords
     types: tuple[int, ...]
@@ -72,7 +72,7 @@ class _Said:
 
 
 class ShareMember:
-    """Takes part until `running` is false."""
+    """Consumes as a member of the share group until `running` is false."""
 
     def __init__(
         self, *, client: SimClient, recording: Recording, settings: WorkloadSettings, group: str, topics: Sequence[str], book: ShareBook
@@ -91,7 +91,7 @@ class ShareMember:
         self._begin_anew()
 
     def _begin_anew(self) -> None:
-        """Another process, with an id of its own."""
+        """Resets the membership as for a new process, with a new member id."""
         self._member_id = str(uuid.UUID(bytes=self._client.rng.randbytes(16), version=4))
         self._epoch = JOIN
         self._heartbeat_due_us = 0
@@ -116,10 +116,10 @@ class ShareMember:
         await self._leave()
         self.finished = True
 
-    # The group
+    # Group membership
 
     async def _heartbeat(self) -> bool:
-        """Tells the coordinator that it is there, and takes what it is given to read; whether that went well."""
+        """Sends a heartbeat and applies the assignment. Returns whether the heartbeat succeeded."""
         joins = self._epoch == JOIN
         request = ShareGroupHeartbeatRequest(
             group_id=self._coordinator.group,
@@ -144,7 +144,9 @@ class ShareMember:
         return True
 
     async def _leave(self) -> None:
-        """Says a last word of what it has, and tells the coordinator; when nobody hears of it, locks and sessions end."""
+        """Sends the final acknowledgements, closes the share sessions and leaves the group. If these requests are lost, the locks and
+        sessions expire.
+        """
         for node_id, session in list(self._sessions.items()):
             if session.epoch != OPEN_SESSION:
                 said = self._decide_all(session)
@@ -157,10 +159,10 @@ class ShareMember:
                 await self._coordinator.call(ApiKey.SHARE_GROUP_HEARTBEAT, request)
         self._begin_anew()
 
-    # The records
+    # Fetching
 
     async def _fetch_all(self) -> None:
-        """Asks each leader once, and works on what it gives."""
+        """Acknowledges the previous records and fetches once from each leader."""
         wanted: dict[int, list[Slot]] = {}
         for slot in self._assigned:
             leader = await self._known.find_leader(slot)
@@ -179,7 +181,7 @@ class ShareMember:
                 await self._fetch(node_id, session, wanted.get(node_id, []), said)
 
     def _decide_all(self, session: _Session) -> list[_Said]:
-        """What became of all that it has; nothing is said of some."""
+        """Returns random acknowledgements for the session's acquired records. Some records are deliberately left unacknowledged."""
         given, session.given = session.given, []
         ignored = [each for each in given if self._client.rng.random() < SILENT_SHARE]
         session.ignored += ignored
@@ -214,7 +216,7 @@ class ShareMember:
             ],
         )
         leaderships = {slot: self._book.leadership(slot, node_id) for slot in slots}
-        session.slots = slots  # before the answer: when none comes, their leader is in doubt
+        session.slots = slots  # set before sending, so that a lost response invalidates the leaders of these partitions
         response = await self._ask(node_id, session, ApiKey.SHARE_FETCH, request, said)
         if response is None:
             return
@@ -230,7 +232,7 @@ class ShareMember:
     def _take(
         self, node_id: int, session: _Session, slot: Slot, result: share_fetch.PartitionData, leadership: int, asked_us: int, lock_ms: int
     ) -> None:
-        """It was given records."""
+        """Records the acquired records of one partition in a response."""
         side = self._client.side_to(session.address)
         assert side is not None, "the answer came on this connection"
         values = self._values(slot, result)
@@ -268,10 +270,10 @@ class ShareMember:
             found.update(enumerate(values or (), header.base_offset))
         return found
 
-    # Saying what became of them
+    # Acknowledging
 
     async def _say(self, node_id: int, session: _Session, said: Sequence[_Said]) -> None:
-        """Nothing but that."""
+        """Sends acknowledgements in a ShareAcknowledge request, without fetching."""
         request = share_acknowledge.ShareAcknowledgeRequest(
             group_id=self._coordinator.group,
             member_id=self._member_id,
@@ -282,7 +284,9 @@ class ShareMember:
         await self._ask(node_id, session, ApiKey.SHARE_ACKNOWLEDGE, request, said)
 
     def _topics_of(self, schema: Any, slots: Sequence[Slot], said: Sequence[_Said]) -> list[Any]:
-        """The partitions of a request, with what is said of their records; `schema` is the module of the request."""
+        """Returns the topics of a request, with their partitions and acknowledgement batches. `schema` is the module that defines the
+        request.
+        """
         partition_type, topic_type = (
             (schema.FetchPartition, schema.FetchTopic) if schema is share_fetch else (schema.AcknowledgePartition, schema.AcknowledgeTopic)
         )
@@ -310,7 +314,9 @@ class ShareMember:
         ]
 
     async def _ask(self, node_id: int, session: _Session, api_key: int, request: object, said: Sequence[_Said]) -> Any:
-        """The answer to a request of the session, and what it means for what was said; none after a failure, which ends the session."""
+        """Sends a request in the share session, records the outcome of its acknowledgements, and returns the response. After a failure, it
+        drops the session and returns None.
+        """
         for each in said:
             each.given.is_held = each.types[0] == RENEW
         try:
@@ -353,7 +359,7 @@ class ShareMember:
             self._book.done_with(each.given.slot, each.final_offsets, self._client.heap.now_us, is_certain=is_certain)
 
     def _drop(self, node_id: int, session: _Session) -> None:
-        """The session is over, and with it what was given in it."""
+        """Discards a failed session and the records that were acquired in it."""
         session.ends()
         for slot in session.slots:
             self._known.suspect(slot)

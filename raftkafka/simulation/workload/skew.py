@@ -1,6 +1,6 @@
-"""Which partition a producer writes to: each as often as another, or some much more often than others, and now and then others than before.
+"""Chooses partitions for a skewed load, in which a few partitions are hot and the hot set changes over time.
 
-Invariant: the shares at a moment depend on the seed and that moment alone, so that all producers agree on what is hot.
+Invariant: the distribution depends only on the seed and the current time, so all producers agree on which partitions are hot.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from raftkafka.simulation.workload.known_cluster import Slot
 
 
 class Skew:
-    """The n-th hottest partition gets a share like 1 / n ** `exponent`; which one that is changes every `shift_ms`, until `hold`."""
+    """Gives the n-th hottest partition a weight of 1 / n ** `exponent`. The ranking changes every `shift_ms`, until `hold` is called."""
 
     def __init__(
         self, *, heap: EventHeap, slots: Sequence[Slot], exponent: float, shift_ms: int, chance: Callable[[str], random.Random]
@@ -28,7 +28,7 @@ class Skew:
         self._held = False
 
     def choose(self, rng: random.Random) -> Slot:
-        """The partition of one batch."""
+        """Returns the partition for the next batch."""
         turn = self._turn if self._held else self._heap.now_us // self._shift_us
         if turn != self._turn:
             self._turn = turn
@@ -36,5 +36,5 @@ class Skew:
         return rng.choices(self._ranked, self._shares)[0]
 
     def hold(self) -> None:
-        """From now on the load is steady."""
+        """Keeps the current ranking for the rest of the run."""
         self._held = self._turn >= 0

@@ -1,11 +1,11 @@
-"""A compacted topic as clients use one: keys with values that are replaced and deleted, each key by one writer alone.
+"""A model of a compacted topic, in which keys are overwritten and deleted. Each key has exactly one producer.
 
-Since a key has one writer, which waits for the end of each write, it is known at any time what a reader of the whole topic must find:
-the value that was acknowledged last, or one that was written without a known outcome.
+That producer waits for each write to complete, so the result of reading the whole topic is always known: each key has its last acknowledged
+value, or a value whose write had an unknown outcome.
 
 Invariants
-- Every write has a number, which is in a header of its record, also of a tombstone.
-- A write of unknown outcome may come about at any time from then on.
+- Every write has a unique number, which is stored in a record header so that tombstones carry it too.
+- A write with an unknown outcome may take effect at any later time.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ NEVER_US = 1 << 62
 
 @attrs.define(eq=False, kw_only=True)
 class TableWrite:
-    """A record that was sent. `offset` is known once it was acknowledged."""
+    """A record that was sent to the compacted topic. `offset` is set when it is acknowledged."""
 
     number: int
     slot: Slot
@@ -46,11 +46,11 @@ class TableWrite:
 
 
 Found = Mapping[str, int]
-"""What a reader of a whole partition found: the number of the last record of each key."""
+"""The result of reading a whole partition: the write number of each key's last record."""
 
 
 class Table:
-    """What was written, in the order of each key's writer."""
+    """All writes to the compacted topic, in the order in which each key's producer sent them."""
 
     def __init__(self, recording: Recording) -> None:
         self._recording = recording
@@ -59,14 +59,14 @@ class Table:
         self._at: dict[tuple[Slot, int], int] = {}
 
     def begin(self, slot: Slot, key: str, *, deletes: bool, now_us: int) -> TableWrite:
-        """A write that is about to be sent."""
+        """Registers and returns a write that is about to be sent."""
         write = TableWrite(number=self._recording.next_values(1)[0], slot=slot, key=key, deletes=deletes, begun_us=now_us)
         self._by_number[write.number] = write
         self.writes.setdefault((slot, key), []).append(write)
         return write
 
     def payload(self, numbers: Sequence[int], *, timestamp_ms: int, padding_bytes: int, **fields: Any) -> bytes:
-        """A batch of these writes, as `workload.batch.build_payload` makes others."""
+        """Returns an encoded batch of these writes. The signature matches `workload.batch.build_payload`."""
         writes = [self._by_number[number] for number in numbers]
         padding = bytes(padding_bytes)
         return build_batch(
@@ -78,7 +78,9 @@ class Table:
         )
 
     def seen(self, slot: Slot, record: Record, who: str) -> int:
-        """A record was read; its number. Raises `Violation` when that offset holds, or held, another one."""
+        """Checks a record that was read, and returns its write number. Raises `Violation` if a different record was written or read at that
+        offset.
+        """
         number = int(dict(record.headers)[NUMBER_HEADER] or b"-1")
         write = self._by_number.get(number)
         before = self._at.setdefault((slot, record.offset), number)
@@ -95,11 +97,12 @@ class Table:
         return number
 
     def judge(self, slot: Slot, found: Found, *, since_us: int, now_us: int, who: str, end_offset: int | None = None) -> None:
-        """What a reader has found that began at the beginning, and at `since_us`, and got to what was the end then. Raises `Violation`.
+        """Checks the result of a read that began at `since_us` and covered the whole partition as of that time. Raises `Violation`.
 
-        Of a key that was written at `end_offset` or later it says nothing: a leader that was cut off and replaced answers for the past.
+        Keys that were written at or after `end_offset` are skipped, because an isolated, deposed leader returns a stale end offset.
 
-        Of a key that is written meanwhile it may find this or that: the record that it would have come to may be replaced by a later one.
+        Keys that were written during the read are also skipped, because compaction may remove their old record before the consumer reaches
+        it.
         """
         for (place, key), writes in self.writes.items():
             if place != slot or any(write.begun_us > since_us or since_us < write.ended_us < NEVER_US for write in writes):

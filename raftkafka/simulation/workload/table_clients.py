@@ -1,4 +1,4 @@
-"""The clients of a compacted topic: its writers, a reader that reads it again and again, and who looks at every replica in the end."""
+"""The clients of the compacted topic: its producers, a consumer that rereads it continually, and a final check of every replica."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ READ_PAUSE_MS = 400
 
 
 class TableClients:
-    """Of one run."""
+    """The clients of the compacted topic in one run."""
 
     def __init__(self, world: World, settings: WorkloadSettings, recording: Recording) -> None:
         self.slots: list[Slot] = [(TABLE_TOPIC, partition) for partition in range(settings.table_partitions)]
@@ -35,7 +35,7 @@ class TableClients:
         self._reader: TableReader | None = None
 
     def start(self) -> None:
-        """They begin."""
+        """Starts the producers and the consumer."""
         heap = self._world.heap
         self._writers = [
             TableWriter(
@@ -66,19 +66,19 @@ class TableClients:
         return all(writer.finished for writer in self._writers)
 
     async def read_back(self) -> None:
-        """When nobody writes any more: reads all as a client does."""
+        """Reads and checks every partition with a new consumer. Call it after the producers have stopped."""
         await self._new_reader().read_all()
 
     @property
     def replicas_are_level(self) -> bool:
-        """Whether all replicas end at the same offsets."""
+        """Whether all replicas of each partition have the same log end offset."""
         ends: dict[int, set[int]] = {}
         for _, log in self._logs():
             ends.setdefault(log.partition, set()).add(log.log_end_offset)
         return all(len(each) == 1 for each in ends.values())
 
     def check_replicas(self) -> None:
-        """Reads the log of every replica, as its broker would when it led. Raises `Violation`."""
+        """Reads and checks the log of every replica directly, as its broker would serve it as leader. Raises `Violation`."""
         now_us = self._world.heap.now_us
         for name, log in self._logs():
             slot = (TABLE_TOPIC, log.partition)

@@ -1,9 +1,9 @@
-"""Reads a compacted partition from its beginning to where it ends, as a program does that fills a map from it.
+"""Reads a compacted partition from start to end, like an application that loads it into a map.
 
 Invariants
-- Offsets only increase; what is missing in between was compacted away.
-- A reader that took long enough for a deletion to be forgotten has nothing to say: it may have read a value before it was deleted and come
-  to the place of the deletion when that was gone.
+- Offsets only increase. Gaps are records that compaction has removed.
+- A read that is slow enough for tombstones to expire is not checked. It may have seen a value, and then missed the tombstone that deleted
+  it.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ EARLIEST, LATEST = -2, -1
 FIRST_TOPIC_ID_VERSION = 13
 MAX_WAIT_MS = 300
 MAX_BYTES = 4_096
-"""Little at a time: others write, and the cleaner works, between two fetches."""
+"""Fetches are small, so that producers and the log cleaner run between them."""
 
 
 class TableReader:
-    """Reads the partitions again and again until `running` is false."""
+    """Reads random partitions repeatedly until `running` is false."""
 
     def __init__(
         self, *, client: SimClient, recording: Recording, table: Table, slots: Sequence[Slot], patience_ms: int, pause_ms: int
     ) -> None:
-        """`patience_ms`: after so long a read says nothing (see above)."""
+        """A read that takes longer than `patience_ms` is not checked (see the module docstring)."""
         self.running = True
         self._client = client
         self._recording = recording
@@ -51,12 +51,12 @@ class TableReader:
             await self.read(self._client.rng.choice(self._slots))
 
     async def read_all(self) -> None:
-        """Each partition once, when all is well: every leader knows that it leads."""
+        """Reads each partition once. The cluster must be healthy, with no stale leaders."""
         for slot in self._slots:
             await self.read(slot, is_current=True)
 
     async def read(self, slot: Slot, *, is_current: bool = False) -> None:
-        """Reads one partition to its end and judges what was found."""
+        """Reads one partition to its end, and checks the result."""
         heap = self._client.heap
         since_us = heap.now_us
         end_offset = await self._offset(slot, LATEST)
@@ -90,7 +90,7 @@ class TableReader:
         return position
 
     async def _offset(self, slot: Slot, timestamp: int) -> int:
-        """Where the partition begins or ends, as its leader says."""
+        """Returns the partition's earliest or latest offset. Retries until a leader responds."""
         while True:
             leader = await self._known.find_leader(slot)
             if leader is None:

@@ -1,4 +1,4 @@
-"""Writes values and deletions of its own keys to a compacted topic, one batch after the other, with the guarantees of acks=all."""
+"""A producer that writes values and tombstones for its own keys to a compacted topic, one batch at a time, with `acks=all`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from raftkafka.storage.compression import Compression
 
 
 class TableWriter:
-    """Writes its own keys until `running` is false; `finished` when its last batch has ended."""
+    """Produces until `running` is false. `finished` becomes true when its last batch has completed."""
 
     def __init__(
         self, *, client: SimClient, recording: Recording, settings: WorkloadSettings, table: Table, slots: Sequence[Slot], name: str
@@ -92,7 +92,7 @@ class TableWriter:
             self._recording.acknowledged(slot, begun_us=batch.begun_us)
 
     def _begin_anew(self) -> None:
-        """A batch was given up: the next ones come from another producer."""
+        """Fails the batches in flight, and makes the producer obtain a new id before its next batch."""
         self._broken = True
         for queue in self._queues.values():
             queue.held = True

@@ -1,12 +1,12 @@
-"""A transactional producer as clients of both generations are one: it begins, writes, commits offsets, and ends its transactions.
+"""A transactional producer for both versions of the transaction protocol. It sends batches, commits offsets, and ends transactions.
 
-The old generation adds its partitions itself, and keeps its epoch; the new one leaves adding to the leaders, and gets another epoch with
-each transaction (KIP-890).
+With version 1, the producer adds partitions to the transaction itself, and keeps its epoch. With version 2 (KIP-890), the partition leaders
+add them, and each transaction has a new epoch.
 
 Invariants
-- A batch is sent again, the same, until it is acknowledged; one that is given up makes the transaction one that must be aborted.
-- A careful producer of the old generation begins anew after an end that nobody answered: what it has sent may come late, and would end the
-  next transaction. A careless one goes on, as librdkafka does.
+- A batch is retried unchanged until it is acknowledged. If the producer gives up on a batch, the transaction must be aborted.
+- A careful version 1 producer obtains a new epoch after an EndTxn request got no response, because the delayed request could end the next
+  transaction. A careless producer continues with the same epoch, as librdkafka does.
 
 Sources: KIP-98, KIP-360, KIP-447, KIP-890; the Java client's TransactionManager.
 """
@@ -39,7 +39,7 @@ from raftkafka.storage.record_batch import Record, build_batch
 
 PRODUCE_TIMEOUT_MS = 2_000
 IMPATIENT_MS = 50
-"""After which a careless producer asks again for the end of its transaction."""
+"""The request timeout after which a careless producer retries EndTxn."""
 AGAIN = frozenset(
     {
         ErrorCode.CONCURRENT_TRANSACTIONS,
@@ -56,7 +56,7 @@ AGAIN = frozenset(
         *WRONG_COORDINATOR,
     }
 )
-"""After these the same request is sent again. Any other answer to an end is the end of the producer, as in the Java client."""
+"""Retriable error codes. As in the Java client, any other error in response to EndTxn is fatal for the producer."""
 FENCED = frozenset({ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_EPOCH, ErrorCode.INVALID_PRODUCER_ID_MAPPING})
 
 
@@ -69,7 +69,7 @@ def without_key(number: int) -> tuple[None, bytes]:
 
 
 class TransactionFailed(Exception):
-    """The transaction cannot be committed. `is_fenced`: its producer can do nothing more either."""
+    """The transaction cannot be committed. If `is_fenced` is true, the producer cannot continue with its current epoch either."""
 
     def __init__(self, text: str, *, is_fenced: bool) -> None:
         super().__init__(text)
@@ -77,7 +77,7 @@ class TransactionFailed(Exception):
 
 
 class EndUnknown(Exception):
-    """Nobody will say whether the transaction was committed."""
+    """The producer cannot find out whether the transaction was committed."""
 
 
 class TransactionalClient:
@@ -95,7 +95,7 @@ class TransactionalClient:
         timeout_ms: int,
         patience_ms: int = 12_000,
     ) -> None:
-        """`patience_ms`: how long a request is sent again before its transaction is given up."""
+        """`patience_ms` is the time for which a request is retried before the producer gives up on the transaction."""
         self.client = client
         self.has_own_epoch = has_own_epoch
         self.adds_partitions = not has_own_epoch
@@ -103,7 +103,7 @@ class TransactionalClient:
         self.known = KnownCluster(client, topics)
         self.producer_id, self.producer_epoch = -1, -1
         self.transaction = MeantTransaction(-1, -1)
-        """The last one that was begun."""
+        """The most recently begun transaction."""
         self._meant = meant
         self._is_careless = is_careless
         self._id = transactional_id
@@ -116,7 +116,7 @@ class TransactionalClient:
         self._added: dict[Slot | str, None] = {}
         self._must_begin_anew = False
         self._has_begun = False
-        """Whether anything was sent since the last end."""
+        """Whether anything was sent since the last transaction ended."""
         client.versions.update(
             {ApiKey.PRODUCE: 12, ApiKey.END_TXN: 5, ApiKey.TXN_OFFSET_COMMIT: 5}
             if has_own_epoch
@@ -124,7 +124,7 @@ class TransactionalClient:
         )
 
     async def init(self) -> None:
-        """Takes the transactional id over from whoever had it; tries for ever."""
+        """Sends InitProducerId until it succeeds, which fences any earlier producer with this transactional id."""
         request = InitProducerIdRequest(transactional_id=self._id, transaction_timeout_ms=self._timeout_ms)
         while True:
             response = await self._ask_once(ApiKey.INIT_PRODUCER_ID, request)
@@ -145,7 +145,7 @@ class TransactionalClient:
             self.transaction = self._meant.begin(self.producer_id, self.producer_epoch)
 
     async def send(self, slot: Slot, values: Sequence[int], key_and_value: KeyAndValue = without_key) -> None:
-        """Appends a batch to the transaction; `TransactionFailed` when that is impossible, or not known in time."""
+        """Sends a batch in the transaction. Raises `TransactionFailed` if the batch is rejected or not acknowledged in time."""
         self._begin()
         if self.adds_partitions and slot not in self._added:
             topics = [AddPartitionsToTxnTopic(name=slot[0], partitions=[slot[1]])]
@@ -165,7 +165,7 @@ class TransactionalClient:
             base_sequence=sequence,
             is_transactional=True,
         )
-        self._must_begin_anew = True  # until it is known to be there, nobody may use its sequence numbers
+        self._must_begin_anew = True  # if the batch fails, its sequence numbers must not be reused in this epoch
         await self._produce(slot, payload)
         self._must_begin_anew = False
         self._sequences[slot] = sequence + len(values)
@@ -197,7 +197,7 @@ class TransactionalClient:
         raise TransactionFailed("a batch was not acknowledged in time", is_fenced=False)
 
     async def commit_offsets(self, group: CoordinatorLink, offsets: Mapping[Slot, int]) -> None:
-        """Commits offsets of a group with the transaction."""
+        """Commits a group's offsets as part of the transaction."""
         self._begin()
         if not self.has_own_epoch and group.group not in self._added:
             adding = AddOffsetsToTxnRequest(
@@ -219,7 +219,9 @@ class TransactionalClient:
         await self._ask(ApiKey.TXN_OFFSET_COMMIT, request, _code_of_offsets, group)
 
     async def end(self, *, commits: bool) -> None:
-        """Ends the transaction. Raises `TransactionFailed` when it certainly was not committed, `EndUnknown` when nobody knows."""
+        """Commits or aborts the transaction. Raises `TransactionFailed` if it definitely was not committed, and `EndUnknown` if the outcome
+        is unknown.
+        """
         if not self._has_begun or not (self.has_own_epoch or self._added):
             return
         self._has_begun = False
@@ -249,7 +251,7 @@ class TransactionalClient:
                 if is_unsure and commits:
                     raise EndUnknown(error_name(code))
                 raise TransactionFailed(error_name(code), is_fenced=True)
-            is_unsure |= code == ErrorCode.COORDINATOR_NOT_AVAILABLE  # it may have been written, and not be committed yet
+            is_unsure |= code == ErrorCode.COORDINATOR_NOT_AVAILABLE  # the decision may have been appended but not replicated yet
             if code in WRONG_COORDINATOR:
                 self._coordinator.forget()
             await self.client.retry_pause()
@@ -257,11 +259,11 @@ class TransactionalClient:
 
     @property
     def must_begin_anew(self) -> bool:
-        """Whether the next transaction needs another epoch, from `init`."""
+        """Whether `init` must obtain a new epoch before the next transaction."""
         return self._must_begin_anew
 
     async def _ask(self, api_key: int, request: object, code_of: Any, link: CoordinatorLink | None = None) -> None:
-        """Asks a coordinator until it agrees; raises `TransactionFailed`."""
+        """Sends a request to a coordinator until it succeeds. Raises `TransactionFailed` after a non-retriable error or a timeout."""
         until_us = self.client.heap.now_us + self._patience_us
         while self.client.heap.now_us < until_us:
             response = await self._ask_once(api_key, request, link)

@@ -1,7 +1,8 @@
-"""Consume, transform, produce: each value that is committed in one partition is written once to another, and the offsets with it.
+"""A consume-transform-produce loop. It copies each committed value of one partition to another exactly once, and commits the consumed
+offsets in the same transaction.
 
-It has no member of the group: its transactional id is that of its partition, so that whoever takes over fences the one before, and only
-then asks where that one was (KIP-98; Kafka Streams' `exactly_once`).
+It does not join a group. Its transactional id is derived from its source partition, so a new process first fences its predecessor and then
+fetches the committed offset (KIP-98; Kafka Streams' `exactly_once`).
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ GROUP = "transformers"
 
 @attrs.define(eq=False, kw_only=True)
 class Transformer:
-    """Of one partition. `position`: up to where it has committed."""
+    """The loop for one source partition. `position` is the highest offset that it is known to have committed."""
 
     world: World
     settings: WorkloadSettings
@@ -38,14 +39,14 @@ class Transformer:
     position: int = 0
     _processes: int = 0
     _made: dict[int, list[MeantTransaction]] = attrs.field(factory=dict)
-    """The transactions that would move the group to a position."""
+    """For each offset, the transactions that tried to commit it."""
 
     @property
     def finished(self) -> bool:
         return self._processes == 0
 
     def start(self) -> None:
-        """A process begins, whatever others there are."""
+        """Starts a new process, even if an earlier one is still running."""
         self._processes += 1
         self.world.heap.spawn(self._live())
 
@@ -98,12 +99,12 @@ class Transformer:
         self._processes -= 1
 
     async def _begin(self, producer: TransactionalClient, group: CoordinatorLink) -> int:
-        """Takes over from whoever was there; where that one was."""
+        """Fences the previous process, and returns the group's committed offset."""
         await producer.init()
         position = await self._committed(producer.client, group)
         if self.recording.transactions.position_told is not None:
             self.recording.transactions.position_told(self.source, position, self._made.get(position, ()))
-        self.position = max(self.position, position)  # the end of the last one may have had no answer
+        self.position = max(self.position, position)  # the last commit may have succeeded without a response
         return position
 
     async def _committed(self, client: SimClient, group: CoordinatorLink) -> int:

@@ -1,6 +1,6 @@
-"""An administrator that raises and lowers `transaction.version` in the middle of transactions.
+"""An admin client that upgrades and downgrades `transaction.version` while transactions are in progress.
 
-Producers of both generations, and the brokers between them, have to get along with any level. In the end the cluster has the newest one.
+Brokers, and producers of both protocol versions, must work at every feature level. The cluster ends at the newest level.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ UPGRADE, SAFE_DOWNGRADE = 1, 2
 
 
 class Upgrader:
-    """Sets one level after the other until `running` is false; then the newest."""
+    """Sets random feature levels until `running` is false, and then sets the newest level."""
 
     def __init__(self, *, client: SimClient, recording: Recording, interval_ms: int) -> None:
         self.running = True
@@ -38,7 +38,9 @@ class Upgrader:
         self.finished = True
 
     async def _set(self, level: int) -> bool:
-        """Whether the cluster certainly has this level. It may be above the present one or below it: one of the two ways is right."""
+        """Sets the feature level, and returns whether that definitely succeeded. The current level is unknown, so it tries an upgrade and
+        then a downgrade.
+        """
         for way in (UPGRADE, SAFE_DOWNGRADE):
             update = FeatureUpdateKey(feature=FEATURE, max_version_level=level, upgrade_type=way)
             try:

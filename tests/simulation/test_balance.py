@@ -31,7 +31,7 @@ def a_run(profile: Profile) -> Run:
 
 
 @pytest.mark.slow
-def test_leaders_move_by_load_and_rest_in_the_end() -> None:
+def test_load_moves_leaders_and_balancing_converges() -> None:
     run = a_run(calm())
     result = run.run()
     assert result.violations == ()
@@ -39,7 +39,7 @@ def test_leaders_move_by_load_and_rest_in_the_end() -> None:
 
 
 @pytest.mark.slow
-def test_leaders_that_never_rest_are_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_balancing_that_never_converges_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(BalanceChecker, "idle_ms", lambda self, since_us: 0)
     result = run_seed(2, profile=calm(liveness_ms=3_000))
     assert [violation.invariant for violation in result.violations] == ["B5 balance-converges"]
@@ -57,7 +57,7 @@ def started_run() -> Iterator[Run]:
     run.world.heap.abandon()
 
 
-def test_a_leader_that_moves_twice_within_its_cooldown_is_noticed(started_run: Run) -> None:
+def test_second_leader_move_within_cooldown_is_detected(started_run: Run) -> None:
     started_run.world.trace.observed("n1", moved("records-0"))
     started_run.world.trace.observed("n1", moved("records-0", why="broker 2 is the preferred leader and is in sync"))
     started_run.world.run_for(10)
@@ -65,14 +65,14 @@ def test_a_leader_that_moves_twice_within_its_cooldown_is_noticed(started_run: R
         started_run.world.trace.observed("n1", moved("records-0"))
 
 
-def test_a_round_without_bound_is_noticed(started_run: Run) -> None:
+def test_too_many_moves_in_one_round_are_detected(started_run: Run) -> None:
     for number in range(32):
         started_run.world.trace.observed("n1", moved(f"records-{number}"))
     with pytest.raises(Violation, match="B4"):
         started_run.world.trace.observed("n1", moved("records-32"))
 
 
-def test_what_is_hot_shifts_until_the_load_is_held() -> None:
+def test_hot_partition_changes_until_the_skew_is_held() -> None:
     heap = EventHeap()
     slots = [("records", number) for number in range(6)]
     skew = Skew(heap=heap, slots=slots, exponent=2.0, shift_ms=1_000, chance=random.Random)

@@ -21,7 +21,7 @@ def violations(values: list[int]) -> list[str]:
 
 
 @pytest.mark.parametrize("values", [[0, 1, 2, 3, 4, 5], [2, 0, 1], [3, 4, 5], []])
-def test_whole_batches_in_their_producers_order_are_good(values: list[int]) -> None:
+def test_complete_batches_in_producer_order_pass(values: list[int]) -> None:
     assert violations(values) == []
 
 
@@ -36,11 +36,11 @@ def test_whole_batches_in_their_producers_order_are_good(values: list[int]) -> N
         ([6], "which no producer sent to this partition"),
     ],
 )
-def test_damage_is_named(values: list[int], complaint: str) -> None:
+def test_violation_describes_the_damage(values: list[int], complaint: str) -> None:
     found = violations(values)
     assert any(complaint in each for each in found), found
 
 
-def test_batches_of_a_producer_that_promises_no_order_may_be_in_any() -> None:
+def test_batches_of_non_idempotent_producer_may_be_reordered() -> None:
     sent = [SentBatch(slot=SLOT, values=range(each, each + 1), stream=1, keeps_order=False) for each in range(2)]
     assert violations_of(sent, {SLOT: [(0, 1), (1, 0)]}) == []

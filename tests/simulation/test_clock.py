@@ -10,7 +10,7 @@ from raftkafka.simulation.events import EventHeap
 
 
 @given(st.integers(0, 10**12), st.integers(-1000, 1000), st.integers(0, 10**7))
-def test_when_us_is_the_first_moment_at_which_the_clock_says_so(now_us: int, rate_ppm: int, ahead_ms: int) -> None:
+def test_when_us_returns_the_first_time_at_which_the_deadline_is_reached(now_us: int, rate_ppm: int, ahead_ms: int) -> None:
     heap = EventHeap()
     heap.now_us = now_us
     clock = SimClock(heap, rate_ppm=rate_ppm)
@@ -21,5 +21,5 @@ def test_when_us_is_the_first_moment_at_which_the_clock_says_so(now_us: int, rat
     assert clock.now_ms() < deadline_ms
 
 
-def test_a_world_begins_at_its_epoch() -> None:
+def test_clock_starts_at_the_simulation_epoch() -> None:
     assert SimClock(EventHeap(), rate_ppm=100).now_ms() == EPOCH_MS

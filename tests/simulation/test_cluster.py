@@ -24,14 +24,14 @@ print(run_seed(11, profile=Profile(duration_ms=1_000, faults=FaultSettings(mean_
 """
 
 
-def test_an_undisturbed_cluster_loses_nothing_and_makes_progress() -> None:
+def test_cluster_without_faults_makes_progress_and_loses_nothing() -> None:
     result = run_seed(1, profile=SHORT, plan=FaultPlan())
     assert result.violations == ()
     assert result.acknowledged > 100
 
 
 @pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow), pytest.param(2, marks=pytest.mark.slow)])
-def test_a_disturbed_cluster_loses_nothing_that_was_acknowledged(seed: int) -> None:
+def test_cluster_with_faults_loses_no_acknowledged_records(seed: int) -> None:
     result = run_seed(seed, profile=SHORT)
     assert result.violations == (), "\n".join([*map(str, result.plan.faults), *map(str, result.violations)])
 
@@ -48,7 +48,7 @@ def test_a_killed_leader_is_replaced(node: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("missing", ["n1", "n2", "n3"])
-def test_two_nodes_go_on_after_all_three_were_killed(missing: str) -> None:
+def test_two_nodes_recover_after_all_three_were_killed(missing: str) -> None:
     """It does not matter which node was the leader or stays down, because a killed process's writes survive in the page cache."""
 
     def plan(*back: str) -> FaultPlan:
@@ -64,7 +64,7 @@ def test_two_nodes_go_on_after_all_three_were_killed(missing: str) -> None:
 
 
 @pytest.mark.slow
-def test_the_same_seed_gives_the_same_digest_whatever_the_hash_seed() -> None:
+def test_digest_does_not_depend_on_the_python_hash_seed() -> None:
     digests = {
         subprocess.run(
             [sys.executable, "-c", PRINT_DIGEST],
@@ -78,7 +78,7 @@ def test_the_same_seed_gives_the_same_digest_whatever_the_hash_seed() -> None:
     assert len(digests) == 1
 
 
-def test_a_plan_is_drawn_from_the_seed_and_any_part_of_it_is_a_plan() -> None:
+def test_plan_is_deterministic_and_sorted_and_faults_can_be_removed() -> None:
     nodes = ("n1", "n2", "n3")
     plan = draw_plan(random.Random(4), FaultSettings(), nodes)
     assert plan == draw_plan(random.Random(4), FaultSettings(), nodes)
@@ -86,7 +86,7 @@ def test_a_plan_is_drawn_from_the_seed_and_any_part_of_it_is_a_plan() -> None:
     assert len(plan.without(0).faults) == len(plan.faults) - 1
 
 
-def test_near_a_power_failure_no_other_node_ends_uncleanly() -> None:
+def test_no_unclean_shutdown_is_planned_near_a_power_failure() -> None:
     settings = FaultSettings(duration_ms=400_000, kinds=(FaultKind.POWER_OFF, FaultKind.KILL, FaultKind.STOP))
     for seed in range(10):
         plan = draw_plan(random.Random(seed), settings, ("n1", "n2", "n3"))

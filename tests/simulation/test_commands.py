@@ -70,21 +70,21 @@ def _made_up_runs(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("command", ["sim", "sim-many", "sim-shrink"])
-def test_a_seed_that_is_no_number_is_refused(command: str) -> None:
+def test_non_numeric_seed_is_rejected(command: str) -> None:
     result = call(command, "--seed", "seven")
     assert result.exit_code == 2
     assert "'seven' is not a valid integer" in result.output
 
 
 @pytest.mark.parametrize("command", ["sim", "sim-many", "sim-shrink"])
-def test_an_unknown_rule_is_refused_with_the_nearest_one(command: str) -> None:
+def test_unknown_rule_is_rejected_with_a_suggestion(command: str) -> None:
     result = call(command, "--break", "truncate-by-epochs")
     assert result.exit_code == 2
     assert Rule.TRUNCATE_BY_EPOCH.value in result.output
 
 
 @pytest.mark.parametrize("command", ["sim", "sim-many", "sim-shrink"])
-def test_an_unknown_profile_is_refused(command: str) -> None:
+def test_unknown_profile_is_rejected(command: str) -> None:
     result = call(command, "--profile", "nowhere")
     assert result.exit_code == 2
     assert "nowhere" in result.output
@@ -100,7 +100,7 @@ def test_an_unknown_profile_is_refused(command: str) -> None:
         ("seed 1\n\n100 ms +20 kil n1\n", "kil"),
     ],
 )
-def test_a_plan_with_something_unknown_is_refused(tmp_path: Path, text: str, told: str) -> None:
+def test_invalid_plan_is_rejected(tmp_path: Path, text: str, told: str) -> None:
     path = tmp_path / "a.plan"
     path.write_text(text, encoding="utf-8")
     result = call("sim", "--plan", str(path))
@@ -108,7 +108,7 @@ def test_a_plan_with_something_unknown_is_refused(tmp_path: Path, text: str, tol
     assert told in result.output
 
 
-def test_a_plan_that_is_not_there_is_refused() -> None:
+def test_missing_plan_file_is_rejected() -> None:
     result = call("sim", "--plan", "/nowhere.plan")
     assert result.exit_code == 2
     assert "/nowhere.plan" in result.output
@@ -117,7 +117,7 @@ def test_a_plan_that_is_not_there_is_refused() -> None:
 # One seed
 
 
-def test_a_good_seed_ends_in_0_and_tells_its_digest() -> None:
+def test_passing_seed_exits_with_0_and_prints_its_digest() -> None:
     result = call("sim", "--plan", short_plan())
     assert result.exit_code == 0
     assert "seed 3, profile default: passed" in result.output
@@ -125,7 +125,7 @@ def test_a_good_seed_ends_in_0_and_tells_its_digest() -> None:
 
 
 @pytest.mark.usefixtures("_made_up_runs")
-def test_a_violation_tells_all_that_is_needed_to_understand_and_repeat_it() -> None:
+def test_violation_report_has_details_plan_and_command_to_reproduce() -> None:
     result = call("sim", "--seed", "5", "--break", "truncate-by-epoch")
     assert result.exit_code == 1
     assert "BROKEN: D1 lost\n  a record is lost\n  before: it was there\n  after:  it is gone\n" in result.output
@@ -134,7 +134,7 @@ def test_a_violation_tells_all_that_is_needed_to_understand_and_repeat_it() -> N
 
 
 @pytest.mark.slow
-def test_a_trace_is_plain_where_it_is_no_terminal() -> None:
+def test_trace_has_no_colors_without_a_terminal() -> None:
     result = call("sim", "--plan", short_plan(), "--trace")
     assert result.exit_code == 0
     assert "\x1b" not in result.output
@@ -142,7 +142,7 @@ def test_a_trace_is_plain_where_it_is_no_terminal() -> None:
 
 
 @pytest.mark.slow
-def test_a_history_and_a_page_are_written_where_they_are_wanted(tmp_path: Path) -> None:
+def test_history_and_html_are_written_to_the_given_paths(tmp_path: Path) -> None:
     history, page = tmp_path / "history.jsonl", tmp_path / "page.html"
     result = call("sim", "--plan", short_plan(), "--history", str(history), "--html", str(page))
     assert result.exit_code == 0
@@ -150,7 +150,7 @@ def test_a_history_and_a_page_are_written_where_they_are_wanted(tmp_path: Path) 
     assert f"make sim SEED=3 PLAN={short_plan()}" in page.read_text(encoding="utf-8")
 
 
-def test_lines_that_say_the_same_of_many_logs_become_one() -> None:
+def test_identical_trace_lines_of_several_partitions_are_merged() -> None:
     line = TraceLine(at_us=5, who="n1", what=Category.ISR, where="records-0", text="isr is now 1,2")
     others = [attrs.evolve(line, where="records-1"), attrs.evolve(line, where="records-2"), attrs.evolve(line, at_us=6)]
     assert [each.where for each in merged([line, *others])] == ["records-0 +2", "records-0"]
@@ -166,7 +166,7 @@ def test_every_profile_is_listed() -> None:
 
 @pytest.mark.usefixtures("_made_up_runs")
 @pytest.mark.slow
-def test_of_many_seeds_the_lowest_bad_one_is_told_whichever_ended_first() -> None:
+def test_lowest_failing_seed_is_reported_even_if_it_finishes_last() -> None:
     result = call("sim-many", "--seed", "1", "--count", "20", "--jobs", "4")
     assert result.exit_code == 1
     assert "Repeat it with: make sim SEED=5\n" in result.output
@@ -175,7 +175,7 @@ def test_of_many_seeds_the_lowest_bad_one_is_told_whichever_ended_first() -> Non
 
 
 @pytest.mark.usefixtures("_made_up_runs")
-def test_all_bad_seeds_are_told_when_it_keeps_going() -> None:
+def test_keep_going_reports_all_failing_seeds() -> None:
     result = call("sim-many", "--seed", "1", "--count", "20", "--keep-going", "--jobs", "2")
     assert result.exit_code == 1
     assert "seed 5, profile default: D1 lost: a record is lost" in result.output
@@ -185,14 +185,14 @@ def test_all_bad_seeds_are_told_when_it_keeps_going() -> None:
 
 
 @pytest.mark.usefixtures("_made_up_runs")
-def test_many_good_seeds_are_counted_with_their_faults() -> None:
+def test_summary_counts_passing_seeds_and_faults() -> None:
     result = call("sim-many", "--seed", "8", "--count", "6", "--jobs", "2")
     assert result.exit_code == 0
     assert "6/6 seeds" in result.output
     assert "all passed\nfaults: 6 kill, 6 pause\n" in result.output
 
 
-def test_profiles_take_turns_by_seed_and_are_told_in_a_table() -> None:
+def test_profiles_rotate_by_seed_and_are_summarized_in_a_table() -> None:
     profiles = [("a", Profile(name="a")), ("b", Profile(name="b"))]
     what = sim_many.SeedBatch(first_seed=4, count=3, profiles=profiles)
     assert [what.profile_of(job.seed)[0] for job in what.jobs()] == ["a", "b", "a"]
@@ -210,13 +210,13 @@ def test_profiles_take_turns_by_seed_and_are_told_in_a_table() -> None:
 # Scripts and shrinking
 
 
-def test_a_script_is_read_back_as_it_was_written() -> None:
+def test_script_round_trips() -> None:
     script = Script(plan=PLAN, seed=7, profile="default", broken_rules=("a-rule", "b-rule"), settings={"workload.partitions": 1})
     assert parse_script(str(script)) == script
     assert parse_script(f"# A comment\u2028of two lines.\n\n{script}\n# Another.\n") == script
 
 
-def test_a_script_of_a_newer_version_is_refused_by_name(tmp_path: Path) -> None:
+def test_script_with_newer_format_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "x.plan"
     path.write_text("format 1\nseed 7\n")
     assert parse_script(path.read_text()).seed == 7
@@ -227,7 +227,7 @@ def test_a_script_of_a_newer_version_is_refused_by_name(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("_made_up_runs")
-def test_a_good_seed_cannot_be_shrunk(tmp_path: Path) -> None:
+def test_passing_seed_cannot_be_shrunk(tmp_path: Path) -> None:
     result = call("sim-shrink", "--seed", "1", "--jobs", "1", "--output", str(tmp_path / "x.plan"))
     assert result.exit_code == 2
     assert "violates no invariant" in result.output

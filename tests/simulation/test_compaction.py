@@ -51,13 +51,13 @@ def test_the_last_acknowledged_value_must_be_found(table: Table) -> None:
             table.judge(SLOT, found, since_us=10, now_us=11, who="c1")
 
 
-def test_a_write_of_unknown_outcome_may_have_happened_or_not(table: Table) -> None:
+def test_write_with_unknown_outcome_may_or_may_not_be_visible(table: Table) -> None:
     sure, unsure = written(table, "a", at=1), written(table, "a", at=3, outcome=OpType.INFO)
     for found in (sure, unsure):
         table.judge(SLOT, {"a": found.number}, since_us=10, now_us=11, who="c1")
 
 
-def test_a_deleted_key_is_gone_or_its_deletion_is_there(table: Table) -> None:
+def test_deleted_key_is_absent_or_has_its_tombstone(table: Table) -> None:
     value, deletion = written(table, "a", at=1), written(table, "a", at=3, deletes=True)
     table.judge(SLOT, {}, since_us=10, now_us=11, who="c1")
     table.judge(SLOT, {"a": deletion.number}, since_us=10, now_us=11, who="c1")
@@ -65,7 +65,7 @@ def test_a_deleted_key_is_gone_or_its_deletion_is_there(table: Table) -> None:
         table.judge(SLOT, {"a": value.number}, since_us=10, now_us=11, who="c1")
 
 
-def test_a_key_that_is_written_meanwhile_is_not_judged(table: Table) -> None:
+def test_key_written_during_the_read_is_not_checked(table: Table) -> None:
     written(table, "a", at=1)
     table.begin(SLOT, "a", deletes=False, now_us=20)
     table.judge(SLOT, {}, since_us=10, now_us=30, who="c1")

@@ -29,7 +29,7 @@ def test_records_are_deleted_under_load() -> None:
 
 
 @pytest.mark.slow
-def test_old_segments_go_under_load() -> None:
+def test_retention_deletes_old_segments_under_load() -> None:
     lines: list[str] = []
     properties = {"log_roll_ms": "100", "log_retention_ms": "400", "log_retention_check_interval_ms": "50"}
     properties["replica_high_watermark_checkpoint_interval_ms"] = "100"
@@ -38,7 +38,7 @@ def test_old_segments_go_under_load() -> None:
     assert any("by retention" in line for line in lines)
 
 
-def test_a_log_that_deletes_more_than_was_asked_for_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_deleting_more_than_requested_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     advance = PartitionLog.advance_log_start
 
     def too_far(log: PartitionLog, offset: int) -> bool:
@@ -49,7 +49,7 @@ def test_a_log_that_deletes_more_than_was_asked_for_is_noticed(monkeypatch: pyte
     assert any(violation.invariant.startswith("D18 ") or "D17" in violation.invariant for violation in result.violations)
 
 
-def test_an_answer_that_does_not_wait_for_the_followers_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_response_before_followers_have_deleted_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Leader, "low_watermark", lambda leader: leader.partition.log.log_start_offset)
     result = run_seed(1, profile=calm())
     assert [violation.invariant for violation in result.violations] == ["D18a deleted-in-every-electable-log"]

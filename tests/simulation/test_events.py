@@ -11,7 +11,7 @@ import pytest
 from raftkafka.simulation.events import EventHeap, Promise
 
 
-def test_a_task_that_never_begins_is_closed_without_a_warning() -> None:
+def test_unstarted_task_is_closed_without_a_warning() -> None:
     heap = EventHeap()
     begun: list[int] = []
 
@@ -27,7 +27,7 @@ def test_a_task_that_never_begins_is_closed_without_a_warning() -> None:
     assert begun == []
 
 
-def test_a_task_that_waits_outlives_the_event_in_which_it_began() -> None:
+def test_waiting_task_is_not_garbage_collected() -> None:
     heap = EventHeap()
     promise: Promise[int] = Promise()
     got: list[int] = []
@@ -43,7 +43,7 @@ def test_a_task_that_waits_outlives_the_event_in_which_it_began() -> None:
     assert got == [7]
 
 
-def test_tasks_that_wait_are_closed_with_the_run_and_python_complains_of_none(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_abandon_closes_waiting_tasks_without_unraisable_exceptions(monkeypatch: pytest.MonkeyPatch) -> None:
     complaints: list[str] = []
     monkeypatch.setattr(sys, "unraisablehook", lambda each: complaints.append(repr(each.exc_value)))
     closed: list[str] = []

@@ -73,7 +73,7 @@ def test_other_faults_explain_repeated_fencing(faults: tuple[str, ...]) -> None:
 
 
 @pytest.mark.parametrize("kind", ["session-lost", "controller-active", "broker-fenced"])
-def test_a_cluster_without_faults_may_be_unstable_only_until_it_has_settled(kind: str) -> None:
+def test_cluster_without_faults_may_be_unstable_only_during_startup(kind: str) -> None:
     world, event = Watched().world, observed(kind, node=1, why="")
     world.start_us = 1
     world.run_for(SETTLING_MS)

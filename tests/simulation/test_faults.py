@@ -23,12 +23,12 @@ FIVE = tuple(f"n{number}" for number in range(1, 6))
 
 
 @given(st.integers(0, 10**6))
-def test_a_plan_is_read_back_from_its_text(seed: int) -> None:
+def test_plan_round_trips_through_text(seed: int) -> None:
     plan = draw_plan(random.Random(seed), ALL, FIVE)
     assert FaultPlan.parse(str(plan)) == plan
 
 
-def test_every_kind_has_traits_and_can_be_carried_out() -> None:
+def test_every_fault_kind_has_traits_and_an_injector() -> None:
     assert set(KIND_TRAITS) == set(INJECTORS) == set(FaultKind)
 
 
@@ -51,7 +51,7 @@ def test_every_kind_has_traits_and_can_be_carried_out() -> None:
         ("10 ms +0 set all raftkafka.broken.rules=vote-twice-per-epoch", "Did you mean vote-once-per-epoch?"),
     ],
 )
-def test_what_is_no_plan_is_refused_with_its_line(text: str, complaint: str) -> None:
+def test_invalid_plan_is_rejected_with_a_reason(text: str, complaint: str) -> None:
     with pytest.raises(UnknownFault, match=r".*") as refused:
         FaultPlan.parse(text)
     assert complaint in str(refused.value)
@@ -99,7 +99,7 @@ def test_five_nodes_survive_rings_and_minorities() -> None:
 
 
 @pytest.mark.slow
-def test_a_running_cluster_gets_another_setting() -> None:
+def test_plan_changes_configs_of_a_running_cluster() -> None:
     """Topic configs are altered dynamically, `acks` replaces the producers, and broker configs trigger a rolling restart."""
     plan = FaultPlan.parse(
         "100 ms +0 set all min.insync.replicas=1\n200 ms +0 set all acks=1\n300 ms +0 set all broker.session.timeout.ms=4321\n"

@@ -483,7 +483,7 @@ CASES: dict[str, tuple[Call, Call]] = {
 
 
 @pytest.mark.parametrize("invariant_id", list(INVARIANTS))
-def test_an_invariant_is_silent_while_all_is_well_and_speaks_when_one_thing_is_wrong(invariant_id: str) -> None:
+def test_invariant_accepts_valid_state_and_rejects_invalid_state(invariant_id: str) -> None:
     well, wrong = CASES[invariant_id]
     well()
     with pytest.raises(Violation) as caught:
@@ -492,46 +492,46 @@ def test_an_invariant_is_silent_while_all_is_well_and_speaks_when_one_thing_is_w
     assert caught.value.text and caught.value.before and caught.value.after
 
 
-def test_every_invariant_says_what_it_prevents_and_where_it_comes_from() -> None:
+def test_every_invariant_documents_its_hazard_and_source() -> None:
     for each in INVARIANTS.values():
         assert each.statement.endswith((".", ")")), each.id
         assert each.hazard and each.source, each.id
 
 
-def test_a_leader_with_another_batch_than_was_committed_is_found() -> None:
+def test_leader_with_a_batch_that_differs_from_the_committed_one_is_detected() -> None:
     with pytest.raises(Violation, match="batch at offset 5 differs"):
         replicas.leader_completeness(replica(), other_log)
 
 
-def test_a_consumer_that_is_given_what_is_not_committed_is_found() -> None:
+def test_read_of_uncommitted_record_is_detected() -> None:
     with pytest.raises(Violation, match="received offset 10"):
         replicas.consistent_read(10, 77, NAME, partition())
 
 
-def test_a_high_watermark_beyond_a_member_of_the_isr_is_found() -> None:
+def test_high_watermark_beyond_an_isr_member_is_detected() -> None:
     memory = partition()
     memory.views[N3] = replica(N3, log_end_offset=5, high_watermark=5)
     with pytest.raises(Violation, match="ISR member n3 ends at 5"):
         replicas.high_watermark_needs_the_isr(replica(high_watermark=5), replica(), memory)
 
 
-def test_a_batch_that_does_not_fit_its_checksum_is_found() -> None:
+def test_checksum_mismatch_is_detected() -> None:
     with pytest.raises(Violation, match="invalid checksum"):
         replicas.sound_log(replica(), [batch(0)], None, batch(0))
 
 
-def test_what_was_committed_may_be_gone_when_more_disks_have_failed_than_min_isr_allows() -> None:
+def test_committed_records_may_be_lost_after_min_isr_disk_failures() -> None:
     replicas.no_global_loss(NAME, with_(partition(), mirrors=lost.mirrors, losses=2))
 
 
-def test_an_unclean_election_takes_back_what_was_committed() -> None:
+def test_unclean_election_rolls_back_the_committed_offset() -> None:
     memory = partition()
     memory.forget_above(5)
     assert (memory.true_high_watermark, memory.last_committed) == (5, batch(0))
     assert not metadata.unclean_exclusion(NAME, ProcessMemory(N1), registration(isr=(N1,), leader_recovery_state=RECOVERING))
 
 
-def test_a_registration_of_an_earlier_process_that_is_committed_late_is_not_that_of_the_process_that_runs() -> None:
+def test_late_registration_of_an_earlier_process_does_not_register_the_current_one() -> None:
     """A broker requests registration, is killed, and returns as the quorum leader. Only then is its old registration committed."""
     memory = ClusterMemory(raft=RaftMemory(voters=()), image=MetadataImage(cluster_id=""), processes={N1: ProcessMemory(N1, b"later")})
     for name, known in ((b"early", False), (b"later", True)):
@@ -541,31 +541,31 @@ def test_a_registration_of_an_earlier_process_that_is_committed_late_is_not_that
 
 
 @pytest.mark.parametrize("end_offset", [5, 12])
-def test_what_an_unclean_leader_has_appended_since_is_not_what_it_had(end_offset: int) -> None:
+def test_records_appended_after_unclean_election_do_not_hide_the_loss(end_offset: int) -> None:
     """The checker first sees the new leader after its node's step, when it may already have appended more records than it lost."""
     memory = partition()
     memory.elected_uncleanly(replica(start_offset=5, log_end_offset=end_offset), FixedLog(batch(0)))
     assert (memory.true_high_watermark, memory.last_committed) == (5, batch(0))
 
 
-def test_an_unclean_leader_that_has_another_batch_than_was_committed_takes_that_back() -> None:
+def test_unclean_leader_with_a_different_batch_rolls_back_the_committed_offset() -> None:
     memory = partition()
     memory.elected_uncleanly(replica(start_offset=10), FixedLog(batch(0), batch(5, crc=8)))
     assert (memory.true_high_watermark, memory.last_committed) == (5, batch(0))
 
 
-def test_balance_that_moves_for_ever_is_found() -> None:
+def test_endless_balancing_is_detected() -> None:
     with pytest.raises(Violation, match="balancing made 10 moves"):
         balance.balance_converges(10, 9, 500, 500)
 
 
-def test_an_unclean_leader_that_had_everything_takes_nothing_back() -> None:
+def test_unclean_leader_with_all_records_rolls_nothing_back() -> None:
     memory = partition()
     memory.elected_uncleanly(replica(start_offset=10), FixedLog(batch(0), batch(5)))
     assert (memory.true_high_watermark, memory.unclean_epoch) == (10, -1)
 
 
-def test_state_of_a_group_that_the_log_does_not_give_is_found() -> None:
+def test_group_state_that_differs_from_the_log_is_detected() -> None:
     live, replayed = GroupState(), GroupState()
     record = group_record("g", members(3))
     live.replay(LogRecord(0, record.key, record.value))
@@ -573,7 +573,7 @@ def test_state_of_a_group_that_the_log_does_not_give_is_found() -> None:
         groups.group_state_matches_log(0, 1, live, replayed)
 
 
-def test_the_epoch_of_another_leader_must_be_higher() -> None:
+def test_partition_epoch_must_not_decrease() -> None:
     with pytest.raises(Violation, match="partition epoch decreased"):
         metadata.partition_epochs_monotonic(NAME, registration(partition_epoch=3), attrs.evolve(registration(), partition_epoch=2))
 
@@ -584,7 +584,7 @@ def test_the_documentation_lists_every_invariant() -> None:
     assert not missing
 
 
-def test_a_vote_for_whom_a_later_leader_hands_over_to_is_none_against_the_one_last_heard() -> None:
+def test_vote_after_a_later_leaders_transfer_does_not_violate_leader_stickiness() -> None:
     """The voter follows the leader of epoch 1. The leader of epoch 2, which the voter has never heard from, has told a third node to start
     an election for epoch 3.
     """

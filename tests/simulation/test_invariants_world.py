@@ -166,7 +166,7 @@ def move_a_group(small: SmallWorld) -> None:
         (move_a_group, "T11 "),
     ],
 )
-def test_damage_behind_a_nodes_back_is_noticed(damage: Callable[[SmallWorld], None], expected: str) -> None:
+def test_corrupted_node_state_is_detected(damage: Callable[[SmallWorld], None], expected: str) -> None:
     small = SmallWorld()
     damage(small)
     with pytest.raises(Violation) as caught:
@@ -174,7 +174,7 @@ def test_damage_behind_a_nodes_back_is_noticed(damage: Callable[[SmallWorld], No
     assert any(caught.value.invariant.startswith(each) for each in expected.split("|")), caught.value
 
 
-def test_a_world_that_is_left_alone_breaks_nothing() -> None:
+def test_unmodified_cluster_violates_nothing() -> None:
     small = SmallWorld()
     small.world.run_for(300)
     stop_the_leader(small)
@@ -183,7 +183,7 @@ def test_a_world_that_is_left_alone_breaks_nothing() -> None:
     assert all(each.committed for each in small.invariants.memory.partitions.values() if each.true_high_watermark)
 
 
-def test_looking_changes_nothing() -> None:
+def test_checkers_do_not_change_the_run() -> None:
     digests = []
     for looks in (True, False):
         small = SmallWorld(looks=looks)

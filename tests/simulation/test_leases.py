@@ -32,7 +32,7 @@ def is_fenced(image, name):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_answers_that_lay_in_a_socket_give_no_session_back(seed):
+def test_responses_buffered_during_a_pause_do_not_renew_the_session(seed):
     world, name = standing(seed)
     node, machine = dict(running_nodes(world))[name], world.machines[name]
     role = node.components.raft.state.role
@@ -51,7 +51,7 @@ def test_answers_that_lay_in_a_socket_give_no_session_back(seed):
 
 @pytest.mark.parametrize("node_count", [3, 5])
 @pytest.mark.parametrize("seed", range(4))
-def test_a_controller_that_hangs_is_fenced_after_one_session_and_not_before_it_knows(seed, node_count):
+def test_paused_controller_is_fenced_after_one_session_and_not_before_its_lease_expires(seed, node_count):
     world, name = standing(seed, node_count)
     world.machines[name].pause()
     assert world.run_until(lambda: is_fenced(newest_image(world), name), timeout_ms=1_150)

@@ -24,7 +24,7 @@ def calm() -> Profile:
 
 
 @pytest.mark.slow
-def test_clients_are_limited_and_lose_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_throttled_clients_lose_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     muted: list[int] = []
     throttle = MutedConnections.throttle
 
@@ -42,7 +42,7 @@ def test_clients_are_limited_and_lose_nothing(monkeypatch: pytest.MonkeyPatch) -
 
 
 @pytest.mark.slow
-def test_a_limit_that_cannot_be_lifted_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_quota_that_cannot_be_removed_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     decide = controller.decide_alter_client_quotas
 
     def removes_nothing(image: MetadataImage, request: AlterClientQuotasRequest) -> Decision:

@@ -14,17 +14,17 @@ def simulate(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.slow
-def test_no_fixed_seed_of_any_profile_breaks_an_invariant() -> None:
+def test_fixed_seeds_pass_in_all_profiles() -> None:
     check("--seed", "1", "--count", "150")
 
 
 @pytest.mark.slow
-def test_no_fresh_seed_of_any_profile_breaks_an_invariant() -> None:
+def test_random_seeds_pass_in_all_profiles() -> None:
     check("--fresh", "--count", "30")
 
 
 @pytest.mark.slow
-def test_no_profile_breaks_an_invariant_with_clients_of_every_kind() -> None:
+def test_all_profiles_pass_with_mixed_clients() -> None:
     check("--seed", "1", "--count", "47", "--profile", "all+mixed")
 
 

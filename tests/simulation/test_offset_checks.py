@@ -42,7 +42,7 @@ def test_the_last_commit_may_be_read() -> None:
     assert group.stale() == []
 
 
-def test_a_commit_that_was_overwritten_may_not_be_read() -> None:
+def test_overwritten_commit_must_not_be_read() -> None:
     group = _Group()
     group.commit(1)
     group.commit(2)
@@ -50,7 +50,7 @@ def test_a_commit_that_was_overwritten_may_not_be_read() -> None:
     assert group.stale() == ["records-0: stale offset 1 was read after 2 had been committed (operation 5)"]
 
 
-def test_a_commit_without_an_answer_may_be_read_or_not() -> None:
+def test_commit_with_unknown_outcome_may_or_may_not_be_read() -> None:
     group = _Group()
     group.commit(1)
     group.commit(2, OpType.INFO)
@@ -59,7 +59,7 @@ def test_a_commit_without_an_answer_may_be_read_or_not() -> None:
     assert group.stale() == []
 
 
-def test_what_was_read_once_may_not_be_unread() -> None:
+def test_older_offset_must_not_be_read_after_a_newer_one() -> None:
     group = _Group()
     group.commit(1)
     group.commit(2, OpType.INFO)
@@ -68,7 +68,7 @@ def test_what_was_read_once_may_not_be_unread() -> None:
     assert len(group.stale()) == 1
 
 
-def test_commits_at_the_same_time_may_take_effect_in_any_order() -> None:
+def test_concurrent_commits_may_take_effect_in_any_order() -> None:
     group = _Group()
     first, second = group.begin("commit", {KEY: 5}), group.begin("commit", {KEY: 3})
     group.end(second, OpType.OK, {KEY: 3})

@@ -15,14 +15,14 @@ from raftkafka.simulation.settings_paths import changed_settings, with_settings
 CANARY_SEEDS = range(6)
 
 
-def test_all_stored_profiles_can_be_read_and_say_what_they_are() -> None:
+def test_all_stored_profiles_load_and_have_a_description() -> None:
     profiles = {name: load_profile(name) for name in profile_names()}
     assert {"swarm", "calm", "canary", "wide"} <= set(profiles)
     assert all(profile.name == name and profile.description for name, profile in profiles.items())
     assert [name for name, profile in profiles.items() if profile.must_fail] == ["canary", "late-commit"]
 
 
-def test_what_groups_commit_survives_the_loss_of_one_disk_wherever_there_are_such_losses() -> None:
+def test_profiles_with_disk_loss_require_two_in_sync_replicas_for_group_offsets() -> None:
     profiles = [profile for profile in map(load_profile, profile_names()) if not profile.must_fail and profile.workload.group_members]
     losing = [profile for profile in profiles if set(DATA_LOSS_KINDS).intersection(profile.faults.kinds)]
     assert {"default", "power", "swarm"} <= {profile.name for profile in losing}
@@ -42,7 +42,7 @@ def test_what_groups_commit_survives_the_loss_of_one_disk_wherever_there_are_suc
         ("format = 2\nnodes = 'many'", "it was written by a newer version of raftkafka (format 2; this one reads up to 1)"),
     ],
 )
-def test_a_file_that_nobody_understands_is_refused(tmp_path: Path, text: str, complaint: str) -> None:
+def test_invalid_profile_file_is_rejected(tmp_path: Path, text: str, complaint: str) -> None:
     path = tmp_path / "mine.toml"
     path.write_text(text.replace("'", '"'))
     with pytest.raises(ProfileError) as refused:
@@ -50,12 +50,12 @@ def test_a_file_that_nobody_understands_is_refused(tmp_path: Path, text: str, co
     assert complaint in str(refused.value).replace('"', "'")
 
 
-def test_an_unknown_profile_names_the_nearest() -> None:
+def test_unknown_profile_gets_a_suggestion() -> None:
     with pytest.raises(ProfileError, match="did you mean 'swarm'"):
         load_profile("swrm")
 
 
-def test_choices_are_drawn_each_by_itself() -> None:
+def test_choices_are_drawn_independently() -> None:
     both = profile_from("x", {"choices": {"node_count": [3, 5], "properties.log.roll.ms": ["1", "2", "3"]}})
     alone = profile_from("x", {"choices": {"node_count": [3, 5]}})
     assert {both.drawn(seed).node_count for seed in range(20)} == {3, 5}
@@ -63,7 +63,7 @@ def test_choices_are_drawn_each_by_itself() -> None:
     assert both.drawn(1).properties["log.roll.ms"] in ("1", "2", "3")
 
 
-def test_a_setting_that_is_changed_is_no_longer_drawn() -> None:
+def test_overridden_setting_is_no_longer_random() -> None:
     before = profile_from("x", {"choices": {"node_count": [5]}})
     after = with_settings(before, {"node_count": 3})
     assert after.drawn(1).node_count == 3
@@ -71,19 +71,19 @@ def test_a_setting_that_is_changed_is_no_longer_drawn() -> None:
 
 
 @pytest.mark.slow
-def test_the_canary_is_found_out() -> None:
+def test_canary_profile_fails() -> None:
     assert any(run_seed(seed, profile=load_profile("canary")).violations for seed in CANARY_SEEDS)
 
 
 @pytest.mark.slow
-def test_a_late_commit_hurts_only_the_first_generation_of_transactions() -> None:
+def test_late_commit_affects_only_transaction_protocol_version_1() -> None:
     lesson = load_profile("late-commit")
     seed = next(seed for seed in range(20) if run_seed(seed, profile=lesson).violations)
     assert not run_seed(seed, profile=with_settings(lesson, {"workload.transactions_old_share": 0.0})).violations
 
 
 @pytest.mark.slow
-def test_a_core_gets_on_while_the_rest_is_dead() -> None:
+def test_healed_core_makes_progress_while_other_nodes_stay_down() -> None:
     profile = attrs.evolve(Profile(), duration_ms=2_000, core_share=1.0)
     for seed in range(3):
         lines: list[str] = []
@@ -93,14 +93,14 @@ def test_a_core_gets_on_while_the_rest_is_dead() -> None:
 
 
 @pytest.mark.slow
-def test_where_unclean_elections_are_allowed_faults_come_one_at_a_time() -> None:
+def test_faults_do_not_overlap_when_unclean_elections_are_enabled() -> None:
     """This seed plans to stop both in-sync replicas while the third replica is down."""
     result = run_seed(411735084, profile=load_profile("unclean"))
     assert result.plan.faults and result.violations == ()
 
 
 @pytest.mark.slow
-def test_a_mixed_profile_has_clients_of_every_kind_at_work() -> None:
+def test_mixed_profile_runs_every_kind_of_client() -> None:
     lines: list[str] = []
     assert run_seed(3, profile=load_profile("quorum+mixed"), sink=lines.append).violations == ()
     for sign in ("transactions were committed", "group=workers", "group=readers"):
@@ -108,6 +108,6 @@ def test_a_mixed_profile_has_clients_of_every_kind_at_work() -> None:
 
 
 @pytest.mark.slow
-def test_members_that_die_all_the_time_stay_when_all_has_healed() -> None:
+def test_members_stop_crashing_after_faults_end() -> None:
     profile = with_settings(load_profile("consumer-groups"), {"workload.crash_share": 0.9, "duration_ms": 1_000})
     assert run_seed(1, profile=profile).violations == ()

@@ -30,7 +30,7 @@ def test_replicas_move_under_load() -> None:
 
 
 @pytest.mark.slow
-def test_a_reassignment_that_is_granted_and_not_done_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_accepted_but_unapplied_reassignment_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     decide = controller.decide_alter_reassignments
 
     def only_says_so(*arguments: object) -> Decision:
@@ -42,7 +42,7 @@ def test_a_reassignment_that_is_granted_and_not_done_is_noticed(monkeypatch: pyt
 
 
 @pytest.mark.slow
-def test_a_replica_that_stays_behind_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_replica_that_is_not_removed_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     from raftkafka.replication.transitions import Transitions
 
     monkeypatch.setattr(Transitions, "_remove", lambda *arguments: None)

@@ -545,7 +545,7 @@ RUNS = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", RUNS)
-def test_what_was_broken_once_is_good(name: str) -> None:
+def test_regression_with_fixed_plan(name: str) -> None:
     profile, seed, plan = RUNS[name]
     result = run_seed(seed, profile=profile, plan=FaultPlan.parse(plan))
     assert result.violations == ()
@@ -568,5 +568,5 @@ def test_what_was_broken_once_is_good(name: str) -> None:
         pytest.param("restarts", 748130902, id="a change of the ISR that is committed with the deletion of its topic"),
     ],
 )
-def test_what_a_seed_has_broken_with_its_own_plan_is_good(profile: str, seed: int) -> None:
+def test_regression_with_generated_plan(profile: str, seed: int) -> None:
     assert run_seed(seed, profile=load_profile(profile)).violations == ()

@@ -23,7 +23,7 @@ def nudged(function: Callable[..., float]) -> Callable[..., float]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["default", "balance", "swarm"])
-def test_the_last_digit_of_a_float_decides_nothing(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_last_digit_of_a_float_does_not_affect_the_run(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     profile = attrs.evolve(load_profile(name), duration_ms=4_000)
     before = run_seed(7, profile=profile)
     monkeypatch.setattr(network, "log", nudged(math.log))

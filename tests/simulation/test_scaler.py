@@ -20,7 +20,7 @@ def calm() -> Profile:
 
 
 @pytest.mark.slow
-def test_machines_come_and_go_under_load() -> None:
+def test_hosts_are_added_and_removed_under_load() -> None:
     lines: list[str] = []
     result = run_seed(3, profile=calm(), sink=lines.append)
     assert result.violations == ()
@@ -35,7 +35,7 @@ async def _does_nothing(self: Scaler, *arguments: Any) -> None:
 
 
 @pytest.mark.slow
-def test_a_vote_that_stays_behind_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_voter_that_is_not_removed_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Scaler, "_remove_voter", _does_nothing)
     result = run_seed(3, profile=calm())
     assert [violation.invariant for violation in result.violations] == ["E1 nothing-refers-to-a-removed-broker"]

@@ -128,7 +128,7 @@ def test_broker_is_not_fenced_while_only_its_port_refuses_connections():
 
 @pytest.mark.parametrize("is_controller", [True, False])
 @pytest.mark.parametrize("seed", range(3))
-def test_live_broker_has_no_session_from_the_moment_it_is_taken_for_crashed(seed, is_controller):
+def test_live_broker_has_no_session_once_it_is_presumed_crashed(seed, is_controller):
     cluster = Cluster(seed)
     world = cluster.world
     name = cluster.controller if is_controller else cluster.others(cluster.controller)[0]
@@ -138,7 +138,7 @@ def test_live_broker_has_no_session_from_the_moment_it_is_taken_for_crashed(seed
     assert not world.run_until(lambda: has_session(world, name), timeout_ms=10_000)
 
 
-def test_last_survivor_names_itself_and_the_missing_replicas_but_appends_nothing():
+def test_last_survivor_reports_itself_as_leader_but_rejects_produce_requests():
     cluster = Cluster()
     for name in cluster.others(cluster.leader):
         cluster.world.machines[name].kill()

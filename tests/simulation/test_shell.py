@@ -27,7 +27,7 @@ class Pair:
         return process.node
 
 
-def test_frames_arrive_in_order_and_answers_wait_for_the_disk() -> None:
+def test_frames_arrive_in_order_and_responses_wait_for_fsync() -> None:
     pair = Pair()
     pair.world.run_for(1_000)
     pongs = pair.node("n1").pongs
@@ -35,13 +35,13 @@ def test_frames_arrive_in_order_and_answers_wait_for_the_disk() -> None:
     assert len(pongs) > 90
 
 
-def test_the_bytes_of_a_frame_are_gone_after_the_call() -> None:
+def test_frame_buffer_is_overwritten_after_the_call() -> None:
     pair = Pair()
     pair.world.run_for(100)
     assert all(bytes(frame) == b"\xa5" * 4 for frame in pair.node("n2").kept_frames)
 
 
-def test_a_killed_process_closes_its_links_and_connecting_is_refused_until_it_is_back() -> None:
+def test_killed_process_closes_links_and_refuses_connections_until_restart() -> None:
     pair = Pair()
     pair.world.run_for(100)
     pair.world.machines["n2"].kill()
@@ -53,7 +53,7 @@ def test_a_killed_process_closes_its_links_and_connecting_is_refused_until_it_is
     assert calls[-1] == "link_opened"
 
 
-def test_a_machine_without_power_is_silent_and_its_old_connections_break_when_it_is_back() -> None:
+def test_powered_off_host_is_silent_and_resets_old_connections_on_restart() -> None:
     pair = Pair()
     pair.world.run_for(100)
     pair.world.machines["n2"].power_off()
@@ -64,7 +64,7 @@ def test_a_machine_without_power_is_silent_and_its_old_connections_break_when_it
     assert pair.node("n1").calls == ["link_opened", "link_closed refused=False", "link_opened"]
 
 
-def test_a_power_failure_loses_no_more_than_what_was_not_synced() -> None:
+def test_power_failure_loses_only_unsynced_data() -> None:
     for seed in range(20):
         pair = Pair(seed)
         pair.world.run_for(200)
@@ -75,7 +75,7 @@ def test_a_power_failure_loses_no_more_than_what_was_not_synced() -> None:
         assert [int.from_bytes(content[index : index + 4], "big") for index in range(0, 4 * len(answered), 4)] == answered
 
 
-def test_a_cut_holds_frames_back_and_they_arrive_in_order_or_the_connection_breaks() -> None:
+def test_network_partition_delays_frames_in_order_or_breaks_the_connection() -> None:
     outcomes = set()
     for seed in range(20):
         pair = Pair(seed)
@@ -92,7 +92,7 @@ def test_a_cut_holds_frames_back_and_they_arrive_in_order_or_the_connection_brea
     assert outcomes == {True, False}
 
 
-def test_a_paused_process_catches_up_with_all_it_missed() -> None:
+def test_resumed_process_handles_all_missed_events() -> None:
     pair = Pair()
     pair.world.run_for(100)
     pair.world.machines["n2"].pause()
@@ -105,7 +105,7 @@ def test_a_paused_process_catches_up_with_all_it_missed() -> None:
     assert sorted(pongs) == list(range(len(pongs)))  # concurrent fsyncs complete in any order
 
 
-def test_a_clean_stop_ends_the_process_and_a_start_during_it_follows_it() -> None:
+def test_start_during_graceful_shutdown_takes_effect_after_the_exit() -> None:
     pair = Pair()
     pair.world.run_for(100)
     machine = pair.world.machines["n2"]
@@ -120,7 +120,7 @@ def test_a_clean_stop_ends_the_process_and_a_start_during_it_follows_it() -> Non
     assert machine.process is not old
 
 
-def test_a_failed_persist_is_told_to_the_node() -> None:
+def test_failed_persist_is_reported_to_the_node() -> None:
     pair = Pair()
     pair.world.run_for(100)
     pair.world.machines["n2"].disk_behaviour.fail_persist = lambda persist: DiskError(persist.syncs[0], "broken")
@@ -128,7 +128,7 @@ def test_a_failed_persist_is_told_to_the_node() -> None:
     assert pair.node("n2").calls[-1] == "persist_failed pings"
 
 
-def test_an_exception_out_of_a_node_is_a_violation() -> None:
+def test_exception_in_a_node_is_a_violation() -> None:
     pair = Pair()
     pair.world.run_for(100)
 
@@ -148,7 +148,7 @@ def test_checks_are_called_after_every_event() -> None:
     assert events == list(range(events[0], events[-1] + 1))
 
 
-def test_the_digest_follows_from_the_seed() -> None:
+def test_digest_is_determined_by_the_seed() -> None:
     def digest(seed: int) -> str:
         pair = Pair(seed)
         pair.world.run_for(300)

@@ -67,12 +67,12 @@ def pair_breaks(profile: Profile, plan: FaultPlan) -> str | None:
     return "D1" if kills and pauses and min(kills) <= max(pauses) else None
 
 
-def test_of_many_faults_the_pair_that_matters_is_left() -> None:
+def test_only_the_two_relevant_faults_remain() -> None:
     shrunk = shrink_with(pair_breaks, plan_of(*NOISE, kill(4_321), pause(9_876), kill(12_000, "n3")))
     assert [(fault.kind, fault.node) for fault in shrunk.plan.faults] == [(FaultKind.KILL, "n1"), (FaultKind.PAUSE, "n2")]
 
 
-def test_what_is_left_is_short_early_and_small() -> None:
+def test_times_durations_and_settings_are_minimized() -> None:
     def breaks(profile: Profile, plan: FaultPlan) -> str | None:
         long_enough = [fault for fault in plan.faults if fault.kind is FaultKind.KILL and fault.duration_ms >= 700 and fault.at_ms >= 1_500]
         return "D1" if long_enough and profile.duration_ms >= 3_000 and profile.workload.partitions >= 2 else None
@@ -91,11 +91,11 @@ def test_amounts_keep_their_sign() -> None:
     assert -6_000 < shrunk.plan.faults[0].amount <= -5_000
 
 
-def test_a_run_that_needs_no_fault_loses_all_of_them() -> None:
+def test_all_faults_are_removed_if_none_is_needed() -> None:
     assert shrink_with(lambda profile, plan: "D1", plan_of(*NOISE)).plan == FaultPlan()
 
 
-def test_another_invariant_is_another_failure() -> None:
+def test_shrinking_preserves_the_violated_invariant() -> None:
     def breaks(profile: Profile, plan: FaultPlan) -> str | None:
         return pair_breaks(profile, plan) or ("D2" if plan.faults else None)
 
@@ -104,14 +104,14 @@ def test_another_invariant_is_another_failure() -> None:
     assert len(shrunk.plan.faults) == 2
 
 
-def test_machines_that_are_gone_have_no_faults() -> None:
+def test_faults_of_removed_hosts_are_dropped() -> None:
     shrunk = shrink_with(lambda profile, plan: "D1" if plan.faults else None, plan_of(kill(100, "n1"), kill(200, "n3")))
     assert shrunk.profile.node_count == 1
     assert [fault.node for fault in shrunk.plan.faults] == ["n1"]
 
 
 @pytest.mark.parametrize("width", [2, 5])
-def test_the_outcome_does_not_depend_on_how_many_run_at_once(width: int) -> None:
+def test_result_does_not_depend_on_parallelism(width: int) -> None:
     plan = plan_of(*NOISE, kill(4_321), pause(9_876))
     for max_tries in (20, 5_000):
         assert shrink_with(pair_breaks, plan, width=width, max_tries=max_tries) == shrink_with(pair_breaks, plan, max_tries=max_tries)
@@ -123,12 +123,12 @@ def test_the_budget_bounds_the_tries() -> None:
     assert len(shrunk.plan.faults) < len(NOISE) + 2
 
 
-def test_a_good_run_is_not_shrunk() -> None:
+def test_passing_run_is_not_shrunk() -> None:
     with pytest.raises(NothingFails):
         shrink_with(lambda profile, plan: None, plan_of(*NOISE))
 
 
-def test_an_exception_of_a_run_is_a_failure_of_its_own_kind() -> None:
+def test_exception_is_shrunk_as_its_own_kind_of_failure() -> None:
     def breaks(profile: Profile, plan: FaultPlan) -> str | None:
         if pair_breaks(profile, plan):
             raise ZeroDivisionError("a bug")

@@ -61,7 +61,7 @@ class Pair:
             pass
 
 
-def test_what_is_not_read_waits_and_then_comes_in_order() -> None:
+def test_unread_data_is_buffered_and_delivered_in_order() -> None:
     pair = Pair()
     pair.network.stop_reading(pair.client_side)
     pair.network.send(pair.server_side, b"1")
@@ -75,7 +75,7 @@ def test_what_is_not_read_waits_and_then_comes_in_order() -> None:
     assert pair.client.got == [b"1", b"2"]
 
 
-def test_a_server_takes_nothing_more_from_whoever_leaves_too_much_unread() -> None:
+def test_server_stops_reading_from_a_client_whose_buffer_is_full() -> None:
     pair = Pair()
     pair.network.stop_reading(pair.client_side)
     pair.network.send(pair.server_side, bytes(BUFFER_BYTES + 1))
@@ -88,7 +88,7 @@ def test_a_server_takes_nothing_more_from_whoever_leaves_too_much_unread() -> No
     assert pair.server.got == [b"more"]
 
 
-def test_the_other_side_hears_when_somebody_closes_what_he_has_not_read() -> None:
+def test_peer_sees_a_close_with_unread_data() -> None:
     pair = Pair()
     pair.network.stop_reading(pair.client_side)
     pair.network.send(pair.server_side, b"1")
@@ -100,7 +100,7 @@ def test_the_other_side_hears_when_somebody_closes_what_he_has_not_read() -> Non
 
 
 @pytest.mark.slow
-def test_a_cluster_serves_others_while_some_ask_and_do_not_read() -> None:
+def test_cluster_serves_other_clients_despite_slow_consumers() -> None:
     workload = attrs.evolve(Profile().workload, hoarders=2, admin_interval_ms=0, plain_share=0, acks_one_share=0)
     result = run_seed(1, profile=Profile(duration_ms=3_000, workload=workload), plan=FaultPlan())
     assert result.violations == ()

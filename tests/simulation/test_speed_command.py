@@ -11,7 +11,7 @@ from raftkafka.cli.commands import commands
 
 
 @pytest.mark.slow
-def test_speed_is_told_as_json_for_each_run() -> None:
+def test_speed_of_each_run_is_printed_as_json() -> None:
     called = CliRunner().invoke(commands, ["sim-speed", "--count", "2", "--batches-per-second", "2"])
     assert called.exit_code == 0, called.output
     found = json.loads(called.output)

@@ -103,7 +103,7 @@ def marker(control_type: ControlType) -> bytes:
     )
 
 
-def test_transaction_that_goes_as_it_should_breaks_nothing() -> None:
+def test_correct_transaction_violates_nothing() -> None:
     watched = Watched()
     for _ in range(2):
         meant = watched.meant.begin(PRODUCER, EPOCH)
@@ -117,13 +117,13 @@ def test_transaction_that_goes_as_it_should_breaks_nothing() -> None:
         watched.decide(TransactionStatus.COMPLETE_COMMIT)
 
 
-def test_t6_batch_that_no_coordinator_knows_of_is_noticed() -> None:
+def test_t6_batch_unknown_to_the_coordinator_is_detected() -> None:
     watched = Watched()
     with pytest.raises(Violation, match="T6b"):
         watched.append(data())
 
 
-def test_t4_marker_of_the_transaction_before_ends_no_other() -> None:
+def test_t4_marker_of_previous_transaction_must_not_end_the_next() -> None:
     """With transaction protocol version 1, both transactions have the same producer epoch."""
     watched = Watched()
     watched.decide(TransactionStatus.ONGOING, PLACE)
@@ -133,7 +133,7 @@ def test_t4_marker_of_the_transaction_before_ends_no_other() -> None:
         watched.append(marker(ControlType.COMMIT))
 
 
-def test_t6_part_of_a_committed_transaction_that_is_aborted_is_noticed() -> None:
+def test_t6_partly_aborted_committed_transaction_is_detected() -> None:
     watched = Watched()
     watched.decide(TransactionStatus.ONGOING, PLACE)
     watched.append(data())
@@ -142,7 +142,7 @@ def test_t6_part_of_a_committed_transaction_that_is_aborted_is_noticed() -> None
         watched.append(marker(ControlType.ABORT))
 
 
-def test_t7_commit_that_its_producer_has_not_asked_for_is_noticed() -> None:
+def test_t7_commit_that_the_producer_did_not_request_is_detected() -> None:
     watched = Watched()
     watched.meant.begin(PRODUCER, EPOCH).is_commit_asked = True
     watched.meant.begin(PRODUCER, EPOCH)  # the producer got no response, and begins its next transaction
@@ -161,7 +161,7 @@ def committed(*written: Sequence[bytes], bumps_epoch_per_transaction: bool = Tru
     return eye
 
 
-def test_t3_only_a_producer_that_keeps_its_epoch_begins_in_the_middle() -> None:
+def test_t3_only_a_producer_that_keeps_its_epoch_may_start_at_a_nonzero_sequence() -> None:
     committed([data(sequence=3)], bumps_epoch_per_transaction=False)
     committed([data(), data(sequence=1)])
     with pytest.raises(Violation, match="T3") as caught:
@@ -169,7 +169,7 @@ def test_t3_only_a_producer_that_keeps_its_epoch_begins_in_the_middle() -> None:
     assert NAME in caught.value.text
 
 
-def test_t8_readers_may_go_to_the_first_open_transaction() -> None:
+def test_t8_last_stable_offset_is_the_first_open_transaction() -> None:
     plain = build_batch([Record(0, 0, None, b"v")])
     assert committed([plain, data()], [plain]).last_stable_offset(KEY) == 1
     assert committed([plain, data()], [plain], [marker(ControlType.ABORT)]).last_stable_offset(KEY) == 4

@@ -12,7 +12,7 @@ from raftkafka.simulation.workload.upgrader import FEATURE, LEVELS
 
 @pytest.mark.slow
 @pytest.mark.parametrize("old_share", [0.0, 1.0])
-def test_transactions_outlive_every_change_of_their_level(old_share: float) -> None:
+def test_transactions_survive_feature_level_changes(old_share: float) -> None:
     profile = load_profile("transaction-levels")
     profile = attrs.evolve(profile, faults=attrs.evolve(profile.faults, kinds=()), choices={}, duration_ms=3_000)
     workload = attrs.evolve(profile.workload, transactions_old_share=old_share, upgrade_interval_ms=100)

@@ -64,7 +64,7 @@ def lines() -> tuple[TraceLine, ...]:
 
 
 @pytest.mark.slow
-def test_a_watcher_changes_nothing() -> None:
+def test_recording_does_not_change_the_run() -> None:
     _, result = filmed()
     assert result.digest == run().digest
 
@@ -103,7 +103,7 @@ def test_no_message_is_unreadable() -> None:
     assert "unreadable" not in {told["texts"][row[6]] for row in told["messages"]}
 
 
-def test_text_that_looks_like_markup_stays_inside_the_data() -> None:
+def test_markup_in_the_data_is_escaped() -> None:
     recorded, result = filmed()
     strange = attrs.evolve(result, profile=attrs.evolve(PROFILE, name="</script><b><!--<script>{{data}}"))
     saved = page_of(recorded, strange)
@@ -131,7 +131,7 @@ def test_a_page_opens_after_the_fault() -> None:
         r"c\d client send records-0 .* ok",
     ],
 )
-def test_a_trace_says_who_did_what_where_in_which_epoch_and_at_which_offset(told: str) -> None:
+def test_trace_lines_name_node_partition_epoch_and_offset(told: str) -> None:
     assert any(re.fullmatch(rf"\d+\.\d{{6}} {told}", " ".join(str(line).split())) for line in lines())
 
 
@@ -146,7 +146,7 @@ def test_faults_are_marked() -> None:
 
 
 @pytest.mark.slow
-def test_heartbeats_and_fetches_are_told_only_when_all_is_asked_for() -> None:
+def test_heartbeats_and_fetches_appear_only_in_verbose_traces() -> None:
     told: list[TraceLine] = []
     run(lambda world: EventLog(world, told.append, verbose=True))
     assert any("Fetch" in line.text for line in told)

@@ -20,7 +20,7 @@ from raftkafka.simulation.run import Run
 from raftkafka.simulation.world import Violation
 
 
-def test_work_in_slices_takes_time() -> None:
+def test_scheduler_tasks_take_time() -> None:
     def long(bits: int) -> Iterator[int]:
         for _ in range(bits):
             yield MIN_BUSY_US
@@ -40,7 +40,7 @@ def test_work_in_slices_takes_time() -> None:
     assert work.take(1) == 2 * MIN_BUSY_US, "the work before is not over"
 
 
-def test_bytes_at_the_disk_take_time() -> None:
+def test_disk_io_takes_time() -> None:
     disk = SimDisk()
     work = CpuTime(heap=EventHeap(), disk=disk, scheduler=None)
     disk.replace_file("file", bytes(2 * BYTES_PER_US * MIN_BUSY_US))
@@ -49,7 +49,7 @@ def test_bytes_at_the_disk_take_time() -> None:
     assert work.take(1) == 3 * MIN_BUSY_US
 
 
-def test_little_work_takes_no_time_until_it_adds_up() -> None:
+def test_small_costs_accumulate_before_they_take_time() -> None:
     scheduler = CooperativeScheduler()
     work = CpuTime(heap=EventHeap(), disk=SimDisk(), scheduler=scheduler)
     taken = []
@@ -80,7 +80,7 @@ def test_a_node_that_computes_for_longer_than_its_session_lasts_is_fenced() -> N
     assert world.run_until(lambda: not fenced(), timeout_ms=4_500)
 
 
-def test_a_step_that_does_more_than_its_budget_is_a_fault() -> None:
+def test_step_that_exceeds_its_budget_is_a_violation() -> None:
     run = Run(1, profile=Profile(), plan=FaultPlan(), broken_rules=(), sink=None, detailed=False)
     run.world.start()
     run.world.run_for(1_000)
@@ -93,7 +93,7 @@ def test_a_step_that_does_more_than_its_budget_is_a_fault() -> None:
 
 
 @pytest.mark.slow
-def test_a_past_is_written_to_every_replica() -> None:
+def test_preloaded_data_is_written_to_every_replica() -> None:
     past = PreloadSettings(archive_partitions=3, archive_kb=5, offsets_kb=5)
     profile = Profile(duration_ms=500, past=past, workload=attrs.evolve(Profile().workload, admin_interval_ms=0))
     run = Run(1, profile=profile, plan=FaultPlan(), broken_rules=(), sink=None, detailed=False)

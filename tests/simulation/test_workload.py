@@ -39,28 +39,28 @@ def run_with(damage: Damage, *, seed: int = 3, resends: bool = False) -> Result:
 
 
 @pytest.mark.slow
-def test_a_broker_that_does_nothing_wrong_is_found_good() -> None:
+def test_correct_broker_passes() -> None:
     result = run_with(Damage.NOTHING)
     assert result.violations == ()
     assert result.acknowledged > 60
 
 
 @pytest.mark.slow
-def test_a_plain_producer_that_is_refused_what_was_appended_finds_its_double() -> None:
+def test_duplicate_after_rejection_of_an_appended_batch_is_detected() -> None:
     found = [violation.invariant for violation in run_with(Damage.REFUSE_APPENDED, resends=True).violations]
     assert found
     assert set(found) == {"checker duplicate"}
 
 
 @pytest.mark.slow
-def test_what_a_plain_producer_sends_again_after_a_time_out_may_be_there_twice() -> None:
+def test_non_idempotent_retry_after_timeout_may_be_duplicated() -> None:
     result = run_with(Damage.TIME_OUT, resends=True)
     assert result.violations == ()
     assert "resent-duplicate" in {anomaly.kind for anomaly in check(result.history).allowed}
 
 
 @pytest.mark.slow
-def test_a_broker_that_finds_no_record_by_its_time_is_found_out() -> None:
+def test_wrong_timestamp_lookups_are_detected() -> None:
     profile = Profile(node_count=1, duration_ms=500, workload=attrs.evolve(WORKLOAD, question_interval_ms=50))
     run = Run(
         3, profile=profile, plan=FaultPlan(), broken_rules=(), sink=None, detailed=False, make_node=partial(FakeBroker, Damage.NOTHING)
@@ -84,6 +84,6 @@ def test_a_broker_that_finds_no_record_by_its_time_is_found_out() -> None:
     ],
     ids=lambda each: each.name if isinstance(each, Damage) else "",
 )
-def test_each_kind_of_damage_is_found(damage: Damage, invariant: str) -> None:
+def test_each_kind_of_damage_is_detected(damage: Damage, invariant: str) -> None:
     found = {violation.invariant for violation in run_with(damage).violations}
     assert invariant in found

@@ -47,7 +47,7 @@ def test_violation_detected_at_commit_opens_at_the_append() -> None:
 def test_lost_record_opens_at_the_truncation() -> None:
     states = [("n1", [(100, "leader", 3), (900, "follower", 1)]), ("n2", [(100, "follower", 3)])]
     found = make_trace((8_000_000, 2, 5), states=states)
-    assert at(found, "checker lost-write", "value 7 of records-0 was acknowledged at offset 2, and nobody ever read it") == 900
+    assert at(found, "checker lost-write", "value 7 of records-0 was acknowledged at offset 2, but never read") == 900
 
 
 def test_passing_run_opens_at_the_first_leader_change_after_a_fault() -> None:

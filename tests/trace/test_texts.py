@@ -46,18 +46,18 @@ def test_every_key_that_the_scripts_use_is_defined() -> None:
 
 
 def test_translations_use_only_placeholders_of_the_english_text() -> None:
-    assert [phrase for phrase, other in table("ko.js")["messages"].items() if placeholders(other) - placeholders(phrase)] == []
+    assert [phrase for phrase, other in table("ko.js")["sentences"].items() if placeholders(other) - placeholders(phrase)] == []
 
 
 def test_safety_rules_invariants_and_faults_are_translated() -> None:
     rules = {sentence for text in RULE_TEXTS.values() for sentence in (text.sentence, text.hazard)}
     invariants = {invariant.statement for invariant in INVARIANTS.values()}
-    assert {*rules, *invariants, *(kind.value for kind in FaultKind)} - table("ko.js")["messages"].keys() == set()
+    assert {*rules, *invariants, *(kind.value for kind in FaultKind)} - table("ko.js")["sentences"].keys() == set()
 
 
 def test_node_events_are_translated() -> None:
     tables = [phrases._QUORUM_PHRASES, phrases._QUORUM_LOG_PHRASES, *(each for _, each in phrases._TABLES)]
-    korean = table("ko.js")["messages"].keys()
+    korean = table("ko.js")["sentences"].keys()
     assert {phrase for each in tables for phrase in each.values()} - korean == set()
     source = "\n".join(path.read_text(encoding="utf-8") for path in Path(str(raftkafka.__file__)).parent.rglob("*.py"))
     others = set(OBSERVED.findall(source)) - {kind for each in tables for kind in each} - {*phrases.REPEATED}
@@ -92,5 +92,5 @@ def test_korean_particles_match_the_preceding_value() -> None:
 
 def test_korean_texts_leave_no_particle_undecided() -> None:
     korean = table("ko.js")
-    texts = [*korean["words"].values(), *korean["messages"].values()]
+    texts = [*korean["words"].values(), *korean["sentences"].values()]
     assert [text for text in texts if re.search(r"이\(가\)|을\(를\)|은\(는\)|과\(와\)|\(으\)로|\(이\)|[^}]\{\w+/", text)] == []

@@ -1,5 +1,5 @@
 "use strict";
-// The Korean texts, as strict JSON. They are model-translated. `words` has the same keys as `en.js`. `messages` translates the texts of
+// The Korean texts, as strict JSON. They are model-translated. `words` has the same keys as `en.js`. `sentences` translates the texts of
 // nodes, faults, checkers and safety rules, keyed by the English sentence. `{이/가}` and the like are computed particles (see `texts.js`).
 
 const KOREAN = {
@@ -149,7 +149,7 @@ const KOREAN = {
     "lesson.number": "레슨 {number}",
     "summary.promise": "불변식:"
   },
-  "messages": {
+  "sentences": {
     "starts with epoch {epoch}, log {start_offset}..{end_offset}": "에포크 {epoch}, 로그 {start_offset}..{end_offset} 상태로 시작합니다",
     "starts a pre-vote in epoch {epoch}": "에포크 {epoch}에서 사전 투표를 시작합니다",
     "starts an election in epoch {epoch}": "에포크 {epoch}의 리더 선출을 시작합니다",

@@ -2,7 +2,7 @@
 // Selects the language and translates texts. The texts themselves are in `en.js` and `ko.js`.
 
 const TEXTS = { en: ENGLISH, ko: KOREAN.words };
-const MESSAGES = { ko: KOREAN.messages };
+const SENTENCES = { ko: KOREAN.sentences };
 
 /** Returns the root element of the embedding page if it has the same origin. The console sets its language and theme there. */
 function outerRoot() {
@@ -48,7 +48,7 @@ function finalSound(value) {
 /** Translates an English text from the nodes, the simulator or the safety rules. A text without a translation stays unchanged. */
 const translated = new Map();
 function localize(text) {
-  if (!(language in MESSAGES) || !/[a-z]{2}/i.test(text)) return text;
+  if (!(language in SENTENCES) || !/[a-z]{2}/i.test(text)) return text;
   if (!translated.has(text)) translated.set(text, translate(text));
   return translated.get(text);
 }
@@ -58,7 +58,7 @@ const MAX_TRANSLATED_LENGTH = 1000;
 
 /** Translates the whole text if a pattern matches. Otherwise splits it at a colon or after the first word: `n1: halted`, `kill n2`. */
 function translate(text) {
-  const phrases = MESSAGES[language];
+  const phrases = SENTENCES[language];
   if (Object.hasOwn(phrases, text)) return phrases[text];
   if (text.includes("\n")) return text.split("\n").map((line) => localize(line.trim())).join("\n");
   if (text.length > MAX_TRANSLATED_LENGTH) return text;

@@ -161,7 +161,7 @@ def test_links_lead_somewhere(page: Path) -> None:
             path, _, heading = link.partition("#")
             target = page.parent / path if path else page
             assert target.exists(), link
-            assert not heading or heading in headings(target), link
+            assert not heading or target.suffix == ".py" or heading in headings(target), link  # test_code_tour.py checks line numbers
 
 
 @pytest.mark.parametrize(

@@ -7,34 +7,34 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import SentBatch
 
 Log = Sequence[tuple[int, int]]
 """The (offset, value) pairs of a partition, as read at the end of the run."""
 
 
-def violations_of(sent: Sequence[SentBatch], logs: Mapping[Slot, Log]) -> list[str]:
+def violations_of(sent: Sequence[SentBatch], logs: Mapping[TopicAndPartition, Log]) -> list[str]:
     """Returns all batch-level violations in partitions that were read from start to end."""
     batch_of = {value: batch for batch in sent for value in batch.values}
     found: list[str] = []
-    for slot, log in logs.items():
-        found += _unsent(slot, log, batch_of)
-        found += _torn(slot, log, batch_of)
-        found += _out_of_order(slot, log, batch_of)
+    for topic_partition, log in logs.items():
+        found += _unsent(topic_partition, log, batch_of)
+        found += _torn(topic_partition, log, batch_of)
+        found += _out_of_order(topic_partition, log, batch_of)
     return found
 
 
-def _unsent(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
+def _unsent(topic_partition: TopicAndPartition, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
     """Reports records that no producer sent to this partition."""
     return [
-        f"{key_of(slot)}: offset {offset} holds {value}, which no producer sent to this partition"
+        f"{partition_name(topic_partition)}: offset {offset} holds {value}, which no producer sent to this partition"
         for offset, value in log
-        if value not in batch_of or batch_of[value].slot != slot
+        if value not in batch_of or batch_of[value].topic_partition != topic_partition
     ]
 
 
-def _torn(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
+def _torn(topic_partition: TopicAndPartition, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
     """Reports batches whose records are incomplete or not contiguous. The first batch may have lost a prefix to record deletion."""
     found: list[str] = []
     due: Sequence[int] = ()
@@ -46,16 +46,16 @@ def _torn(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
             due = due[1:]
             continue
         if due:
-            found.append(f"{key_of(slot)}: offset {offset} holds {value}, where {due[0]} of a batch should follow")
+            found.append(f"{partition_name(topic_partition)}: offset {offset} holds {value}, where {due[0]} of a batch should follow")
         elif value != batch.values[0] and not (offset == log[0][0] > 0):
-            found.append(f"{key_of(slot)}: offset {offset} holds {value} without the records before it in its batch")
+            found.append(f"{partition_name(topic_partition)}: offset {offset} holds {value} without the records before it in its batch")
         due = batch.values[batch.values.index(value) + 1 :]
     if due:
-        found.append(f"{key_of(slot)}: the log ends in the middle of a batch, before {due[0]}")
+        found.append(f"{partition_name(topic_partition)}: the log ends in the middle of a batch, before {due[0]}")
     return found
 
 
-def _out_of_order(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
+def _out_of_order(topic_partition: TopicAndPartition, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
     """Reports batches of one idempotent producer instance that are not in the order in which it first sent them."""
     found: list[str] = []
     last: dict[int, int] = {}
@@ -65,6 +65,6 @@ def _out_of_order(slot: Slot, log: Log, batch_of: Mapping[int, SentBatch]) -> li
             continue
         before = last.get(batch.stream, -1)
         if value < before:
-            found.append(f"{key_of(slot)}: {value} at offset {offset} follows {before}, which its producer sent later")
+            found.append(f"{partition_name(topic_partition)}: {value} at offset {offset} follows {before}, which its producer sent later")
         last[batch.stream] = max(before, value)
     return found

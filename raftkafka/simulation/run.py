@@ -145,7 +145,7 @@ class Run:
             self.clients.recording.options["acks"] = "1"  # A history is checked against the weakest `acks` in use.
         if self.clients.shares is not None:
             rates_ppm = (fault.amount for fault in self.plan.faults if fault.kind is FaultKind.CLOCK_RATE)
-            self.clients.shares.book.fastest_clock += sum(max(0, ppm) for ppm in rates_ppm) / 1e6
+            self.clients.shares.deliveries.fastest_clock += sum(max(0, ppm) for ppm in rates_ppm) / 1e6
         self.is_cluster = make_node is None
         if self.is_cluster:
             self.world.reconfigure = Reconfiguration(self.world, cluster, self.clients)
@@ -155,7 +155,7 @@ class Run:
         if self.is_cluster and profile.checks_timing:
             timeout_ms = cluster.configs[1].broker_session_timeout_ms
             self._detection = FailureDetectionChecker(self.world, self._invariants.memory, session_timeout_ms=timeout_ms)
-            self.clients.recording.ack_told = self._detection.acknowledged
+            self.clients.recording.on_acknowledgement = self._detection.acknowledged
 
     def run(self) -> Result:
         """Runs all phases and returns the result."""
@@ -204,7 +204,7 @@ class Run:
         self._finish(self.clients.create_topics(), START_TIMEOUT_MS, "the topics were not created")
         past = self.profile.past
         if not past.is_empty:
-            self._finish(self.clients.create_past(past), START_TIMEOUT_MS, "the preloaded topics were not created")
+            self._finish(self.clients.create_preload_topics(past), START_TIMEOUT_MS, "the preloaded topics were not created")
             preload_logs(self.world, past)
         self.clients.start()
         if self.is_cluster and self.clients.scaler is not None:
@@ -227,7 +227,7 @@ class Run:
     def _heal(self, nemesis: Nemesis) -> None:
         """Ends the faults, checks liveness, and waits for the clients to finish their pending writes."""
         clients = self.clients
-        clients.calm_down()
+        clients.stop_disruptions()
         if self.is_cluster:
             self._require_progress(nemesis)
         else:
@@ -255,7 +255,7 @@ class Run:
         """Checks that load balancing converges now that the load is steady."""
         world, checker, rest_ms = self.world, self._invariants.balance, self.profile.rest_ms
         since_us, moves = world.heap.now_us, checker.moves
-        most = MAX_MOVES_PER_PARTITION * len(self.clients.slots)
+        most = MAX_MOVES_PER_PARTITION * len(self.clients.topic_partitions)
         world.run_until(lambda: checker.idle_ms(since_us) >= rest_ms or checker.moves - moves > most, timeout_ms=self.profile.liveness_ms)
         balance_converges(checker.moves - moves, most, checker.idle_ms(since_us), rest_ms)
 
@@ -264,7 +264,7 @@ class Run:
         clients, liveness_ms = self.clients, self.profile.liveness_ms
         reader = clients.final_reader()
         self._finish(reader.run(), liveness_ms, "the partitions could not be read to their ends")
-        ends = {slot: log[-1][0] + 1 for slot, log in reader.logs.items() if log}
+        ends = {topic_partition: log[-1][0] + 1 for topic_partition, log in reader.logs.items() if log}
         self._wait(
             lambda: clients.group_is_stable() and clients.group_committed(ends, log_start_offsets(self.world)),
             "the group did not commit the end offsets",
@@ -276,13 +276,13 @@ class Run:
         clients.stop_reading()
         # the checks below may query any broker
         self._wait(lambda: not nodes_with_stale_metadata(self.world), "not every broker applied the latest metadata")
-        if clients.asker is not None:
-            self._finish(clients.asker.check(reader.logs), liveness_ms, "the ListOffsets checks did not finish")
+        if clients.list_offsets_client is not None:
+            self._finish(clients.list_offsets_client.check(reader.logs), liveness_ms, "the ListOffsets checks did not finish")
         if clients.admin is not None:
             self._finish(clients.admin.check_topics(), liveness_ms, "the topics' states could not be read")
         if clients.table is not None:
             self._finish(clients.table.read_back(), liveness_ms, "the table could not be read to its end")
-            self._wait(lambda: clients.table is None or clients.table.replicas_are_level, "the table's replicas did not catch up")
+            self._wait(lambda: clients.table is None or clients.table.replicas_are_caught_up, "the table's replicas did not catch up")
             clients.table.check_replicas()
         if clients.changelog is not None:
             self._finish(clients.changelog.read_back(), liveness_ms, "the changelog could not be read to its end")
@@ -292,8 +292,8 @@ class Run:
             self._finish(clients.reassigner.check(), liveness_ms, "the replica assignments could not be read")
         if clients.mover is not None:
             self._wait(lambda: not pending_directory_moves(self.world), "the log directory moves did not finish")
-        if clients.limiter is not None:
-            self._finish(clients.limiter.check(), liveness_ms, "the quotas could not be read")
+        if clients.quota_admin is not None:
+            self._finish(clients.quota_admin.check(), liveness_ms, "the quotas could not be read")
         return [Violation(text, invariant="batches") for text in violations_of(clients.recording.sent, reader.logs)]
 
     def _check_history(self) -> list[Violation]:

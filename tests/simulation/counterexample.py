@@ -50,7 +50,7 @@ WIDTH = 120
 BREAKS = "# Breaks: "
 HAPPENED = "# What happened:"
 HEALS = "heals"
-TELLING = (
+RELEVANT_KINDS = (
     Category.FAULT,
     Category.MACHINE,
     Category.ELECTION,
@@ -238,18 +238,20 @@ def make(rule: Rule, seed: int, case: Case, *, explanation: str) -> Counterexamp
         invariant=shrunk.violation.invariant,
         text=shrunk.violation.text.splitlines()[0],
         script=script,
-        lines=tuple(telling_lines(rule, small, seed)),
+        lines=tuple(relevant_trace_lines(rule, small, seed)),
     )
 
 
-def telling_lines(rule: Rule, case: Case, seed: int) -> list[str]:
+def relevant_trace_lines(rule: Rule, case: Case, seed: int) -> list[str]:
     """Returns the last trace lines that show changes in the cluster and the violation."""
     lines: list[TraceLine] = []
     run_seed(seed, profile=case.profile, plan=case.plan, broken_rules=(rule,), watch=lambda world: EventLog(world, lines.append))
     first_fault = next((index for index, line in enumerate(lines) if line.what is Category.FAULT), 0)
     end_us = next((line.at_us + AFTERMATH_US for line in lines if line.what is Category.FAULT and line.text == HEALS), lines[-1].at_us)
-    telling = [line for line in lines[first_fault:] if line.what in TELLING and (line.at_us <= end_us or line.what is Category.VIOLATION)]
-    return [str(line).splitlines()[0][: WIDTH + 20] for line in telling[-MAX_LINES:]]
+    relevant = [
+        line for line in lines[first_fault:] if line.what in RELEVANT_KINDS and (line.at_us <= end_us or line.what is Category.VIOLATION)
+    ]
+    return [str(line).splitlines()[0][: WIDTH + 20] for line in relevant[-MAX_LINES:]]
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -275,14 +277,14 @@ def find(rule: Rule, seeds: int, *, rewrite: bool = False) -> str | None:
     for seed, case, failure in search(rule, range(seeds)):
         if failure_with(case, seed) is not None:
             continue
-        told = f"seed {seed}: {failure.invariant}: {failure.text.splitlines()[0][:100]}"
+        summary = f"seed {seed}: {failure.invariant}: {failure.text.splitlines()[0][:100]}"
         if not rewrite:
-            return told
+            return summary
         before = read(rule).explanation if path_of(rule).exists() else RULE_TEXTS[rule].hazard
         example = make(rule, seed, case, explanation=before)
         if example is not None:
             path_of(rule).write_text(str(example), encoding="utf-8")
-            return f"{told}; stored with {len(example.script.plan.faults)} faults"
+            return f"{summary}; stored with {len(example.script.plan.faults)} faults"
     return None
 
 

@@ -63,7 +63,7 @@ from raftkafka.storage.record_batch import patch_offset_and_epoch, read_header
 DAMAGE_AT_BATCH = 25
 """The number of the batch in each partition that triggers the bug. It is late enough for the log to have records to damage."""
 
-Slot = tuple[str, int]
+TopicAndPartition = tuple[str, int]
 
 
 class Damage(enum.Enum):
@@ -71,19 +71,19 @@ class Damage(enum.Enum):
 
     NOTHING = "nothing"
     LOSE = "a batch is acknowledged and not appended"
-    DOUBLE = "a batch is appended twice"
+    DUPLICATE = "a batch is appended twice"
     REORDER = "two batches are appended the other way round"
     ROLL_BACK = "the log loses its last batches"
     WRONG_OFFSET = "a batch is acknowledged at another offset than it has"
     FLIP_A_BIT = "a record is changed"
-    REFUSE_APPENDED = "a batch is appended, and its producer is told that another leads"
+    REJECT_APPENDED = "a batch is appended, and its producer is told that another leads"
     TIME_OUT = "a batch is appended, and its producer is told that it took too long, which is no wrong"
     REPORT_GAP = "a batch is appended and rejected, and the next one is rejected as out of order"
     FORGET_COMMITS = "the group's commits are answered and forgotten"
 
 
 ERRORS_AFTER_APPEND = {
-    Damage.REFUSE_APPENDED: ErrorCode.NOT_LEADER_OR_FOLLOWER,
+    Damage.REJECT_APPENDED: ErrorCode.NOT_LEADER_OR_FOLLOWER,
     Damage.TIME_OUT: ErrorCode.REQUEST_TIMED_OUT,
     Damage.REPORT_GAP: ErrorCode.NOT_LEADER_OR_FOLLOWER,
 }
@@ -97,10 +97,10 @@ class FakeBroker:
         self.stopped = False
         self.damage = damage
         self.partition_counts: dict[str, int] = {}
-        self.logs: dict[Slot, list[bytearray]] = {}
-        self.appended: dict[Slot, int] = {}
-        self.held: dict[Slot, bytes] = {}
-        self.committed: dict[Slot, int] = {}
+        self.logs: dict[TopicAndPartition, list[bytearray]] = {}
+        self.appended: dict[TopicAndPartition, int] = {}
+        self.held: dict[TopicAndPartition, bytes] = {}
+        self.committed: dict[TopicAndPartition, int] = {}
         self.generation = 0
         self.producer_ids = 0
         self.effects: list[NodeEffect] = []
@@ -138,12 +138,12 @@ class FakeBroker:
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
         header, offset = read_request_header(frame)
         request = read_request_body(header, frame, offset)
-        conn.out.append(encode_response(header, self.answer(header, request)))
+        conn.out.append(encode_response(header, self.respond(header, request)))
         self.effects.append(Flush(conn))
 
     # Request handlers
 
-    def answer(self, header: RequestHeader, request: Any) -> Any:
+    def respond(self, header: RequestHeader, request: Any) -> Any:
         match request:
             case MetadataRequest():
                 return self.metadata(request)
@@ -159,9 +159,9 @@ class FakeBroker:
             case ListOffsetsRequest():
                 return self.list_offsets(request)
             case OffsetForLeaderEpochRequest():
-                slot = (request.topics[0].topic, request.topics[0].partitions[0].partition)
-                end = EpochEndOffset(partition=slot[1], leader_epoch=0, end_offset=self.end_offset(slot))
-                return OffsetForLeaderEpochResponse(topics=[OffsetForLeaderTopicResult(topic=slot[0], partitions=[end])])
+                topic_partition = (request.topics[0].topic, request.topics[0].partitions[0].partition)
+                end = EpochEndOffset(partition=topic_partition[1], leader_epoch=0, end_offset=self.end_offset(topic_partition))
+                return OffsetForLeaderEpochResponse(topics=[OffsetForLeaderTopicResult(topic=topic_partition[0], partitions=[end])])
             case FindCoordinatorRequest():
                 return FindCoordinatorResponse(
                     coordinators=[Coordinator(key=key, node_id=1, host="n1", port=CLIENT_PORT) for key in request.coordinator_keys]
@@ -206,11 +206,11 @@ class FakeBroker:
     def produce(self, request: ProduceRequest) -> ProduceResponse:
         topic = request.topic_data[0]
         data = topic.partition_data[0]
-        slot = (self.name_of(topic), data.index)
-        base_offset = self.take(slot, bytes(data.records or b""))
-        is_damaged = self.appended[slot] == DAMAGE_AT_BATCH
+        topic_partition = (self.name_of(topic), data.index)
+        base_offset = self.take(topic_partition, bytes(data.records or b""))
+        is_damaged = self.appended[topic_partition] == DAMAGE_AT_BATCH
         code = ERRORS_AFTER_APPEND.get(self.damage, ErrorCode.NONE) if is_damaged else ErrorCode.NONE
-        if self.damage is Damage.REPORT_GAP and self.appended[slot] == DAMAGE_AT_BATCH + 1:
+        if self.damage is Damage.REPORT_GAP and self.appended[topic_partition] == DAMAGE_AT_BATCH + 1:
             code = ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
         result = PartitionProduceResponse(index=data.index, error_code=code, base_offset=base_offset)
         return ProduceResponse(responses=[TopicProduceResponse(name=topic.name, topic_id=topic.topic_id, partition_responses=[result])])
@@ -220,9 +220,9 @@ class FakeBroker:
         for topic in request.topics:
             parts = []
             for wanted in topic.partitions:
-                slot = (self.name_of(topic), wanted.partition)
-                is_gone = wanted.fetch_offset > self.end_offset(slot)
-                records = self.read(slot, wanted.fetch_offset)
+                topic_partition = (self.name_of(topic), wanted.partition)
+                is_gone = wanted.fetch_offset > self.end_offset(topic_partition)
+                records = self.read(topic_partition, wanted.fetch_offset)
                 code = ErrorCode.OFFSET_OUT_OF_RANGE if is_gone else ErrorCode.NONE
                 parts.append(PartitionData(partition_index=wanted.partition, error_code=code, high_watermark=0, records=records))
             responses.append(FetchableTopicResponse(topic=topic.topic, topic_id=topic.topic_id, partitions=parts))
@@ -273,53 +273,53 @@ class FakeBroker:
 
     # The log
 
-    def end_offset(self, slot: Slot) -> int:
-        log = self.logs.get(slot)
+    def end_offset(self, topic_partition: TopicAndPartition) -> int:
+        log = self.logs.get(topic_partition)
         return read_header(log[-1]).next_offset if log else 0
 
-    def read(self, slot: Slot, offset: int) -> bytes:
+    def read(self, topic_partition: TopicAndPartition, offset: int) -> bytes:
         """Returns all batches from the one that contains `offset`. It searches from the end of the log, where most fetches read."""
-        log = self.logs.get(slot, [])
+        log = self.logs.get(topic_partition, [])
         first = len(log)
         while first and read_header(log[first - 1]).next_offset > offset:
             first -= 1
         return b"".join(log[first:])
 
-    def append(self, slot: Slot, data: bytes) -> int:
+    def append(self, topic_partition: TopicAndPartition, data: bytes) -> int:
         batch = bytearray(data)
-        base_offset = self.end_offset(slot)
+        base_offset = self.end_offset(topic_partition)
         patch_offset_and_epoch(batch, 0, base_offset=base_offset, leader_epoch=0)
-        self.logs.setdefault(slot, []).append(batch)
+        self.logs.setdefault(topic_partition, []).append(batch)
         return base_offset
 
-    def take(self, slot: Slot, data: bytes) -> int:
+    def take(self, topic_partition: TopicAndPartition, data: bytes) -> int:
         """Appends a batch or triggers the bug, and returns the base offset for the response."""
-        number = self.appended[slot] = self.appended.get(slot, 0) + 1
-        if number == DAMAGE_AT_BATCH + 1 and slot in self.held:
-            base_offset = self.append(slot, data)
-            self.append(slot, self.held.pop(slot))
+        number = self.appended[topic_partition] = self.appended.get(topic_partition, 0) + 1
+        if number == DAMAGE_AT_BATCH + 1 and topic_partition in self.held:
+            base_offset = self.append(topic_partition, data)
+            self.append(topic_partition, self.held.pop(topic_partition))
             return base_offset
         if number != DAMAGE_AT_BATCH:
-            return self.append(slot, data)
+            return self.append(topic_partition, data)
         match self.damage:
             case Damage.LOSE:
-                return self.end_offset(slot)
-            case Damage.DOUBLE:
-                self.append(slot, data)
+                return self.end_offset(topic_partition)
+            case Damage.DUPLICATE:
+                self.append(topic_partition, data)
             case Damage.REORDER:
-                self.held[slot] = data
+                self.held[topic_partition] = data
                 return -1
             case Damage.ROLL_BACK:
-                del self.logs[slot][-5:]
+                del self.logs[topic_partition][-5:]
             case Damage.WRONG_OFFSET:
-                return self.append(slot, data) + 1
+                return self.append(topic_partition, data) + 1
             case Damage.FLIP_A_BIT:
                 damaged = bytearray(data)
                 damaged[-2] ^= 1
-                return self.append(slot, damaged)
-            case Damage.NOTHING | Damage.FORGET_COMMITS | Damage.REFUSE_APPENDED | Damage.TIME_OUT:
+                return self.append(topic_partition, damaged)
+            case Damage.NOTHING | Damage.FORGET_COMMITS | Damage.REJECT_APPENDED | Damage.TIME_OUT:
                 pass
-        return self.append(slot, data)
+        return self.append(topic_partition, data)
 
 
 def topic_id(name: str) -> bytes:

@@ -18,12 +18,12 @@ import attrs
 
 from raftkafka.base.rules import Rule, rule_named
 from raftkafka.simulation.shrink import Failure
-from tests.simulation.counterexample import Counterexample, failure_with, failure_without, path_of, read, telling_lines
+from tests.simulation.counterexample import Counterexample, failure_with, failure_without, path_of, read, relevant_trace_lines
 
 
 def holds(example: Counterexample) -> bool:
     """Returns whether the example violates its invariant with the rule disabled, and passes with it enabled."""
-    return _breaks_alike(example, example.seed) is not None
+    return _reproduce(example, example.seed) is not None
 
 
 def renewed(example: Counterexample, *, seeds: int, seconds: float) -> Counterexample | None:
@@ -32,15 +32,15 @@ def renewed(example: Counterexample, *, seeds: int, seconds: float) -> Counterex
     for seed in range(seeds):
         if time.process_time() - began_s > seconds:
             break
-        failure = _breaks_alike(example, seed)
+        failure = _reproduce(example, seed)
         if failure is not None:
             script = attrs.evolve(example.script, seed=seed)
-            lines = tuple(telling_lines(example.rule, example.case, seed))
+            lines = tuple(relevant_trace_lines(example.rule, example.case, seed))
             return attrs.evolve(example, text=failure.text.splitlines()[0], script=script, lines=lines)
     return None
 
 
-def _breaks_alike(example: Counterexample, seed: int) -> Failure | None:
+def _reproduce(example: Counterexample, seed: int) -> Failure | None:
     try:
         failure = failure_without(example.rule, example.case, seed)
     except Exception:  # a checker cannot handle the resulting state

@@ -11,23 +11,23 @@ from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.share.state_records import ShareState
 from raftkafka.simulation.invariants import shares
 from raftkafka.simulation.network import Side
-from raftkafka.simulation.workload.share_book import GivenRecords
+from raftkafka.simulation.workload.share_deliveries import AcquiredRecords
 
-SLOT = ("jobs", 0)
+PARTITION = ("jobs", 0)
 KEY = ShareKey("workers", PartitionKey(TopicId(bytes(16)), 0))
 
 
-def given(**changes: object) -> GivenRecords:
+def given(**changes: object) -> AcquiredRecords:
     here, there = (Side(machine="c1", peer_machine="n1", number=1, arrival="") for _ in range(2))
     here._peer, there._peer = there, here
-    held = GivenRecords(
+    held = AcquiredRecords(
         who="c1",
-        slot=SLOT,
+        topic_partition=PARTITION,
         records=[(5, 50)],
         delivery_count=1,
         node_id=1,
         leadership=3,
-        asked_us=1_000,
+        requested_us=1_000,
         locked_until_us=30_000,
         side=here,
     )
@@ -42,8 +42,8 @@ SHARE_CASES: dict[str, tuple[Callable[[], object], Callable[[], object]]] = {
         lambda: shares.one_holder_of_a_record(5, given(), given(who="c2"), 3, 20_000),
     ),
     "S2": (
-        lambda: shares.no_redelivery_after_ack(5, 1_000, given(asked_us=1_000)),
-        lambda: shares.no_redelivery_after_ack(5, 999, given(asked_us=1_000)),
+        lambda: shares.no_redelivery_after_ack(5, 1_000, given(requested_us=1_000)),
+        lambda: shares.no_redelivery_after_ack(5, 999, given(requested_us=1_000)),
     ),
     "S3": (lambda: shares.everything_is_read([]), lambda: shares.everything_is_read(["jobs-0 from offset 1"])),
     "S4": (

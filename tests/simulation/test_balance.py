@@ -17,7 +17,7 @@ from raftkafka.simulation.workload.skew import Skew
 from raftkafka.simulation.world import Violation
 
 
-def calm(**changed: object) -> Profile:
+def fault_free_profile(**changed: object) -> Profile:
     profile = load_profile("balance")
     faults = attrs.evolve(profile.faults, kinds=())
     workload = attrs.evolve(profile.workload, consumers=0, group_members=0, topics=1)
@@ -32,7 +32,7 @@ def a_run(profile: Profile) -> Run:
 
 @pytest.mark.slow
 def test_load_moves_leaders_and_balancing_converges() -> None:
-    run = a_run(calm())
+    run = a_run(fault_free_profile())
     result = run.run()
     assert result.violations == ()
     assert run._invariants.balance.moves > 0
@@ -41,7 +41,7 @@ def test_load_moves_leaders_and_balancing_converges() -> None:
 @pytest.mark.slow
 def test_balancing_that_never_converges_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(BalanceChecker, "idle_ms", lambda self, since_us: 0)
-    result = run_seed(2, profile=calm(liveness_ms=3_000))
+    result = run_seed(2, profile=fault_free_profile(liveness_ms=3_000))
     assert [violation.invariant for violation in result.violations] == ["B5 balance-converges"]
 
 
@@ -51,7 +51,7 @@ def moved(name: str, why: str = "broker 1 has a load of 0.5 MB/s, 92 % above the
 
 @pytest.fixture
 def started_run() -> Iterator[Run]:
-    run = a_run(calm())
+    run = a_run(fault_free_profile())
     run._start()
     yield run
     run.world.heap.abandon()
@@ -74,13 +74,13 @@ def test_too_many_moves_in_one_round_are_detected(started_run: Run) -> None:
 
 def test_hot_partition_changes_until_the_skew_is_held() -> None:
     heap = EventHeap()
-    slots = [("records", number) for number in range(6)]
-    skew = Skew(heap=heap, slots=slots, exponent=2.0, shift_ms=1_000, chance=random.Random)
+    topic_partitions = [("records", number) for number in range(6)]
+    skew = Skew(heap=heap, topic_partitions=topic_partitions, exponent=2.0, shift_ms=1_000, make_rng=random.Random)
     rng = random.Random(1)
 
     def hottest() -> tuple[str, int]:
         drawn = [skew.choose(rng) for _ in range(300)]
-        top = max(slots, key=drawn.count)
+        top = max(topic_partitions, key=drawn.count)
         assert drawn.count(top) > 150
         return top
 

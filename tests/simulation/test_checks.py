@@ -7,17 +7,17 @@ import pytest
 from raftkafka.simulation.checks import violations_of
 from raftkafka.simulation.workload.recording import SentBatch
 
-SLOT = ("t", 0)
+PARTITION = ("t", 0)
 SENT = [
-    SentBatch(slot=SLOT, values=range(2), stream=1, keeps_order=True),
-    SentBatch(slot=SLOT, values=range(2, 3), stream=2, keeps_order=True),
-    SentBatch(slot=SLOT, values=range(3, 6), stream=1, keeps_order=True),
-    SentBatch(slot=("t", 1), values=range(6, 7), stream=1, keeps_order=True),
+    SentBatch(topic_partition=PARTITION, values=range(2), stream=1, keeps_order=True),
+    SentBatch(topic_partition=PARTITION, values=range(2, 3), stream=2, keeps_order=True),
+    SentBatch(topic_partition=PARTITION, values=range(3, 6), stream=1, keeps_order=True),
+    SentBatch(topic_partition=("t", 1), values=range(6, 7), stream=1, keeps_order=True),
 ]
 
 
 def violations(values: list[int]) -> list[str]:
-    return violations_of(SENT, {SLOT: list(enumerate(values))})
+    return violations_of(SENT, {PARTITION: list(enumerate(values))})
 
 
 @pytest.mark.parametrize("values", [[0, 1, 2, 3, 4, 5], [2, 0, 1], [3, 4, 5], []])
@@ -36,11 +36,11 @@ def test_complete_batches_in_producer_order_pass(values: list[int]) -> None:
         ([6], "which no producer sent to this partition"),
     ],
 )
-def test_violation_describes_the_damage(values: list[int], complaint: str) -> None:
+def test_violation_describes_the_damage(values: list[int], message: str) -> None:
     found = violations(values)
-    assert any(complaint in each for each in found), found
+    assert any(message in each for each in found), found
 
 
 def test_batches_of_non_idempotent_producer_may_be_reordered() -> None:
-    sent = [SentBatch(slot=SLOT, values=range(each, each + 1), stream=1, keeps_order=False) for each in range(2)]
-    assert violations_of(sent, {SLOT: [(0, 1), (1, 0)]}) == []
+    sent = [SentBatch(topic_partition=PARTITION, values=range(each, each + 1), stream=1, keeps_order=False) for each in range(2)]
+    assert violations_of(sent, {PARTITION: [(0, 1), (1, 0)]}) == []

@@ -38,7 +38,7 @@ def call(*arguments: str) -> Result:
     return CliRunner().invoke(commands, arguments)
 
 
-def made_up(seed: int, *, profile: Profile | None = None, plan: FaultPlan | None = None, **_: Any) -> simulation.Result:
+def fake_run(seed: int, *, profile: Profile | None = None, plan: FaultPlan | None = None, **_: Any) -> simulation.Result:
     """Returns a fake result, which fails for `BAD_SEEDS` if the plan contains a kill. The lowest failing seed is slow."""
     if seed == min(BAD_SEEDS):
         time.sleep(0.3)
@@ -61,9 +61,9 @@ def short_plan() -> str:
 
 
 @pytest.fixture
-def _made_up_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+def _fake_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (sim_jobs, simulate):
-        monkeypatch.setattr(module, "run_seed", made_up)
+        monkeypatch.setattr(module, "run_seed", fake_run)
 
 
 # Invalid input
@@ -100,12 +100,12 @@ def test_unknown_profile_is_rejected(command: str) -> None:
         ("seed 1\n\n100 ms +20 kil n1\n", "kil"),
     ],
 )
-def test_invalid_plan_is_rejected(tmp_path: Path, text: str, told: str) -> None:
+def test_invalid_plan_is_rejected(tmp_path: Path, text: str, expected: str) -> None:
     path = tmp_path / "a.plan"
     path.write_text(text, encoding="utf-8")
     result = call("sim", "--plan", str(path))
     assert result.exit_code == 2
-    assert told in result.output
+    assert expected in result.output
 
 
 def test_missing_plan_file_is_rejected() -> None:

@@ -22,7 +22,7 @@ from raftkafka.storage.cleaned_transactions import CleanedTransactions
 from raftkafka.storage.record_batch import ControlType, Record, decode_records
 from tests.storage.test_cleaner_transactions import PRODUCER, with_open_transaction
 
-SLOT = ("table", 0)
+PARTITION = ("table", 0)
 SEEDS = range(1, 5)
 
 
@@ -33,7 +33,7 @@ def table() -> Table:
 
 
 def written(table: Table, key: str, *, at: int, outcome: OpType = OpType.OK, deletes: bool = False) -> TableWrite:
-    write = table.begin(SLOT, key, deletes=deletes, now_us=at)
+    write = table.begin(PARTITION, key, deletes=deletes, now_us=at)
     write.outcome, write.ended_us, write.offset = outcome, at + 1, at
     return write
 
@@ -45,55 +45,55 @@ def record_of(table: Table, write: TableWrite, offset: int) -> Record:
 
 def test_the_last_acknowledged_value_must_be_found(table: Table) -> None:
     old, new = written(table, "a", at=1), written(table, "a", at=3)
-    table.judge(SLOT, {"a": new.number}, since_us=10, now_us=11, who="c1")
+    table.check(PARTITION, {"a": new.number}, since_us=10, now_us=11, who="c1")
     for found in ({"a": old.number}, {}):
         with pytest.raises(Violation, match="key a is"):
-            table.judge(SLOT, found, since_us=10, now_us=11, who="c1")
+            table.check(PARTITION, found, since_us=10, now_us=11, who="c1")
 
 
 def test_write_with_unknown_outcome_may_or_may_not_be_visible(table: Table) -> None:
     sure, unsure = written(table, "a", at=1), written(table, "a", at=3, outcome=OpType.INFO)
     for found in (sure, unsure):
-        table.judge(SLOT, {"a": found.number}, since_us=10, now_us=11, who="c1")
+        table.check(PARTITION, {"a": found.number}, since_us=10, now_us=11, who="c1")
 
 
 def test_deleted_key_is_absent_or_has_its_tombstone(table: Table) -> None:
     value, deletion = written(table, "a", at=1), written(table, "a", at=3, deletes=True)
-    table.judge(SLOT, {}, since_us=10, now_us=11, who="c1")
-    table.judge(SLOT, {"a": deletion.number}, since_us=10, now_us=11, who="c1")
+    table.check(PARTITION, {}, since_us=10, now_us=11, who="c1")
+    table.check(PARTITION, {"a": deletion.number}, since_us=10, now_us=11, who="c1")
     with pytest.raises(Violation, match="should be deletion"):
-        table.judge(SLOT, {"a": value.number}, since_us=10, now_us=11, who="c1")
+        table.check(PARTITION, {"a": value.number}, since_us=10, now_us=11, who="c1")
 
 
 def test_key_written_during_the_read_is_not_checked(table: Table) -> None:
     written(table, "a", at=1)
-    table.begin(SLOT, "a", deletes=False, now_us=20)
-    table.judge(SLOT, {}, since_us=10, now_us=30, who="c1")
+    table.begin(PARTITION, "a", deletes=False, now_us=20)
+    table.check(PARTITION, {}, since_us=10, now_us=30, who="c1")
 
 
 def test_an_offset_keeps_its_record(table: Table) -> None:
     first, second = written(table, "a", at=1), written(table, "a", at=3)
-    assert table.seen(SLOT, record_of(table, first, 1), "c1") == first.number
+    assert table.seen(PARTITION, record_of(table, first, 1), "c1") == first.number
     for moved in (record_of(table, first, 2), record_of(table, second, 1)):
         with pytest.raises(Violation, match="offset"):
-            table.seen(SLOT, moved, "c1")
+            table.seen(PARTITION, moved, "c1")
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_tables_survive_faults_while_they_are_compacted(seed: int) -> None:
-    told: Counter[str] = Counter()
+    totals: Counter[str] = Counter()
 
     def count(line: str) -> None:
         counts = re.search(r"log-cleaned .*records_before=(\d+) records_after=(\d+)", line)
         if counts:
-            told["removed"] += int(counts[1]) - int(counts[2])
-        told["read"] += " read table-" in line
+            totals["removed"] += int(counts[1]) - int(counts[2])
+        totals["read"] += " read table-" in line
 
     result = run_seed(seed, profile=load_profile("compaction"), sink=count)
     assert result.violations == ()
-    assert told["removed"] > 100
-    assert told["read"] > 10
+    assert totals["removed"] > 100
+    assert totals["read"] > 10
 
 
 @pytest.mark.parametrize(("end", "value"), [(ControlType.COMMIT, b"new"), (ControlType.ABORT, b"committed")])
@@ -110,12 +110,12 @@ def test_a_restored_changelog_has_the_last_committed_value_or_a_later_one_of_unk
     ledger = Ledger()
     for number, outcome in enumerate((Outcome.COMMITTED, Outcome.COMMITTED, Outcome.ABORTED, Outcome.UNKNOWN), 1):
         transaction = ledger.begin("w")
-        transaction.values[SLOT], transaction.outcome = [number], outcome
+        transaction.values[PARTITION], transaction.outcome = [number], outcome
     for value in (b"2", b"4"):
-        check_table(SLOT, {b"w/0": value}, {"w": ledger}, 1)
+        check_table(PARTITION, {b"w/0": value}, {"w": ledger}, 1)
     for wrong in (b"1", b"3", None):
         with pytest.raises(Violation, match="a consumer reads"):
-            check_table(SLOT, {b"w/0": wrong}, {"w": ledger}, 1)
+            check_table(PARTITION, {b"w/0": wrong}, {"w": ledger}, 1)
 
 
 @pytest.mark.slow

@@ -11,7 +11,7 @@ from raftkafka.simulation.run import run_seed
 from raftkafka.storage.partition_log import PartitionLog
 
 
-def calm(*, delete_interval_ms: int = 60, **properties: str) -> Profile:
+def fault_free_profile(*, delete_interval_ms: int = 60, **properties: str) -> Profile:
     profile = load_profile("retention")
     faults = attrs.evolve(profile.faults, kinds=())
     workload = attrs.evolve(profile.workload, delete_interval_ms=delete_interval_ms, topics=1, partitions=2, group_members=0)
@@ -22,7 +22,7 @@ def calm(*, delete_interval_ms: int = 60, **properties: str) -> Profile:
 @pytest.mark.slow
 def test_records_are_deleted_under_load() -> None:
     lines: list[str] = []
-    result = run_seed(1, profile=calm(), sink=lines.append)
+    result = run_seed(1, profile=fault_free_profile(), sink=lines.append)
     assert result.violations == ()
     deleted = [line for line in lines if " delete " in line and " ok" in line]
     assert len(deleted) > 5
@@ -33,7 +33,7 @@ def test_retention_deletes_old_segments_under_load() -> None:
     lines: list[str] = []
     properties = {"log_roll_ms": "100", "log_retention_ms": "400", "log_retention_check_interval_ms": "50"}
     properties["replica_high_watermark_checkpoint_interval_ms"] = "100"
-    result = run_seed(1, profile=calm(delete_interval_ms=5_000, **properties), sink=lines.append)
+    result = run_seed(1, profile=fault_free_profile(delete_interval_ms=5_000, **properties), sink=lines.append)
     assert result.violations == ()
     assert any("by retention" in line for line in lines)
 
@@ -45,11 +45,11 @@ def test_deleting_more_than_requested_is_detected(monkeypatch: pytest.MonkeyPatc
         return advance(log, min(offset + 1, log.log_end_offset))
 
     monkeypatch.setattr(PartitionLog, "advance_log_start", too_far)
-    result = run_seed(1, profile=calm())
+    result = run_seed(1, profile=fault_free_profile())
     assert any(violation.invariant.startswith("D18 ") or "D17" in violation.invariant for violation in result.violations)
 
 
 def test_response_before_followers_have_deleted_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Leader, "low_watermark", lambda leader: leader.partition.log.log_start_offset)
-    result = run_seed(1, profile=calm())
+    result = run_seed(1, profile=fault_free_profile())
     assert [violation.invariant for violation in result.violations] == ["D18a deleted-in-every-electable-log"]

@@ -44,8 +44,8 @@ def test_waiting_task_is_not_garbage_collected() -> None:
 
 
 def test_abandon_closes_waiting_tasks_without_unraisable_exceptions(monkeypatch: pytest.MonkeyPatch) -> None:
-    complaints: list[str] = []
-    monkeypatch.setattr(sys, "unraisablehook", lambda each: complaints.append(repr(each.exc_value)))
+    messages: list[str] = []
+    monkeypatch.setattr(sys, "unraisablehook", lambda each: messages.append(repr(each.exc_value)))
     closed: list[str] = []
     heap = EventHeap()
 
@@ -64,4 +64,4 @@ def test_abandon_closes_waiting_tasks_without_unraisable_exceptions(monkeypatch:
     heap.abandon()
     assert closed == ["a task"]
     gc.collect()
-    assert complaints == []
+    assert messages == []

@@ -21,9 +21,9 @@ from raftkafka.simulation.run import Run
 from raftkafka.simulation.settings_paths import with_settings
 from raftkafka.simulation.workload import dead_clients
 from raftkafka.simulation.world import Violation, World, WorldSettings
-from tests.simulation.doctored import N1, broker
 from tests.simulation.fake_broker import Damage, FakeBroker
 from tests.simulation.fake_nodes import PingNode
+from tests.simulation.state_builders import N1, broker
 from tests.simulation.test_workload import WORKLOAD
 
 

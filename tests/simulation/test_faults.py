@@ -51,10 +51,10 @@ def test_every_fault_kind_has_traits_and_an_injector() -> None:
         ("10 ms +0 set all raftkafka.broken.rules=vote-twice-per-epoch", "Did you mean vote-once-per-epoch?"),
     ],
 )
-def test_invalid_plan_is_rejected_with_a_reason(text: str, complaint: str) -> None:
-    with pytest.raises(UnknownFault, match=r".*") as refused:
+def test_invalid_plan_is_rejected_with_a_reason(text: str, message: str) -> None:
+    with pytest.raises(UnknownFault, match=r".*") as raised:
         FaultPlan.parse(text)
-    assert complaint in str(refused.value)
+    assert message in str(raised.value)
 
 
 def test_small_clusters_get_no_faults_that_need_more_nodes() -> None:

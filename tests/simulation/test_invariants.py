@@ -34,13 +34,15 @@ from raftkafka.simulation.invariants import (
 from raftkafka.simulation.invariants.memory import ClusterMemory, ProcessMemory, RaftMemory
 from raftkafka.simulation.invariants.mirror import Producer
 from raftkafka.simulation.invariants.producers import LastWrite
-from raftkafka.simulation.workload.meant_transactions import MeantTransaction
+from raftkafka.simulation.workload.intended_transactions import IntendedTransaction
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.record_batch import BatchHeader, Record, build_batch, read_header
 from raftkafka.transaction.records import transaction_record
 from raftkafka.transaction.state import TransactionStates
 from raftkafka.transaction.values import Transaction, TransactionStatus
-from tests.simulation.doctored import (
+from tests.simulation.failure_detection_cases import FAILURE_DETECTION_CASES
+from tests.simulation.share_cases import SHARE_CASES
+from tests.simulation.state_builders import (
     D1,
     D2,
     D3,
@@ -64,8 +66,6 @@ from tests.simulation.doctored import (
     unattached,
     voter,
 )
-from tests.simulation.failure_detection_cases import FAILURE_DETECTION_CASES
-from tests.simulation.share_cases import SHARE_CASES
 
 Call = Callable[[], Any]
 BROKERS = {node_id: broker(node_id) for node_id in (N1, N2, N3)}
@@ -100,8 +100,8 @@ def transaction(*partitions: TopicPartition) -> Transaction:
     return Transaction(producer_id=7, producer_epoch=2, timeout_ms=1_000, update_ms=0, status=status, partitions=dict.fromkeys(partitions))
 
 
-def meant(**known: bool) -> MeantTransaction:
-    return attrs.evolve(MeantTransaction(7, 2), **known)
+def intended(**known: bool) -> IntendedTransaction:
+    return attrs.evolve(IntendedTransaction(7, 2), **known)
 
 
 def producer_batch(*, epoch: int, sequence: int = -1) -> BatchHeader:
@@ -425,8 +425,8 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: transactions.decided_before_markers(NAME, 3, COMMIT, ABORT),
     ),
     "T4a": (
-        lambda: transactions.acknowledged_commit_is_decided(meant(is_committed=True)),
-        lambda: transactions.acknowledged_commit_is_decided(meant(is_commit_asked=True)),
+        lambda: transactions.acknowledged_commit_is_decided(intended(is_committed=True)),
+        lambda: transactions.acknowledged_commit_is_decided(intended(is_commit_requested=True)),
     ),
     "T5": (
         lambda: producers.coordinator_epoch_monotonic(NAME, WRITTEN, producer_batch(epoch=2), 7),
@@ -442,16 +442,16 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: transactions.known_to_its_coordinator(PLACE, producer_batch(epoch=2), transaction()),
     ),
     "T7": (
-        lambda: transactions.commit_was_requested("writer", meant(is_commit_asked=True)),
-        lambda: transactions.commit_was_requested("writer", meant()),
+        lambda: transactions.commit_was_requested("writer", intended(is_commit_requested=True)),
+        lambda: transactions.commit_was_requested("writer", intended()),
     ),
     "T8a": (
         lambda: transactions.held_at_open_transactions(NAME, 4, 5),
         lambda: transactions.held_at_open_transactions(NAME, 5, 5),
     ),
     "T9a": (
-        lambda: transactions.offsets_count_with_their_transaction(NAME, 7, [meant(), meant(is_committed=True)]),
-        lambda: transactions.offsets_count_with_their_transaction(NAME, 7, [meant()]),
+        lambda: transactions.offsets_count_with_their_transaction(NAME, 7, [intended(), intended(is_committed=True)]),
+        lambda: transactions.offsets_count_with_their_transaction(NAME, 7, [intended()]),
     ),
     "T10": (
         lambda: coordinators.load_before_serving(NAME, 1, 5, 5),
@@ -484,8 +484,8 @@ CASES: dict[str, tuple[Call, Call]] = {
 
 @pytest.mark.parametrize("invariant_id", list(INVARIANTS))
 def test_invariant_accepts_valid_state_and_rejects_invalid_state(invariant_id: str) -> None:
-    well, wrong = CASES[invariant_id]
-    well()
+    valid, wrong = CASES[invariant_id]
+    valid()
     with pytest.raises(Violation) as caught:
         wrong()
     assert caught.value.invariant == INVARIANTS[invariant_id].title

@@ -20,10 +20,10 @@ SETTINGS = WorkloadSettings(topics=1, partitions=1, producers=1, consumers=1, gr
 class SmallWorld:
     """A simulation of three nodes and a few clients, which has run until more than ten batches were acknowledged."""
 
-    def __init__(self, seed: int = 1, *, looks: bool = True) -> None:
+    def __init__(self, seed: int = 1, *, with_checkers: bool = True) -> None:
         self.world = World(seed, make_node=SimCluster(seed=seed, node_count=3).make_node, settings=WorldSettings(node_count=3))
         self.clients = Clients(self.world, SETTINGS)
-        if looks:
+        if with_checkers:
             self.invariants = Invariants(self.world)
             self.invariants.listen(self.clients)
         self.world.start()
@@ -59,10 +59,10 @@ class SmallWorld:
 def lower_the_high_watermark(small: SmallWorld) -> None:
     partition = small.partition(leads=False)
 
-    def spoil(_: object) -> None:
+    def corrupt(_: object) -> None:
         partition.high_watermark = min(partition.high_watermark, 3)
 
-    small.world.machine_checks.insert(0, spoil)
+    small.world.machine_checks.insert(0, corrupt)
 
 
 def raise_the_high_watermark(small: SmallWorld) -> None:
@@ -77,7 +77,7 @@ def forget_a_member_of_the_isr(small: SmallWorld) -> None:
     leader.maximal_isr = frozenset(leader.isr)
 
 
-def cut_the_leaders_log(small: SmallWorld) -> None:
+def truncate_the_leaders_log(small: SmallWorld) -> None:
     partition = small.partition(leads=True)
     partition.log.truncate_to(1)
     partition.high_watermark = 0
@@ -89,22 +89,22 @@ def change_a_byte_of_a_follower(small: SmallWorld) -> None:
     data = small.world.machines[name].disk.peek(partition.log.segments.active.log_path)
     size = len(data)
 
-    def spoil(_: object) -> None:
+    def corrupt(_: object) -> None:
         if len(data) > size + 70:
             data[size + 70] = 0xEE
 
-    small.world.machine_checks.insert(0, spoil)
+    small.world.machine_checks.insert(0, corrupt)
 
 
 def forget_the_producers(small: SmallWorld) -> None:
     following = [node.components.replicas.hosted[small.partition(leads=False).key] for node in map(small.node, small.world.machines)]
 
-    def spoil(_: object) -> None:
+    def corrupt(_: object) -> None:
         for partition in following:
             if partition.log.producers.entries:
                 partition.log.producers.clear()
 
-    small.world.machine_checks.insert(0, spoil)
+    small.world.machine_checks.insert(0, corrupt)
     stop_the_leader(small)
 
 
@@ -116,7 +116,7 @@ def stop_the_leader(small: SmallWorld) -> None:
             return
 
 
-def lead_where_another_leads(small: SmallWorld) -> None:
+def add_a_second_leader(small: SmallWorld) -> None:
     small.partition(leads=False).leader = small.partition(leads=True).leader
 
 
@@ -130,13 +130,13 @@ def lower_the_quorums_high_watermark(small: SmallWorld) -> None:
     state.high_watermark -= 1
 
 
-def commit_what_nobody_has(small: SmallWorld) -> None:
+def commit_an_unreplicated_entry(small: SmallWorld) -> None:
     driver = small.controller().components.raft
     driver.propose([b"\x90"], 0)
     driver.state.high_watermark = driver.state.log.end_offset
 
 
-def move_a_group(small: SmallWorld) -> None:
+def add_a_group_that_is_not_in_the_log(small: SmallWorld) -> None:
     for name in small.world.machines:
         coordinator = small.node(name).components.groups
         for index in coordinator.partitions():
@@ -156,14 +156,14 @@ def move_a_group(small: SmallWorld) -> None:
         (lower_the_high_watermark, "D7 "),
         (raise_the_high_watermark, "D17 "),
         (forget_a_member_of_the_isr, "D3 "),
-        (cut_the_leaders_log, "D7 |D1 |D4 "),
+        (truncate_the_leaders_log, "D7 |D1 |D4 "),
         (change_a_byte_of_a_follower, "D12 "),
         (forget_the_producers, "D16 "),
-        (lead_where_another_leads, "D11 "),
+        (add_a_second_leader, "D11 "),
         (go_back_an_epoch, "Q5 "),
         (lower_the_quorums_high_watermark, "Q6 |Q18 "),
-        (commit_what_nobody_has, "Q7 |Q12 "),
-        (move_a_group, "T11 "),
+        (commit_an_unreplicated_entry, "Q7 |Q12 "),
+        (add_a_group_that_is_not_in_the_log, "T11 "),
     ],
 )
 def test_corrupted_node_state_is_detected(damage: Callable[[SmallWorld], None], expected: str) -> None:
@@ -185,8 +185,8 @@ def test_unmodified_cluster_violates_nothing() -> None:
 
 def test_checkers_do_not_change_the_run() -> None:
     digests = []
-    for looks in (True, False):
-        small = SmallWorld(looks=looks)
+    for with_checkers in (True, False):
+        small = SmallWorld(with_checkers=with_checkers)
         small.world.run_for(500)
         digests.append(small.world.trace.digest())
     assert digests[0] == digests[1]

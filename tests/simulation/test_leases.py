@@ -14,7 +14,7 @@ from tests.broker.test_hot_paths import QUIET
 REAL_TIMES = {"broker.session.timeout.ms": "1000", "broker.heartbeat.interval.ms": "100", "controller.quorum.election.timeout.ms": "400"}
 
 
-def standing(seed, node_count=3):
+def idle_cluster(seed, node_count=3):
     """Returns an idle simulated cluster and the name of its active controller."""
     profile = Profile(node_count=node_count, properties=REAL_TIMES, workload=attrs.evolve(Profile().workload, **QUIET))
     run = Run(seed, profile=profile, plan=FaultPlan(), broken_rules=(), sink=None, detailed=False)
@@ -33,7 +33,7 @@ def is_fenced(image, name):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_responses_buffered_during_a_pause_do_not_renew_the_session(seed):
-    world, name = standing(seed)
+    world, name = idle_cluster(seed)
     node, machine = dict(running_nodes(world))[name], world.machines[name]
     role = node.components.raft.state.role
     due_ms = role.heartbeat_ms
@@ -52,7 +52,7 @@ def test_responses_buffered_during_a_pause_do_not_renew_the_session(seed):
 @pytest.mark.parametrize("node_count", [3, 5])
 @pytest.mark.parametrize("seed", range(4))
 def test_paused_controller_is_fenced_after_one_session_and_not_before_its_lease_expires(seed, node_count):
-    world, name = standing(seed, node_count)
+    world, name = idle_cluster(seed, node_count)
     world.machines[name].pause()
     assert world.run_until(lambda: is_fenced(newest_image(world), name), timeout_ms=1_150)
     assert not has_session(world, name)
@@ -60,7 +60,7 @@ def test_paused_controller_is_fenced_after_one_session_and_not_before_its_lease_
 
 
 def test_three_voters_keep_their_sessions_with_a_slow_controller():
-    world, name = standing(1)
+    world, name = idle_cluster(1)
     for other in world.machines.keys() - {name}:
         world.network.slow(name, other, 250_000)
         world.network.slow(other, name, 250_000)

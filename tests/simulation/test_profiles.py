@@ -42,12 +42,12 @@ def test_profiles_with_disk_loss_require_two_in_sync_replicas_for_group_offsets(
         ("format = 2\nnodes = 'many'", "it was written by a newer version of raftkafka (format 2; this one reads up to 1)"),
     ],
 )
-def test_invalid_profile_file_is_rejected(tmp_path: Path, text: str, complaint: str) -> None:
+def test_invalid_profile_file_is_rejected(tmp_path: Path, text: str, message: str) -> None:
     path = tmp_path / "mine.toml"
     path.write_text(text.replace("'", '"'))
-    with pytest.raises(ProfileError) as refused:
+    with pytest.raises(ProfileError) as raised:
         load_profile(str(path))
-    assert complaint in str(refused.value).replace('"', "'")
+    assert message in str(raised.value).replace('"', "'")
 
 
 def test_unknown_profile_gets_a_suggestion() -> None:

@@ -11,7 +11,7 @@ from raftkafka.simulation.profiles import Profile, load_profile
 from raftkafka.simulation.run import run_seed
 
 
-def calm() -> Profile:
+def fault_free_profile() -> Profile:
     profile = load_profile("reassignment")
     faults = attrs.evolve(profile.faults, kinds=())
     workload = attrs.evolve(profile.workload, reassign_interval_ms=50, topics=1, partitions=2, group_members=0, consumers=0, producers=1)
@@ -21,7 +21,7 @@ def calm() -> Profile:
 @pytest.mark.slow
 def test_replicas_move_under_load() -> None:
     lines: list[str] = []
-    result = run_seed(2, profile=calm(), sink=lines.append)
+    result = run_seed(2, profile=fault_free_profile(), sink=lines.append)
     assert result.violations == ()
     moved = [line for line in lines if "reassignment-completed" in line]
     assert len(moved) > 3
@@ -33,11 +33,11 @@ def test_replicas_move_under_load() -> None:
 def test_accepted_but_unapplied_reassignment_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     decide = controller.decide_alter_reassignments
 
-    def only_says_so(*arguments: object) -> Decision:
+    def accepts_without_applying(*arguments: object) -> Decision:
         return Decision(reply=decide(*arguments).reply)  # type: ignore[arg-type]
 
-    monkeypatch.setattr(controller, "decide_alter_reassignments", only_says_so)
-    result = run_seed(2, profile=calm())
+    monkeypatch.setattr(controller, "decide_alter_reassignments", accepts_without_applying)
+    result = run_seed(2, profile=fault_free_profile())
     assert any("and was reassigned to" in str(violation) for violation in result.violations)
 
 
@@ -46,5 +46,5 @@ def test_replica_that_is_not_removed_is_detected(monkeypatch: pytest.MonkeyPatch
     from raftkafka.replication.transitions import Transitions
 
     monkeypatch.setattr(Transitions, "_remove", lambda *arguments: None)
-    result = run_seed(2, profile=attrs.evolve(calm(), liveness_ms=1_000))
+    result = run_seed(2, profile=attrs.evolve(fault_free_profile(), liveness_ms=1_000))
     assert any("still has its replica" in str(violation) for violation in result.violations)

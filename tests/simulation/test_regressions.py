@@ -59,7 +59,7 @@ EMPTY_PARTITION = """
 1249 ms +10 kill n1
 """
 
-VOTER_CUT_AFTER_A_KILL = """
+VOTER_TRUNCATED_AFTER_A_KILL = """
 718 ms +2876 kill n1
 822 ms +10 pause n2
 971 ms +10 isolate-controller all
@@ -121,7 +121,7 @@ VOTER_CUT_AFTER_A_KILL = """
 """
 """A killed voter whose last entry had been truncated appeared to have no durable entries (Q7)."""
 
-NOBODY_ELSE_HAS_REPLICAS = """
+ALL_REPLICAS_ON_TWO_BROKERS = """
 1085 ms +10 cut-one-way n1 n3
 1747 ms +1189 stop n3
 2592 ms +300 power-off n2
@@ -183,7 +183,7 @@ STOPPED_WHILE_A_PRODUCER_WAITS = """
 """
 """A leader that was shutting down told a non-idempotent producer that its records were not stored, although another broker had them."""
 
-SNAPSHOT_NOT_YET_STABLE = """
+SNAPSHOT_NOT_YET_DURABLE = """
 82 ms +1500 slow-disk n3 200 ms
 526 ms +300 cut n1 n3
 2702 ms +1500 slow-disk n3 20 ms
@@ -282,7 +282,7 @@ elected again.
 """
 LOG_DIRS = load_profile("log-dirs")
 
-STABLE_AT_ONCE = attrs.evolve(
+FSYNC_EVERY_BATCH = attrs.evolve(
     load_profile("power"),
     choices={},
     properties={
@@ -293,7 +293,7 @@ STABLE_AT_ONCE = attrs.evolve(
     },
 )
 
-TWO_EMPTIED_UNHEARD = """
+TWO_WIPED_WHILE_THIRD_IS_ISOLATED = """
 41 ms +468 cut-one-way n2 n1
 278 ms +1 wipe n3
 857 ms +1125 cut-one-way n2 n1
@@ -338,7 +338,7 @@ POWER_LOST_BEFORE_THE_OTHERS_STOP = """
 """
 """The group coordinator loses power, and both other brokers stop before its session expires (C2)."""
 
-SLOW_TO_LEARN = """
+STALE_METADATA_ON_SLOW_DISK = """
 101 ms +300 isolate n4
 1655 ms +1538 slow-network n1 n4 50 ms
 1775 ms +10 isolate-in n2
@@ -368,7 +368,7 @@ SLOW_TO_LEARN = """
 """
 """One fsync takes seconds on a broker, which meanwhile does not know a topic that all other brokers know."""
 
-READ_BEHIND_A_CUT = """
+READ_FROM_ISOLATED_BROKER = """
 800 ms +1500 isolate-leader all 847
 882 ms +300 cut-one-way n1 n3
 1092 ms +1500 isolate-leader all 951
@@ -385,7 +385,7 @@ READ_BEHIND_A_CUT = """
 7840 ms +10 cut-one-way n3 n2
 """
 
-READ_FROM_ONE_THAT_LEAVES = """
+READ_FROM_STOPPING_BROKER = """
 314 ms +10 cut-one-way n2 n3
 732 ms +300 stop n3
 814 ms +1500 cut-one-way n3 n1
@@ -399,7 +399,7 @@ READ_FROM_ONE_THAT_LEAVES = """
 7856 ms +1500 cut-one-way n3 n2
 """
 
-RIGHT_GONE_TWICE = """
+ACL_DELETED_TWICE = """
 514 ms +300 cut n3 n2
 1067 ms +300 slow-network n3 n1 5 ms
 1092 ms +10 cut n1 n3
@@ -418,7 +418,7 @@ RIGHT_GONE_TWICE = """
 7194 ms +10 cut n2 n1
 """
 
-READ_FROM_ONE_THAT_WAS_FENCED = """
+READ_FROM_FENCED_BROKER = """
 362 ms +10 isolate-leader all 576
 1338 ms +10 slow-network n2 n1 50 ms
 1458 ms +300 slow-network n1 n3 50 ms
@@ -447,7 +447,7 @@ LEADER_WITH_ANOTHER_MAJORITY = """
 """
 
 RUNS = {
-    "a killed voter keeps what was stable below a cut": (load_profile("metadata"), 436763712, VOTER_CUT_AFTER_A_KILL),
+    "a killed voter keeps what was stable below a cut": (load_profile("metadata"), 436763712, VOTER_TRUNCATED_AFTER_A_KILL),
     "retention of recovered segments, and of topics whose configuration is not known yet": (
         load_profile("restarts"),
         148,
@@ -480,7 +480,7 @@ RUNS = {
         "1373 ms +300 flip-bit n3 718\n9702 ms +300 flip-bit n3 78\n18391 ms +10 flip-bit n1 380",
     ),
     "a damaged node that had asked to be registered as whole": (load_profile("power"), 671849246, LOSS_FOUND_BEFORE_A_CONTROLLER),
-    "a snapshot that takes the place of a log and is not stable yet": (load_profile("power"), 1316, SNAPSHOT_NOT_YET_STABLE),
+    "a snapshot that takes the place of a log and is not stable yet": (load_profile("power"), 1316, SNAPSHOT_NOT_YET_DURABLE),
     "entries that become stable under a snapshot": (load_profile("power"), 31657, ENTRIES_UNDER_A_SNAPSHOT),
     "entries that become stable under the first snapshot of a new voter": (
         load_profile("wipes"),
@@ -498,19 +498,19 @@ RUNS = {
         LAST_LEADER_EMPTIED,
     ),
     "a plain producer that waits for a leader that stops": (
-        STABLE_AT_ONCE,
+        FSYNC_EVERY_BATCH,
         4,
         STOPPED_WHILE_A_PRODUCER_WAITS,
     ),
     "the last broker with its records, which hears no controller while two empty ones return": (
         load_profile("emptied"),
         793,
-        TWO_EMPTIED_UNHEARD,
+        TWO_WIPED_WHILE_THIRD_IS_ISOLATED,
     ),
     "two brokers that stay hot whatever moves, for no other has replicas": (
         load_profile("balance-reassignment"),
         3106,
-        NOBODY_ELSE_HAS_REPLICAS,
+        ALL_REPLICAS_ON_TWO_BROKERS,
     ),
     "offsets of a group whose coordinator loses power, and then has the last replica in sync": (
         load_profile("default"),
@@ -522,18 +522,22 @@ RUNS = {
         1072,
         "25 ms +373 pause n2\n1040 ms +300 power-off n3\n1491 ms +300 pause n2",
     ),
-    "a broker that is asked before it has learned what was done last": (load_profile("wide"), 31036, SLOW_TO_LEARN),
-    "a reader whose right was taken away, at a broker that hears no controller": (load_profile("rights"), 996202823, READ_BEHIND_A_CUT),
+    "a broker that is asked before it has learned what was done last": (load_profile("wide"), 31036, STALE_METADATA_ON_SLOW_DISK),
+    "a reader whose right was taken away, at a broker that hears no controller": (
+        load_profile("rights"),
+        996202823,
+        READ_FROM_ISOLATED_BROKER,
+    ),
     "a reader whose right was taken away, at a broker that has left and still runs": (
         load_profile("rights"),
         996202902,
-        READ_FROM_ONE_THAT_LEAVES,
+        READ_FROM_STOPPING_BROKER,
     ),
-    "a right that is taken away twice, since the first answer was lost": (load_profile("rights"), 466084504, RIGHT_GONE_TWICE),
+    "a right that is taken away twice, since the first answer was lost": (load_profile("rights"), 466084504, ACL_DELETED_TWICE),
     "a reader whose right was taken away, at a broker that was fenced and does not know it yet": (
         load_profile("rights"),
         369185602,
-        READ_FROM_ONE_THAT_WAS_FENCED,
+        READ_FROM_FENCED_BROKER,
     ),
     "a controller that goes on with another majority than that of the broker it fences": (
         load_profile("rights"),

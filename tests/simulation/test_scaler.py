@@ -12,7 +12,7 @@ from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.workload.scaler import Scaler
 
 
-def calm() -> Profile:
+def fault_free_profile() -> Profile:
     profile = load_profile("elastic")
     faults = attrs.evolve(profile.faults, kinds=())
     workload = attrs.evolve(profile.workload, partitions=2, group_members=0, consumers=0, producers=1, admin_interval_ms=0)
@@ -22,11 +22,19 @@ def calm() -> Profile:
 @pytest.mark.slow
 def test_hosts_are_added_and_removed_under_load() -> None:
     lines: list[str] = []
-    result = run_seed(3, profile=calm(), sink=lines.append)
+    result = run_seed(3, profile=fault_free_profile(), sink=lines.append)
     assert result.violations == ()
     text = "\n".join(lines)
-    for told in ("scale out: n4 starts", "gets a vote", "gets its share", "is drained", "loses its vote", "is gone", "has an empty disk"):
-        assert told in text
+    for expected in (
+        "scale out: n4 starts",
+        "gets a vote",
+        "gets its share",
+        "is drained",
+        "loses its vote",
+        "is gone",
+        "has an empty disk",
+    ):
+        assert expected in text
     assert sum("voters voters=" in line for line in lines) > 4
 
 
@@ -37,5 +45,5 @@ async def _does_nothing(self: Scaler, *arguments: Any) -> None:
 @pytest.mark.slow
 def test_voter_that_is_not_removed_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Scaler, "_remove_voter", _does_nothing)
-    result = run_seed(3, profile=calm())
+    result = run_seed(3, profile=fault_free_profile())
     assert [violation.invariant for violation in result.violations] == ["E1 nothing-refers-to-a-removed-broker"]

@@ -16,7 +16,7 @@ from raftkafka.simulation.cluster_queries import controller_of, newest_image, ru
 from raftkafka.simulation.network import Route
 from raftkafka.simulation.world import CLIENT_PORT, CONTROLLER_PORT
 from tests.replication.world import batch
-from tests.simulation.test_leases import has_session, is_fenced, standing
+from tests.simulation.test_leases import has_session, idle_cluster, is_fenced
 
 pytestmark = pytest.mark.slow
 
@@ -27,7 +27,7 @@ class Cluster:
     """An idle simulated cluster with one partition, and the events that its nodes log from now on."""
 
     def __init__(self, seed=1, node_count=3):
-        self.world, self.controller = standing(seed, node_count)
+        self.world, self.controller = idle_cluster(seed, node_count)
         self.world.checks.clear()  # the checkers do not know the records that these tests produce
         self.world.machine_checks.clear()
         self.client = self.world.add_client()

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.simulation.invariants import shares
-from raftkafka.simulation.workload.share_book import NO_LEADERSHIP, ShareBook
-from tests.simulation.share_cases import SLOT, given
+from raftkafka.simulation.workload.share_deliveries import NO_LEADERSHIP, ShareDeliveries
+from tests.simulation.share_cases import PARTITION, given
 
 
 @pytest.mark.parametrize("before", [{"is_held": False}, {"locked_until_us": 20_000}, {"node_id": 2}, {"leadership": 2}])
@@ -33,19 +33,19 @@ def test_delivery_count_may_reset_if_the_broker_may_have_reloaded_its_state() ->
 
 
 def test_every_record_must_be_consumed() -> None:
-    book, log = ShareBook(), {SLOT: [(0, 7), (1, 8), (3, 9)]}
-    book.done_with(SLOT, [0, 3], 0, is_certain=True)
-    assert book.unread(log, {}) == ["jobs-0 from offset 1"]
-    book.done_with(SLOT, [1], 0, is_certain=False)
-    assert not book.unread(log, {})
+    deliveries, log = ShareDeliveries(), {PARTITION: [(0, 7), (1, 8), (3, 9)]}
+    deliveries.on_finished(PARTITION, [0, 3], 0, is_certain=True)
+    assert deliveries.unread(log, {}) == ["jobs-0 from offset 1"]
+    deliveries.on_finished(PARTITION, [1], 0, is_certain=False)
+    assert not deliveries.unread(log, {})
 
 
 def test_late_group_must_consume_from_the_lowest_acquired_offset() -> None:
-    book, log = ShareBook(reads_everything=False), {SLOT: [(0, 7), (5, 8), (6, 9)]}
-    assert not book.unread(log, {})
-    book.given(given(records=[(6, 9)]), 0)
-    book.done_with(SLOT, [6], 0, is_certain=True)
-    assert not book.unread(log, {})
-    book.given(given(records=[(5, 8)]), 0)
-    assert book.unread(log, {}) == ["jobs-0 from offset 5"]
-    assert not book.unread(log, {"jobs-0": 6}), "retention has taken it"
+    deliveries, log = ShareDeliveries(reads_everything=False), {PARTITION: [(0, 7), (5, 8), (6, 9)]}
+    assert not deliveries.unread(log, {})
+    deliveries.given(given(records=[(6, 9)]), 0)
+    deliveries.on_finished(PARTITION, [6], 0, is_certain=True)
+    assert not deliveries.unread(log, {})
+    deliveries.given(given(records=[(5, 8)]), 0)
+    assert deliveries.unread(log, {}) == ["jobs-0 from offset 5"]
+    assert not deliveries.unread(log, {"jobs-0": 6}), "retention has taken it"

@@ -39,7 +39,7 @@ def shrink_with(breaks: Breaks, plan: FaultPlan, *, max_tries: int = 5_000, widt
         findings = (Violation(f"with {len(plan.faults)} faults", invariant=invariant),) if invariant is not None else ()
         return _result(seed, profile, plan, findings)
 
-    evaluate = Wide(SequentialEvaluator(7, (), run=run), width)
+    evaluate = ParallelEvaluator(SequentialEvaluator(7, (), run=run), width)
     return shrink(7, profile or Profile(), plan, run=run, budget=Budget(max_tries=max_tries), evaluate=evaluate)
 
 
@@ -49,7 +49,7 @@ def _result(seed: int, profile: Profile, plan: FaultPlan, findings: tuple[Violat
 
 
 @attrs.frozen
-class Wide:
+class ParallelEvaluator:
     """An evaluator that pretends to run `width` cases in parallel."""
 
     inner: SequentialEvaluator

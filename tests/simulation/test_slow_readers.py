@@ -51,12 +51,12 @@ class Pair:
         self.network.add_machine("c", self.client)
         self.network.add_machine("s", self.server)
         self.network.connect("c", "s", 1, opened=self.client.take, failed=lambda refused: None)
-        self.settle()
+        self.run_until_idle()
         assert self.client.side is not None
         assert self.server.side is not None
         self.client_side, self.server_side = self.client.side, self.server.side
 
-    def settle(self) -> None:
+    def run_until_idle(self) -> None:
         while self.heap.step():
             pass
 
@@ -67,11 +67,11 @@ def test_unread_data_is_buffered_and_delivered_in_order() -> None:
     pair.network.send(pair.server_side, b"1")
     pair.network.send(pair.server_side, b"2")
     pair.network.send(pair.client_side, b"more")
-    pair.settle()
+    pair.run_until_idle()
     assert pair.client.got == []
     assert pair.server.got == [b"more"]
     pair.network.resume_reading(pair.client_side)
-    pair.settle()
+    pair.run_until_idle()
     assert pair.client.got == [b"1", b"2"]
 
 
@@ -79,12 +79,12 @@ def test_server_stops_reading_from_a_client_whose_buffer_is_full() -> None:
     pair = Pair()
     pair.network.stop_reading(pair.client_side)
     pair.network.send(pair.server_side, bytes(BUFFER_BYTES + 1))
-    pair.settle()
+    pair.run_until_idle()
     pair.network.send(pair.client_side, b"more")
-    pair.settle()
+    pair.run_until_idle()
     assert pair.server.got == []
     pair.network.resume_reading(pair.client_side)
-    pair.settle()
+    pair.run_until_idle()
     assert pair.server.got == [b"more"]
 
 
@@ -92,9 +92,9 @@ def test_peer_sees_a_close_with_unread_data() -> None:
     pair = Pair()
     pair.network.stop_reading(pair.client_side)
     pair.network.send(pair.server_side, b"1")
-    pair.settle()
+    pair.run_until_idle()
     pair.network.close(pair.client_side)
-    pair.settle()
+    pair.run_until_idle()
     assert pair.server.ended
     assert not pair.client.ended
 

@@ -27,26 +27,26 @@ def run(watch: Any = None) -> Result:
     return run_seed(SEED, profile=PROFILE, plan=PLAN, watch=watch)
 
 
-def film() -> tuple[RunRecorder, Result]:
-    films: list[RunRecorder] = []
+def record_run() -> tuple[RunRecorder, Result]:
+    recorders: list[RunRecorder] = []
 
     def watch(world: World) -> RunRecorder:
-        films.append(RunRecorder(world))
-        return films[0]
+        recorders.append(RunRecorder(world))
+        return recorders[0]
 
     result = run(watch)
-    return films[0], result
+    return recorders[0], result
 
 
 @cache
-def filmed() -> tuple[RunRecorder, Result]:
+def recorded_run() -> tuple[RunRecorder, Result]:
     """Returns one cached recording for all tests that only read it."""
-    return film()
+    return record_run()
 
 
 @cache
 def page() -> str:
-    return page_of(*filmed(), command="make sim SEED=3")
+    return page_of(*recorded_run(), command="make sim SEED=3")
 
 
 @cache
@@ -58,20 +58,20 @@ def content() -> Any:
 
 @cache
 def lines() -> tuple[TraceLine, ...]:
-    told: list[TraceLine] = []
-    run(lambda world: EventLog(world, told.append))
-    return tuple(told)
+    output: list[TraceLine] = []
+    run(lambda world: EventLog(world, output.append))
+    return tuple(output)
 
 
 @pytest.mark.slow
 def test_recording_does_not_change_the_run() -> None:
-    _, result = filmed()
+    _, result = recorded_run()
     assert result.digest == run().digest
 
 
 @pytest.mark.slow
 def test_equal_runs_give_equal_pages() -> None:
-    assert page_of(*film(), command="make sim SEED=3") == page()
+    assert page_of(*record_run(), command="make sim SEED=3") == page()
 
 
 def test_a_page_needs_no_network() -> None:
@@ -80,16 +80,16 @@ def test_a_page_needs_no_network() -> None:
 
 
 def test_a_page_holds_messages_events_faults_and_states() -> None:
-    told = content()
-    texts = told["texts"]
-    names = {texts[row[6]] for row in told["messages"]}
+    output = content()
+    texts = output["texts"]
+    names = {texts[row[6]] for row in output["messages"]}
     assert {"PreVote", "Vote", "Append", "Produce", "Fetch", "RegisterBroker"} <= names
     assert {Category.ELECTION.value, Category.LEADER.value, Category.HIGH_WATERMARK.value, Category.FAULT.value} <= {
-        texts[row[2]] for row in told["events"]
+        texts[row[2]] for row in output["events"]
     }
-    assert [row[3] for row in told["faults"]] == ["kill"]
-    assert {"quorum", "records-0"} <= {each["subject"] for each in told["replicas"]}
-    assert [state for _, state in told["machines"]["n2"]] == ["up", "down", "up"]
+    assert [row[3] for row in output["faults"]] == ["kill"]
+    assert {"quorum", "records-0"} <= {each["subject"] for each in output["replicas"]}
+    assert [state for _, state in output["machines"]["n2"]] == ["up", "down", "up"]
 
 
 def test_messages_arrive_after_they_are_sent_or_never() -> None:
@@ -99,12 +99,12 @@ def test_messages_arrive_after_they_are_sent_or_never() -> None:
 
 
 def test_no_message_is_unreadable() -> None:
-    told = content()
-    assert "unreadable" not in {told["texts"][row[6]] for row in told["messages"]}
+    output = content()
+    assert "unreadable" not in {output["texts"][row[6]] for row in output["messages"]}
 
 
 def test_markup_in_the_data_is_escaped() -> None:
-    recorded, result = filmed()
+    recorded, result = recorded_run()
     strange = attrs.evolve(result, profile=attrs.evolve(PROFILE, name="</script><b><!--<script>{{data}}"))
     saved = page_of(recorded, strange)
     assert "</script><b>" not in saved
@@ -131,8 +131,8 @@ def test_a_page_opens_after_the_fault() -> None:
         r"c\d client send records-0 .* ok",
     ],
 )
-def test_trace_lines_name_node_partition_epoch_and_offset(told: str) -> None:
-    assert any(re.fullmatch(rf"\d+\.\d{{6}} {told}", " ".join(str(line).split())) for line in lines())
+def test_trace_lines_name_node_partition_epoch_and_offset(output: str) -> None:
+    assert any(re.fullmatch(rf"\d+\.\d{{6}} {output}", " ".join(str(line).split())) for line in lines())
 
 
 def test_the_lines_of_a_trace_are_in_columns() -> None:
@@ -147,7 +147,7 @@ def test_faults_are_marked() -> None:
 
 @pytest.mark.slow
 def test_heartbeats_and_fetches_appear_only_in_verbose_traces() -> None:
-    told: list[TraceLine] = []
-    run(lambda world: EventLog(world, told.append, verbose=True))
-    assert any("Fetch" in line.text for line in told)
+    output: list[TraceLine] = []
+    run(lambda world: EventLog(world, output.append, verbose=True))
+    assert any("Fetch" in line.text for line in output)
     assert not any(line.what is Category.MESSAGE for line in lines())

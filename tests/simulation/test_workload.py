@@ -47,7 +47,7 @@ def test_correct_broker_passes() -> None:
 
 @pytest.mark.slow
 def test_duplicate_after_rejection_of_an_appended_batch_is_detected() -> None:
-    found = [violation.invariant for violation in run_with(Damage.REFUSE_APPENDED, resends=True).violations]
+    found = [violation.invariant for violation in run_with(Damage.REJECT_APPENDED, resends=True).violations]
     assert found
     assert set(found) == {"checker duplicate"}
 
@@ -65,9 +65,9 @@ def test_wrong_timestamp_lookups_are_detected() -> None:
     run = Run(
         3, profile=profile, plan=FaultPlan(), broken_rules=(), sink=None, detailed=False, make_node=partial(FakeBroker, Damage.NOTHING)
     )
-    complaints = [violation.text for violation in run.run().violations]
-    assert any("the greatest time is" in text for text in complaints)
-    assert any("the first record of" in text for text in complaints)
+    messages = [violation.text for violation in run.run().violations]
+    assert any("the greatest time is" in text for text in messages)
+    assert any("the first record of" in text for text in messages)
 
 
 @pytest.mark.slow
@@ -75,7 +75,7 @@ def test_wrong_timestamp_lookups_are_detected() -> None:
     ("damage", "invariant"),
     [
         (Damage.LOSE, "checker lost-write"),
-        (Damage.DOUBLE, "checker duplicate"),
+        (Damage.DUPLICATE, "checker duplicate"),
         (Damage.REORDER, "batches"),
         (Damage.ROLL_BACK, "checker nonmonotonic-poll"),
         (Damage.WRONG_OFFSET, "checker inconsistent-offsets"),

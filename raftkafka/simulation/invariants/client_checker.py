@@ -10,7 +10,7 @@ from raftkafka.simulation.invariants import groups, replicas, transactions
 from raftkafka.simulation.invariants.group_checker import GroupChecker
 from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory
 from raftkafka.simulation.invariants.producer_checker import ProducerChecker
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 
 
 class ClientChecker:
@@ -52,12 +52,12 @@ class ClientChecker:
             case _:
                 pass
 
-    def committed_read(self, slot: Slot, last_offset: int) -> None:
+    def committed_read(self, topic_partition: TopicAndPartition, last_offset: int) -> None:
         """Checks the last offset that a `read_committed` consumer has received."""
-        partition = self.partition(key_of(slot))
+        partition = self.partition(partition_name(topic_partition))
         last_stable_offset = self._producers.last_stable_offset(partition.key) if partition is not None else None
         if last_stable_offset is not None:
-            transactions.held_at_open_transactions(key_of(slot), last_offset, last_stable_offset)
+            transactions.held_at_open_transactions(partition_name(topic_partition), last_offset, last_stable_offset)
 
     def commits_known(self) -> int:
         """Returns the number of offset commits so far. A request sent now must not return an offset that these have overwritten."""
@@ -70,20 +70,22 @@ class ClientChecker:
             if committed is not None:
                 groups.served_offset_is_current(key, offset, committed, commits_known)
 
-    def record_deletion(self, slot: tuple[str, int], offset: int) -> None:
+    def record_deletion(self, topic_partition: tuple[str, int], offset: int) -> None:
         """Records that a client has sent a DeleteRecords request."""
-        partition = self.partition(f"{slot[0]}-{slot[1]}")
+        partition = self.partition(f"{topic_partition[0]}-{topic_partition[1]}")
         if partition is not None:
             partition.deletable_end = max(partition.deletable_end, offset)
 
-    def ends_known(self, slot: tuple[str, int]) -> dict[int, int]:
+    def ends_known(self, topic_partition: tuple[str, int]) -> dict[int, int]:
         """Returns the highest end offset that each leader epoch has returned so far. A request sent now must not return less."""
-        partition = self.partition(f"{slot[0]}-{slot[1]}")
+        partition = self.partition(f"{topic_partition[0]}-{topic_partition[1]}")
         return {} if partition is None else dict(partition.returned_ends)
 
-    def check_end_offset(self, slot: tuple[str, int], leader_epoch: int, end_offset: int, returned_before: Mapping[int, int]) -> None:
+    def check_end_offset(
+        self, topic_partition: tuple[str, int], leader_epoch: int, end_offset: int, returned_before: Mapping[int, int]
+    ) -> None:
         """Checks the end offset in a ListOffsets response. `returned_before` is the result of `ends_known` when the request was sent."""
-        key = f"{slot[0]}-{slot[1]}"
+        key = f"{topic_partition[0]}-{topic_partition[1]}"
         partition = self.partition(key)
         if partition is not None and partition.unclean_epoch < 0:
             replicas.latest_never_goes_back(key, leader_epoch, end_offset, returned_before)
@@ -93,13 +95,13 @@ class ClientChecker:
         """Checks the generation of an accepted offset commit."""
         groups.stale_commits_rejected(generation, newest, text)
 
-    def commit_begins(self, group_id: str, member_id: str, slots: Iterable[tuple[str, int]]) -> Callable[[str], None]:
+    def on_commit_request(self, group_id: str, member_id: str, topic_partitions: Iterable[tuple[str, int]]) -> Callable[[str], None]:
         """Records that a member sends an offset commit. Returns a check to call, with a description, if the commit is accepted."""
         held = self._groups.held_by(group_id, member_id)
         topics = self._memory.image.topics.by_name
         lost = [
             f"{topic}-{partition}"
-            for topic, partition in slots
+            for topic, partition in topic_partitions
             if held is not None and topic in topics and PartitionKey(topics[topic].topic_id, partition) not in held
         ]
         return lambda text: groups.lost_partitions_are_not_committed(lost, text)

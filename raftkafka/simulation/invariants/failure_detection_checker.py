@@ -15,7 +15,7 @@ from raftkafka.simulation.faults.values import REFUSALS, Fault, FaultKind
 from raftkafka.simulation.invariants import failure_detection
 from raftkafka.simulation.invariants.memory import ClusterMemory
 from raftkafka.simulation.machine import Machine
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.world import World
 
 FENCED, ELECTED, LAPSED = "broker-fenced", "controller-active", "session-lost"
@@ -49,12 +49,14 @@ class FailureDetectionChecker:
         self._kinds.add(fault.kind)
         self._fencings.clear()
 
-    def acknowledged(self, slot: Slot, node_id: int, sent_us: int) -> None:
+    def acknowledged(self, topic_partition: TopicAndPartition, node_id: int, sent_us: int) -> None:
         """Checks F5 when a broker acknowledges a batch that a producer sent at `sent_us`."""
         if node_id in self._fenced_brokers:
             since_us, session_ms = self._fenced_brokers[node_id]
             fenced_for_ms = (sent_us - since_us) // US_PER_MS
-            failure_detection.fenced_leaders_stop(key_of(slot), node_id, fenced_for_ms=fenced_for_ms, session_ms=session_ms)
+            failure_detection.fenced_leaders_stop(
+                partition_name(topic_partition), node_id, fenced_for_ms=fenced_for_ms, session_ms=session_ms
+            )
 
     def _observed(self, who: str, event: ObservedEvent) -> None:
         if event.kind not in (FENCED, ELECTED, LAPSED):

@@ -24,10 +24,10 @@ def one_owner(group_id: str, generation: int, assignments: Mapping[str, Assignme
     """
     owners: dict[tuple[str, int], str] = {}
     for member_id, assignment in assignments.items():
-        for slot in assignment:
-            other = owners.setdefault(slot, member_id)
+        for topic_partition in assignment:
+            other = owners.setdefault(topic_partition, member_id)
             if other != member_id:
-                text = f"group {group_id}: in generation {generation} {slot[0]}-{slot[1]} has two owners"
+                text = f"group {group_id}: in generation {generation} {topic_partition[0]}-{topic_partition[1]} has two owners"
                 return Breach(text, other, member_id)
     return None
 
@@ -159,7 +159,11 @@ def group_state_matches_log(partition: int, node_id: int, live: GroupState, repl
             return Breach(text, f"log: {replayed.groups.get(group_id)}"[:400], f"live: {live.groups.get(group_id)}"[:400])
         in_memory, others = live.offsets(group_id), replayed.offsets(group_id)
         if in_memory != others:
-            differing = [slot for slot in dict.fromkeys((*in_memory, *others)) if in_memory.get(slot) != others.get(slot)]
+            differing = [
+                topic_partition
+                for topic_partition in dict.fromkeys((*in_memory, *others))
+                if in_memory.get(topic_partition) != others.get(topic_partition)
+            ]
             text = f"n{node_id}'s offset of group {group_id} for {differing[0]} differs from __consumer_offsets-{partition}"
             return Breach(text, f"log: {others.get(differing[0])}", f"live: {in_memory.get(differing[0])}")
     return None

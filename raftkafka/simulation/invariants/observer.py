@@ -72,16 +72,16 @@ class Invariants:
         checker = ClientChecker(self.memory, self._groups, self._producers, acks_all=recording.options["acks"] == "all")
         self._transactions.listen(recording.transactions)
         recording.transactions.read = checker.committed_read
-        recording.told = checker.check_operation
-        recording.end_told = checker.check_end_offset
-        recording.commit_told = checker.check_commit_generation
+        recording.on_operation = checker.check_operation
+        recording.on_latest_offset = checker.check_end_offset
+        recording.on_offset_commit = checker.check_commit_generation
         recording.ends_known = checker.ends_known
-        recording.deletion_told = checker.record_deletion
-        recording.commit_begins = checker.commit_begins
+        recording.on_deletion = checker.record_deletion
+        recording.on_commit_request = checker.on_commit_request
         recording.commits_known = checker.commits_known
-        recording.offsets_told = checker.check_fetched_offsets
+        recording.on_offset_fetch = checker.check_fetched_offsets
         if clients.shares is not None:
-            clients.shares.book.listener = ShareMemberChecker(checker, self._shares)
+            clients.shares.deliveries.listener = ShareMemberChecker(checker, self._shares)
 
         def expired(name: str, offset: int) -> None:
             topic, _, index = name.rpartition("-")

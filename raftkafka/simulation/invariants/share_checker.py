@@ -12,8 +12,8 @@ from raftkafka.simulation.invariants import shares
 from raftkafka.simulation.invariants.client_checker import ClientChecker
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import LogMirror
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
-from raftkafka.simulation.workload.share_book import NO_LEADERSHIP, GivenRecords
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
+from raftkafka.simulation.workload.share_deliveries import NO_LEADERSHIP, AcquiredRecords
 
 
 class ShareStateChecker:
@@ -55,25 +55,25 @@ class ShareMemberChecker:
     def __init__(self, clients: ClientChecker, states: ShareStateChecker) -> None:
         self._clients = clients
         self._states = states
-        self._given: dict[Slot, dict[int, GivenRecords]] = {}
-        self._deliveries: dict[Slot, dict[tuple[int, int], GivenRecords]] = {}
+        self._given: dict[TopicAndPartition, dict[int, AcquiredRecords]] = {}
+        self._deliveries: dict[TopicAndPartition, dict[tuple[int, int], AcquiredRecords]] = {}
         """The deliveries in each partition, by (offset, delivery count)."""
-        self._done_us: dict[Slot, dict[int, int]] = {}
+        self._done_us: dict[TopicAndPartition, dict[int, int]] = {}
 
-    def leadership(self, slot: Slot, node_id: int) -> int:
+    def leadership(self, topic_partition: TopicAndPartition, node_id: int) -> int:
         """See `ShareListener`."""
-        partition = self._clients.partition(key_of(slot))
+        partition = self._clients.partition(partition_name(topic_partition))
         view = None if partition is None else partition.views.get(node_id)  # type: ignore[call-overload]
         return view.leader_epoch if view is not None and view.leads else NO_LEADERSHIP
 
-    def given(self, given: GivenRecords, now_us: int) -> None:
+    def given(self, given: AcquiredRecords, now_us: int) -> None:
         """See `ShareListener`."""
-        self._clients.delivered(key_of(given.slot), [[offset, value] for offset, value in given.records])
-        leadership = self.leadership(given.slot, given.node_id)
-        before = self._given.setdefault(given.slot, {})
-        deliveries = self._deliveries.setdefault(given.slot, {})
-        done = self._done_us.get(given.slot, {})
-        partition = self._clients.partition(key_of(given.slot))
+        self._clients.delivered(partition_name(given.topic_partition), [[offset, value] for offset, value in given.records])
+        leadership = self.leadership(given.topic_partition, given.node_id)
+        before = self._given.setdefault(given.topic_partition, {})
+        deliveries = self._deliveries.setdefault(given.topic_partition, {})
+        done = self._done_us.get(given.topic_partition, {})
+        partition = self._clients.partition(partition_name(given.topic_partition))
         keeps_states = not self._states.is_lost and partition is not None and partition.unclean_epoch < 0
         for offset, _ in given.records:
             if offset in before:
@@ -85,11 +85,11 @@ class ShareMemberChecker:
                 shares.every_delivery_counts(offset, deliveries[delivery], given, leadership)
             before[offset] = deliveries[delivery] = given
 
-    def done_with(self, slot: Slot, offsets: Sequence[int], now_us: int) -> None:
+    def on_finished(self, topic_partition: TopicAndPartition, offsets: Sequence[int], now_us: int) -> None:
         """See `ShareListener`."""
-        self._done_us.setdefault(slot, {}).update(dict.fromkeys(offsets, now_us))
+        self._done_us.setdefault(topic_partition, {}).update(dict.fromkeys(offsets, now_us))
 
-    def is_done_up_to(self, slot: Slot, offset: int) -> bool:
+    def is_done_up_to(self, topic_partition: TopicAndPartition, offset: int) -> bool:
         """See `ShareListener`."""
-        partition = self._clients.partition(key_of(slot))
+        partition = self._clients.partition(partition_name(topic_partition))
         return partition is None or self._states.is_done_up_to(partition.key, offset)

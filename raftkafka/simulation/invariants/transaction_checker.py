@@ -13,8 +13,8 @@ from raftkafka.simulation.invariants import coordinators, transactions
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import Batch, LogMirror
 from raftkafka.simulation.invariants.transactions import Marker
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
-from raftkafka.simulation.workload.meant_transactions import MeantTransaction, MeantTransactions
+from raftkafka.simulation.workload.intended_transactions import IntendedTransaction, IntendedTransactions
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.storage.record_batch import BatchHeader, ControlType, batches, read_end_transaction_marker
 from raftkafka.transaction.coordinator import TransactionCoordinator
 from raftkafka.transaction.records import read_key
@@ -66,13 +66,13 @@ class TransactionChecker:
         """The (partition, producer id) pairs that have an open transaction."""
         self._pending: list[_PendingAppend] = []
         """The appends that have yet to be checked."""
-        self._meant = MeantTransactions()
+        self._intended = IntendedTransactions()
         self._lost = False
 
-    def listen(self, meant: MeantTransactions) -> None:
+    def listen(self, intended: IntendedTransactions) -> None:
         """Starts tracking the transactions that clients intend, and checking the responses that they receive."""
-        self._meant = meant
-        meant.commit_answered, meant.position_told = self._check_commit_response, self._check_fetched_offset
+        self._intended = intended
+        intended.on_commit_response, intended.on_offset_fetched = self._check_commit_response, self._check_fetched_offset
 
     # --- the transaction log
 
@@ -124,10 +124,10 @@ class TransactionChecker:
                 self._committed(transactional_id, before)
 
     def _committed(self, transactional_id: str, transaction: Transaction) -> None:
-        meant = self._meant.newest(transaction.producer_id, transaction.producer_epoch)
-        if meant is not None:
-            transactions.commit_was_requested(transactional_id, meant)
-            meant.is_committed = True
+        intended = self._intended.newest(transaction.producer_id, transaction.producer_epoch)
+        if intended is not None:
+            transactions.commit_was_requested(transactional_id, intended)
+            intended.is_committed = True
 
     def bumps_epoch_per_transaction(self, producer_id: int) -> bool:
         """Returns whether the producer is known to bump its epoch for each transaction (KIP-890)."""
@@ -162,7 +162,7 @@ class TransactionChecker:
                     ending = Marker(header.producer_id, header.producer_epoch, marker.control_type is ControlType.COMMIT)
                     self._pending.append(_PendingAppend(where, key, header, ending, producer in self._open))
                     self._open.pop(producer, None)
-            elif header.is_transactional and header.producer_id not in self._meant.unverified_producers:
+            elif header.is_transactional and header.producer_id not in self._intended.unverified_producers:
                 self._open[producer] = None
                 self._pending.append(_PendingAppend(where, key, header))
 
@@ -190,12 +190,12 @@ class TransactionChecker:
 
     # --- responses to clients
 
-    def _check_commit_response(self, meant: MeantTransaction) -> None:
+    def _check_commit_response(self, intended: IntendedTransaction) -> None:
         self._catch_up()
         if not self._lost:
-            transactions.acknowledged_commit_is_decided(meant)
+            transactions.acknowledged_commit_is_decided(intended)
 
-    def _check_fetched_offset(self, slot: Slot, position: int, made_by: Sequence[MeantTransaction]) -> None:
+    def _check_fetched_offset(self, topic_partition: TopicAndPartition, position: int, made_by: Sequence[IntendedTransaction]) -> None:
         self._catch_up()
         if not self._lost and position > 0:
-            transactions.offsets_count_with_their_transaction(key_of(slot), position, made_by)
+            transactions.offsets_count_with_their_transaction(partition_name(topic_partition), position, made_by)

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.simulation.invariants.registry import Breach, invariant
-from raftkafka.simulation.workload.meant_transactions import MeantTransaction
+from raftkafka.simulation.workload.intended_transactions import IntendedTransaction
 from raftkafka.storage.record_batch import BatchHeader
 from raftkafka.transaction.state import TransactionStates
 from raftkafka.transaction.values import Transaction
@@ -42,15 +42,15 @@ def decided_before_markers(where: str, offset: int, marker: Marker, decision: Ma
 
 
 @invariant("T4a", "acknowledged-commit-is-decided")
-def acknowledged_commit_is_decided(meant: MeantTransaction) -> Breach | None:
+def acknowledged_commit_is_decided(intended: IntendedTransaction) -> Breach | None:
     """A producer's commit succeeds only after the decision to commit is replicated in the transaction log.
 
     Hazard: the coordinator fails, and a transaction that was reported as committed is aborted.
     Source: KIP-98.
     """
-    if meant.is_committed:
+    if intended.is_committed:
         return None
-    return Breach(f"a {meant} was reported as committed but is not", "no decision in the log", "reported as committed")
+    return Breach(f"a {intended} was reported as committed but is not", "no decision in the log", "reported as committed")
 
 
 @invariant("T6", "committed-as-a-whole")
@@ -97,15 +97,15 @@ def known_to_its_coordinator(
 
 
 @invariant("T7", "late-ends-end-nothing")
-def commit_was_requested(transactional_id: str, meant: MeantTransaction) -> Breach | None:
+def commit_was_requested(transactional_id: str, intended: IntendedTransaction) -> Breach | None:
     """A transaction is committed only at its producer's request, never by a delayed EndTxn request for an earlier transaction.
 
     Hazard: the next transaction is committed prematurely, and its remaining records are lost or form a separate transaction.
     Source: KIP-890; Jepsen's analysis of Bufstream.
     """
-    if meant.is_commit_asked:
+    if intended.is_commit_requested:
         return None
-    text = f"a {meant} ({transactional_id}) was committed before its producer requested it"
+    text = f"a {intended} ({transactional_id}) was committed before its producer requested it"
     return Breach(text, "no commit request", "committed")
 
 
@@ -149,13 +149,13 @@ def transformed_once(where: str, source: Sequence[int], target: Sequence[int]) -
 
 
 @invariant("T9a", "offsets-count-with-their-transaction")
-def offsets_count_with_their_transaction(where: str, position: int, made_by: Sequence[MeantTransaction]) -> Breach | None:
+def offsets_count_with_their_transaction(where: str, position: int, made_by: Sequence[IntendedTransaction]) -> Breach | None:
     """OffsetFetch returns a transactional offset only if its transaction has committed.
 
     Hazard: the transaction aborts, and the next consumer skips records that were never processed.
     Source: KIP-98, KIP-447.
     """
-    if any(meant.is_committed for meant in made_by):
+    if any(intended.is_committed for intended in made_by):
         return None
     text = f"{where}: OffsetFetch returned offset {position}, which no committed transaction wrote"
     return Breach(text, f"{len(made_by)} transactions wrote this offset", f"returned {position}")

@@ -35,9 +35,9 @@ CONFIG_KEY = "retention.ms"
 FIRST_RETENTION_MS = 600_000_000
 SCRATCH_TOPICS = ("scratch-a", "scratch-b", "scratch-c")
 
-UNSURE = frozenset({ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_CONTROLLER, ErrorCode.UNKNOWN_SERVER_ERROR})
+UNKNOWN_OUTCOME_ERRORS = frozenset({ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_CONTROLLER, ErrorCode.UNKNOWN_SERVER_ERROR})
 """Error codes that leave the outcome unknown: the operation may still have taken effect."""
-REFUSED_AGAIN = frozenset({ErrorCode.TOPIC_ALREADY_EXISTS, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INVALID_PARTITIONS})
+ALREADY_APPLIED_ERRORS = frozenset({ErrorCode.TOPIC_ALREADY_EXISTS, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.INVALID_PARTITIONS})
 """Error codes that a repeated operation gets if its first attempt succeeded. As in Apache Kafka, a broker forwards a request again if the
 controller loses its leadership while handling it.
 """
@@ -157,7 +157,7 @@ class Admin:
     async def describe_config(self, topic: str) -> None:
         """Describes a topic's config. The response is recorded but not checked, because the broker's metadata may be stale."""
         resource = DescribeConfigsResource(resource_type=TOPIC_RESOURCE, resource_name=topic, configuration_keys=[CONFIG_KEY])
-        await self._ask(
+        await self._request(
             "describe-config",
             {"topic": topic},
             ApiKey.DESCRIBE_CONFIGS,
@@ -168,7 +168,7 @@ class Admin:
     async def delete_group(self, topic: str) -> None:
         """Deletes a group that has no members."""
         group = f"nobody-of-{topic}"
-        await self._ask(
+        await self._request(
             "delete-group",
             {"group": group},
             ApiKey.DELETE_GROUPS,
@@ -196,7 +196,9 @@ class Admin:
         topic = value["topic"]
         before = self.possible[topic]
         after = [changed for changed in map(change, before) if changed is not None]
-        outcome = await self._ask(f, value, api_key, request, code_of, unsure=UNSURE | REFUSED_AGAIN if after else UNSURE)
+        outcome = await self._request(
+            f, value, api_key, request, code_of, unsure=UNKNOWN_OUTCOME_ERRORS | ALREADY_APPLIED_ERRORS if after else UNKNOWN_OUTCOME_ERRORS
+        )
         if outcome is OpType.OK:
             if not after:
                 self._recording.problem(f"{self._client.name}: {f} {value} succeeded, and {topic} could only be one of {before}")
@@ -218,7 +220,7 @@ class Admin:
                     waiting.append(changed)
         self.possible[topic] = list(states)
 
-    async def _ask(
+    async def _request(
         self,
         f: str,
         value: dict[str, Any],
@@ -226,7 +228,7 @@ class Admin:
         request: object,
         code_of: Callable[[Any], int],
         *,
-        unsure: frozenset[ErrorCode] = UNSURE,
+        unsure: frozenset[ErrorCode] = UNKNOWN_OUTCOME_ERRORS,
     ) -> OpType:
         recording = self._recording
         index = recording.invoke(self._process, f, value)

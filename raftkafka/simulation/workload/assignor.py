@@ -17,24 +17,24 @@ from raftkafka.protocol.messages.consumer_protocol import (
     ConsumerProtocolSubscription,
     OwnedTopicPartition,
 )
-from raftkafka.simulation.workload.known_cluster import Slot
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 
 PROTOCOL_VERSION = 1
 
 
-def encode_subscription(topics: Sequence[str], owned: Sequence[Slot]) -> bytes:
+def encode_subscription(topics: Sequence[str], owned: Sequence[TopicAndPartition]) -> bytes:
     """Encodes the subscription that a member sends in JoinGroup."""
     parts = [OwnedTopicPartition(topic=topic, partitions=partitions) for topic, partitions in _by_topic(owned).items()]
     return write_versioned(ConsumerProtocolSubscription(topics=list(topics), owned_partitions=parts), PROTOCOL_VERSION)
 
 
-def encode_assignment(slots: Sequence[Slot]) -> bytes:
+def encode_assignment(topic_partitions: Sequence[TopicAndPartition]) -> bytes:
     """Encodes the assignment that the group leader sends in SyncGroup."""
-    parts = [AssignedTopicPartition(topic=topic, partitions=partitions) for topic, partitions in _by_topic(slots).items()]
+    parts = [AssignedTopicPartition(topic=topic, partitions=partitions) for topic, partitions in _by_topic(topic_partitions).items()]
     return write_versioned(ConsumerProtocolAssignment(assigned_partitions=parts), PROTOCOL_VERSION)
 
 
-def decode_assignment(data: bytes) -> list[Slot]:
+def decode_assignment(data: bytes) -> list[TopicAndPartition]:
     """Returns the partitions in an encoded assignment. Empty bytes mean no partitions."""
     if not data:
         return []
@@ -42,10 +42,10 @@ def decode_assignment(data: bytes) -> list[Slot]:
     return [(part.topic, partition) for part in assignment.assigned_partitions for partition in part.partitions]
 
 
-def assign_range(subscriptions: Mapping[str, bytes], partition_counts: Mapping[str, int]) -> dict[str, list[Slot]]:
+def assign_range(subscriptions: Mapping[str, bytes], partition_counts: Mapping[str, int]) -> dict[str, list[TopicAndPartition]]:
     """Returns the range assignment by member id. If the partitions do not divide evenly, the members with the lowest ids get one more."""
     members = sorted(subscriptions)
-    assigned: dict[str, list[Slot]] = {member: [] for member in members}
+    assigned: dict[str, list[TopicAndPartition]] = {member: [] for member in members}
     topics_of = {member: read_versioned(ConsumerProtocolSubscription, subscriptions[member])[0].topics for member in members}
     for topic, count in sorted(partition_counts.items()):
         interested = [member for member in members if topic in topics_of[member]]
@@ -60,34 +60,34 @@ def assign_range(subscriptions: Mapping[str, bytes], partition_counts: Mapping[s
     return assigned
 
 
-def assign_cooperative(subscriptions: Mapping[str, bytes], partition_counts: Mapping[str, int]) -> dict[str, list[Slot]]:
+def assign_cooperative(subscriptions: Mapping[str, bytes], partition_counts: Mapping[str, int]) -> dict[str, list[TopicAndPartition]]:
     """Returns this generation's cooperative-sticky assignment by member id. All members must subscribe to the same topics."""
     members = sorted(subscriptions)
-    slots = [(topic, partition) for topic, count in sorted(partition_counts.items()) for partition in range(count)]
-    owner: dict[Slot, str] = {}
+    topic_partitions = [(topic, partition) for topic, count in sorted(partition_counts.items()) for partition in range(count)]
+    owner: dict[TopicAndPartition, str] = {}
     for member in members:
         subscription, _ = read_versioned(ConsumerProtocolSubscription, subscriptions[member])
         for part in subscription.owned_partitions:
             for partition in part.partitions:
                 owner.setdefault((part.topic, partition), member)
-    share, rest = divmod(len(slots), len(members))
-    assigned: dict[str, list[Slot]] = {member: [] for member in members}
-    free: list[Slot] = []
-    for slot in slots:
-        member = owner.get(slot, "")
+    share, rest = divmod(len(topic_partitions), len(members))
+    assigned: dict[str, list[TopicAndPartition]] = {member: [] for member in members}
+    free: list[TopicAndPartition] = []
+    for topic_partition in topic_partitions:
+        member = owner.get(topic_partition, "")
         if not member:
-            free.append(slot)
+            free.append(topic_partition)
         elif len(assigned[member]) < share + (rest > 0):
-            assigned[member].append(slot)
+            assigned[member].append(topic_partition)
             rest -= len(assigned[member]) > share
-    for slot in free:
+    for topic_partition in free:
         member = min(members, key=lambda each: len(assigned[each]))
-        assigned[member].append(slot)
+        assigned[member].append(topic_partition)
     return assigned
 
 
-def _by_topic(slots: Sequence[Slot]) -> dict[str, list[int]]:
+def _by_topic(topic_partitions: Sequence[TopicAndPartition]) -> dict[str, list[int]]:
     topics: dict[str, list[int]] = {}
-    for topic, partition in slots:
+    for topic, partition in topic_partitions:
         topics.setdefault(topic, []).append(partition)
     return topics

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 import attrs
 
 from raftkafka.simulation.events import Promise
-from raftkafka.simulation.workload.known_cluster import Slot
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.storage.compression import Compression
 from raftkafka.storage.record_batch import CRC_START, Record, build_batch, crc_matches, decode_records, read_header
 
@@ -23,7 +23,7 @@ class BatchState(enum.Enum):
 
     NEW = "new"
     SENT = "sent"
-    REFUSED = "refused"
+    BACKING_OFF = "refused"
     """The batch was not acknowledged, and is waiting out the retry backoff."""
     READY = "ready"
     """The backoff has passed, and the batch can be resent."""
@@ -49,7 +49,7 @@ class Batch:
     may have appended the batch.
     """
 
-    slot: Slot
+    topic_partition: TopicAndPartition
     values: Sequence[int]
     begun_us: int
     done: Promise[Delivery] = attrs.field(factory=Promise)
@@ -61,9 +61,9 @@ class Batch:
     timestamp_ms: int = -1
     """The timestamp of the records, which is set when the batch is first sent."""
     unsure: bool = False
-    unanswered: bool = False
+    is_outcome_unknown: bool = False
     """Whether the outcome of the last attempt is unknown."""
-    resent_unanswered: int = 0
+    possible_duplicates: int = 0
     """The number of retries after an attempt with an unknown outcome. Each of them may add one duplicate to the log."""
 
 

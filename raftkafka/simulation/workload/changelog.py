@@ -14,9 +14,9 @@ from raftkafka.protocol.messages.create_topics import CreatableTopicConfig
 from raftkafka.simulation.cluster_queries import stable_ends
 from raftkafka.simulation.invariants import compaction
 from raftkafka.simulation.workload.committed_reader import CommittedReader
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
 from raftkafka.simulation.workload.ledger import Ledger, Outcome
 from raftkafka.simulation.workload.ledger_writer import LedgerWriter
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.world import World
@@ -30,12 +30,14 @@ def key_and_value(owner: str, key_count: int, number: int) -> tuple[bytes, bytes
     return f"{owner}/{number % key_count}".encode(), None if number % TOMBSTONE_EVERY == 0 else b"%d" % number
 
 
-def check_table(slot: Slot, table: Mapping[bytes | None, bytes | None], ledgers: Mapping[str, Ledger], key_count: int) -> None:
+def check_table(
+    topic_partition: TopicAndPartition, table: Mapping[bytes | None, bytes | None], ledgers: Mapping[str, Ledger], key_count: int
+) -> None:
     """Raises `Violation` unless each key has its last committed value, or a later one whose commit had no response."""
     allowed: dict[bytes, list[bytes | None]] = {}
     for owner, ledger in ledgers.items():
         for written in ledger.transactions:
-            for key, value in dict(key_and_value(owner, key_count, number) for number in written.values.get(slot, ())).items():
+            for key, value in dict(key_and_value(owner, key_count, number) for number in written.values.get(topic_partition, ())).items():
                 values = allowed.setdefault(key, [None])
                 if written.outcome is Outcome.COMMITTED:
                     values.clear()
@@ -43,14 +45,18 @@ def check_table(slot: Slot, table: Mapping[bytes | None, bytes | None], ledgers:
                     values.append(value)
     for key, values in allowed.items():
         found = table.get(key)
-        compaction.committed_value_of_each_key(key_of(slot), key, repr(found), " or ".join(map(repr, values)), is_right=found in values)
+        compaction.committed_value_of_each_key(
+            partition_name(topic_partition), key, repr(found), " or ".join(map(repr, values)), is_right=found in values
+        )
 
 
 class ChangelogClients:
     """The transactional producers of the changelog, and the consumer that restores it."""
 
     def __init__(self, world: World, settings: WorkloadSettings, recording: Recording) -> None:
-        self.slots: Sequence[Slot] = [(CHANGELOG_TOPIC, partition) for partition in range(settings.table_partitions)]
+        self.topic_partitions: Sequence[TopicAndPartition] = [
+            (CHANGELOG_TOPIC, partition) for partition in range(settings.table_partitions)
+        ]
         self.configs = [
             CreatableTopicConfig(name="cleanup.policy", value=world.rng("changelog-policy").choice(("compact", "compact,delete"))),
             CreatableTopicConfig(name="min.insync.replicas", value=str(settings.min_insync_replicas)),
@@ -72,7 +78,7 @@ class ChangelogClients:
                 settings=settings,
                 recording=self._recording,
                 ledger=ledger,
-                slots=self.slots,
+                topic_partitions=self.topic_partitions,
                 name=name,
                 has_own_epoch=rng.random() >= settings.transactions_old_share,
                 key_and_value=partial(key_and_value, name, settings.table_keys),
@@ -95,9 +101,9 @@ class ChangelogClients:
         """Waits until no transaction is open, restores each partition with `read_committed`, and checks it. Raises `Violation`."""
         client = self._world.add_client()
         reader = CommittedReader(client, [CHANGELOG_TOPIC], self._recording)
-        for slot in self.slots:
-            while (end_offset := stable_ends(self._world).get(key_of(slot))) is None:
+        for topic_partition in self.topic_partitions:
+            while (end_offset := stable_ends(self._world).get(partition_name(topic_partition))) is None:
                 await client.retry_pause()
-            table = {record.key: record.value for record in await reader.read_all_records(slot, end_offset)}
-            check_table(slot, table, self._ledgers, self._settings.table_keys)
-            self._recording.note(client.name, f"restored {key_of(slot)} to {end_offset}: {len(table)} keys")
+            table = {record.key: record.value for record in await reader.read_all_records(topic_partition, end_offset)}
+            check_table(topic_partition, table, self._ledgers, self._settings.table_keys)
+            self._recording.note(client.name, f"restored {partition_name(topic_partition)} to {end_offset}: {len(table)} keys")

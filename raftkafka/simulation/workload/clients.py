@@ -24,8 +24,8 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
 )
 from raftkafka.simulation.client import GUEST, RequestLost, SimClient
 from raftkafka.simulation.preload import ARCHIVE, UNUSED_TOPIC_ID, PreloadSettings
+from raftkafka.simulation.workload.acl_client import AclClient
 from raftkafka.simulation.workload.admin import Admin
-from raftkafka.simulation.workload.asker import Asker
 from raftkafka.simulation.workload.batch import build_payload
 from raftkafka.simulation.workload.changelog import CHANGELOG_TOPIC, ChangelogClients
 from raftkafka.simulation.workload.consumer import Consumer, FinalReader
@@ -35,22 +35,22 @@ from raftkafka.simulation.workload.dead_clients import DeadClients
 from raftkafka.simulation.workload.deleter import Deleter
 from raftkafka.simulation.workload.directory_mover import DirectoryMover
 from raftkafka.simulation.workload.group_member import COOPERATIVE, RANGE, GroupMember
-from raftkafka.simulation.workload.guest import Guest
-from raftkafka.simulation.workload.hoarder import Hoarder
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
 from raftkafka.simulation.workload.lag_watcher import LagWatcher
 from raftkafka.simulation.workload.ledger_clients import LedgerClients
-from raftkafka.simulation.workload.limiter import Limiter
-from raftkafka.simulation.workload.odd_batch import OddBatches
+from raftkafka.simulation.workload.list_offsets_client import ListOffsetsClient
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.producer import Producer
+from raftkafka.simulation.workload.quota_admin import QuotaAdmin
 from raftkafka.simulation.workload.reassigner import Reassigner
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.workload.scaler import Scaler
 from raftkafka.simulation.workload.settings import Style, WorkloadSettings, draw_producer_style, draw_style
 from raftkafka.simulation.workload.share_clients import ShareClients
 from raftkafka.simulation.workload.skew import Skew
+from raftkafka.simulation.workload.slow_consumer import SlowConsumer
 from raftkafka.simulation.workload.table import TABLE_TOPIC
 from raftkafka.simulation.workload.table_clients import TableClients
+from raftkafka.simulation.workload.unusual_batches import UnusualBatches
 from raftkafka.simulation.workload.upgrader import Upgrader
 from raftkafka.simulation.world import World
 
@@ -63,9 +63,9 @@ ACKS_ALL = -1
 SET = 0
 """The SET operation of IncrementalAlterConfigs."""
 MS_PER_SECOND = 1_000
-PIPELINE_LANES = 6
+PIPELINE_SEND_LOOPS = 6
 """Send loops per partition, which keep a pipelining producer sending while it waits for responses."""
-KEPT_FOR_EVER = CreatableTopicConfig(name="retention.ms", value="-1")
+INFINITE_RETENTION = CreatableTopicConfig(name="retention.ms", value="-1")
 """Disables retention, because atomicity can be checked only while all records of a transaction are still in the log."""
 
 PRODUCE_VERSIONS = (8, 9, 11, 13)
@@ -79,12 +79,14 @@ class Clients:
         self.settings = settings
         self._world = world
         self._rng = world.rng("workload")
-        self._odd_rng = world.rng("odd")
+        self._unusual_rng = world.rng("odd")
         self._style = draw_style(self._rng, settings)
         self._protocol = self._rng.choice((RANGE, COOPERATIVE))
         self.recording = Recording(world.heap, world.trace, self._style.options)
         self.topics = TOPIC_NAMES[: settings.topics]
-        self.slots: Sequence[Slot] = [(topic, partition) for topic in self.topics for partition in range(settings.partitions)]
+        self.topic_partitions: Sequence[TopicAndPartition] = [
+            (topic, partition) for topic in self.topics for partition in range(settings.partitions)
+        ]
         self.producers: list[Producer] = []
         self.consumers: list[Consumer] = []
         self.members: list[GroupMember | ConsumerMember] = []
@@ -92,13 +94,13 @@ class Clients:
         self.deleter: Deleter | None = None
         self.reassigner: Reassigner | None = None
         self.mover: DirectoryMover | None = None
-        self.limiter: Limiter | None = None
-        self.guest: Guest | None = None
+        self.quota_admin: QuotaAdmin | None = None
+        self.acl_client: AclClient | None = None
         self.upgrader: Upgrader | None = None
         self.scaler: Scaler | None = None
-        self.asker: Asker | None = None
+        self.list_offsets_client: ListOffsetsClient | None = None
         self.dead_clients: DeadClients | None = None
-        self.hoarders: list[Hoarder] = []
+        self.hoarders: list[SlowConsumer] = []
         self.lag_watchers: list[LagWatcher] = []
         self.skew = self._make_skew() if settings.skew else None
         self.table = TableClients(world, settings, self.recording) if settings.table_writers else None
@@ -115,7 +117,7 @@ class Clients:
             while not await self._create_topic(client, topic):
                 await client.retry_pause()
         for topic in self.ledger.topics if self.ledger is not None else ():
-            while not await self._create_topic(client, topic, configs=[self._minimum(), KEPT_FOR_EVER]):
+            while not await self._create_topic(client, topic, configs=[self._min_isr_config(), INFINITE_RETENTION]):
                 await client.retry_pause()
         while self.table is not None and not await self._create_topic(
             client, TABLE_TOPIC, partitions=self.settings.table_partitions, configs=self.table.configs
@@ -126,9 +128,9 @@ class Clients:
         ):
             await client.retry_pause()
         if self.shares is not None:
-            await self.shares.begin_at_the_start()
+            await self.shares.configure_offset_reset()
 
-    async def create_past(self, past: PreloadSettings) -> None:
+    async def create_preload_topics(self, past: PreloadSettings) -> None:
         """Creates the topics that will be preloaded with data, and retries until all of them exist."""
         client = self._world.add_client()
         while past.archive_partitions and not await self._create_topic(client, ARCHIVE, partitions=past.archive_partitions):
@@ -165,23 +167,25 @@ class Clients:
             self.deleter = Deleter(
                 client=self._world.add_client(),
                 recording=self.recording,
-                slots=self.slots,
+                topic_partitions=self.topic_partitions,
                 interval_ms=self.settings.delete_interval_ms,
             )
             heap.spawn(self.deleter.run())
         if self.settings.reassign_interval_ms:
             self.reassigner = self._make_reassigner()
-            self._world.trace.listeners.append(self.reassigner.heard)
+            self._world.trace.listeners.append(self.reassigner.on_event)
             heap.spawn(self.reassigner.run())
         if self.settings.move_log_interval_ms:
             client = self._world.add_client()
             self.mover = DirectoryMover(client=client, recording=self.recording, interval_ms=self.settings.move_log_interval_ms)
             heap.spawn(self.mover.run())
-        self.hoarders = [Hoarder(client=self._world.add_client(), slots=self.slots) for _ in range(self.settings.hoarders)]
-        for hoarder in self.hoarders:
-            heap.spawn(hoarder.run())
+        self.hoarders = [
+            SlowConsumer(client=self._world.add_client(), topic_partitions=self.topic_partitions) for _ in range(self.settings.hoarders)
+        ]
+        for slow_consumer in self.hoarders:
+            heap.spawn(slow_consumer.run())
         self.lag_watchers = [
-            LagWatcher(client=self._world.add_client(), recording=self.recording, group=GROUP, slots=self.slots)
+            LagWatcher(client=self._world.add_client(), recording=self.recording, group=GROUP, topic_partitions=self.topic_partitions)
             for _ in range(self.settings.lag_watchers)
         ]
         for watcher in self.lag_watchers:
@@ -192,12 +196,14 @@ class Clients:
             heap.spawn(self.dead_clients.run())
         if self.settings.question_interval_ms:
             client, interval_ms = self._world.add_client(), self.settings.question_interval_ms
-            self.asker = Asker(client=client, recording=self.recording, slots=self.slots, interval_ms=interval_ms)
-            heap.spawn(self.asker.run())
+            self.list_offsets_client = ListOffsetsClient(
+                client=client, recording=self.recording, topic_partitions=self.topic_partitions, interval_ms=interval_ms
+            )
+            heap.spawn(self.list_offsets_client.run())
         if self.settings.limit_interval_ms:
             client = self._world.add_client()
-            self.limiter = Limiter(client=client, recording=self.recording, interval_ms=self.settings.limit_interval_ms)
-            heap.spawn(self.limiter.run())
+            self.quota_admin = QuotaAdmin(client=client, recording=self.recording, interval_ms=self.settings.limit_interval_ms)
+            heap.spawn(self.quota_admin.run())
         if self.settings.upgrade_interval_ms:
             client = self._world.add_client()
             self.upgrader = Upgrader(client=client, recording=self.recording, interval_ms=self.settings.upgrade_interval_ms)
@@ -205,8 +211,10 @@ class Clients:
         if self.settings.guest_interval_ms:
             client, host = self._world.add_client(GUEST), self._world.add_client()
             interval_ms = self.settings.guest_interval_ms
-            self.guest = Guest(client=client, host=host, recording=self.recording, slots=self.slots, interval_ms=interval_ms)
-            heap.spawn(self.guest.run())
+            self.acl_client = AclClient(
+                client=client, host=host, recording=self.recording, topic_partitions=self.topic_partitions, interval_ms=interval_ms
+            )
+            heap.spawn(self.acl_client.run())
         if self.settings.scale_interval_ms:
             self.scaler = Scaler(
                 world=self._world,
@@ -257,7 +265,7 @@ class Clients:
                 return
             await client.retry_pause()
 
-    def calm_down(self) -> None:
+    def stop_disruptions(self) -> None:
         """Stops the disruptive clients, so that the cluster can converge.
 
         Pending reassignments and scaling steps finish, quotas are removed, the hot partitions stop changing, and group members stop
@@ -265,13 +273,13 @@ class Clients:
         never stabilize.
         """
         for member in self.members:
-            member.is_restless = False
+            member.may_crash_or_leave = False
         if self.dead_clients is not None:
             self.dead_clients.running = False
         if self.skew is not None:
             self.skew.hold()
-        if self.limiter is not None:
-            self.limiter.running = False
+        if self.quota_admin is not None:
+            self.quota_admin.running = False
         if self.reassigner is not None:
             self.reassigner.running = False
         if self.scaler is not None:
@@ -281,7 +289,7 @@ class Clients:
         """Tells the producers and the admin clients to finish their pending operations and stop."""
         for producer in self.producers:
             producer.running = False
-        for other in (self.admin, self.deleter, self.mover, self.asker, self.guest, self.upgrader):
+        for other in (self.admin, self.deleter, self.mover, self.list_offsets_client, self.acl_client, self.upgrader):
             if other is not None:
                 other.running = False
         if self.table is not None:
@@ -298,17 +306,17 @@ class Clients:
             self.shares.stop()
         for consumer in self.consumers:
             consumer.running = False
-        for hoarder in self.hoarders:
-            hoarder.running = False
+        for slow_consumer in self.hoarders:
+            slow_consumer.running = False
         for watcher in self.lag_watchers:
             watcher.running = False
         for member in self.members:
             member.running = False
 
     def final_reader(self) -> FinalReader:
-        return FinalReader(client=self._world.add_client(), recording=self.recording, slots=self.slots)
+        return FinalReader(client=self._world.add_client(), recording=self.recording, topic_partitions=self.topic_partitions)
 
-    def _crowded(self, partitions: int) -> list[CreatableReplicaAssignment]:
+    def _initial_assignment(self, partitions: int) -> list[CreatableReplicaAssignment]:
         """Returns a replica assignment that uses only the first `crowded_brokers` brokers, as if the others had joined later. If that
         setting is 0, the list is empty and the controller places the replicas.
         """
@@ -327,17 +335,33 @@ class Clients:
         an unfinished scaling step.
         """
         latest = self.recording.last_acknowledged_us
-        slots = [*self.slots, *(each for kind in (self.table, self.changelog, self.ledger) if kind is not None for each in kind.slots)]
-        found = [f"{key_of(slot)} acknowledged no batch" for slot in slots if latest.get(slot, -1) <= since_us]
+        topic_partitions = [
+            *self.topic_partitions,
+            *(each for kind in (self.table, self.changelog, self.ledger) if kind is not None for each in kind.topic_partitions),
+        ]
+        found = [
+            f"{partition_name(topic_partition)} acknowledged no batch"
+            for topic_partition in topic_partitions
+            if latest.get(topic_partition, -1) <= since_us
+        ]
         if not self.group_is_stable():
-            held = [sorted(map(key_of, member.assigned)) for member in self.members]
+            held = [sorted(map(partition_name, member.assigned)) for member in self.members]
             found.append(f"the group's partitions are not each with one member: {held}")
         if self.scaler is not None and not self.scaler.finished:
-            found.append(f"the operator is not done: {self.scaler.doing}")
+            found.append(f"the operator is not done: {self.scaler.current_step}")
         return found
 
     def writing_finished(self) -> bool:
-        changing = (self.admin, self.deleter, self.reassigner, self.mover, self.limiter, self.asker, self.guest, self.upgrader)
+        changing = (
+            self.admin,
+            self.deleter,
+            self.reassigner,
+            self.mover,
+            self.quota_admin,
+            self.list_offsets_client,
+            self.acl_client,
+            self.upgrader,
+        )
         others = [each for each in (*changing, self.dead_clients) if each is not None]
         if any(kind is not None and not kind.writing_finished for kind in (self.table, self.changelog, self.ledger)):
             return False
@@ -345,16 +369,17 @@ class Clients:
 
     def group_is_stable(self) -> bool:
         """Returns whether each partition is assigned to exactly one member, according to the members."""
-        held = [slot for member in self.members for slot in member.assigned]
-        return not self.members or sorted(held) == sorted(self.slots)
+        held = [topic_partition for member in self.members for topic_partition in member.assigned]
+        return not self.members or sorted(held) == sorted(self.topic_partitions)
 
-    def group_committed(self, next_offsets: Mapping[Slot, int], first_offsets: Mapping[str, int]) -> bool:
+    def group_committed(self, next_offsets: Mapping[TopicAndPartition, int], first_offsets: Mapping[str, int]) -> bool:
         """Returns whether the group has committed up to `next_offsets`. Records below `first_offsets` have been deleted and count as
         consumed.
         """
         done = self.recording.committed
         return not self.members or all(
-            max(done.get(slot, 0), first_offsets.get(key_of(slot), 0)) >= offset for slot, offset in next_offsets.items()
+            max(done.get(topic_partition, 0), first_offsets.get(partition_name(topic_partition), 0)) >= offset
+            for topic_partition, offset in next_offsets.items()
         )
 
     # Creating clients
@@ -368,32 +393,38 @@ class Clients:
     def _make_producer(self, number: int) -> Producer:
         client, settings = self._client(), self.settings
         style = draw_producer_style(self._rng, settings, self._style)
-        lanes = 1 if style.max_in_flight == 1 else 4
-        odd = OddBatches(self._world.rng(f"{client.name}/odd"), self.recording.odd_times)
-        is_odd = self._odd_rng.random() < settings.odd_share
+        send_loops = 1 if style.max_in_flight == 1 else 4
+        unusual = UnusualBatches(self._world.rng(f"{client.name}/odd"), self.recording.unusual_timestamps)
+        is_unusual = self._unusual_rng.random() < settings.odd_share
         if style.idempotent and number < settings.librdkafka_producers:
             style = attrs.evolve(style, like_librdkafka=True, max_in_flight=settings.max_in_flight)
-            lanes = PIPELINE_LANES * len(self.slots)
-            is_odd = False  # An unusual batch is random, and would not keep its timestamps when it is rebuilt for a new epoch.
-        per_lane_ms = MS_PER_SECOND * settings.producers * lanes // max(1, settings.batches_per_second)
+            send_loops = PIPELINE_SEND_LOOPS * len(self.topic_partitions)
+            is_unusual = False  # An unusual batch is random, and would not keep its timestamps when it is rebuilt for a new epoch.
+        per_loop_ms = MS_PER_SECOND * settings.producers * send_loops // max(1, settings.batches_per_second)
         return Producer(
             client=client,
             recording=self.recording,
             settings=settings,
             style=style,
-            slots=self.slots,
-            lanes=lanes,
-            interval_ms=max(1, per_lane_ms),
+            topic_partitions=self.topic_partitions,
+            send_loops=send_loops,
+            interval_ms=max(1, per_loop_ms),
             skew=self.skew,
-            payload=odd if is_odd else build_payload,
+            payload=unusual if is_unusual else build_payload,
         )
 
     def _make_skew(self) -> Skew:
         settings, world = self.settings, self._world
-        return Skew(heap=world.heap, slots=self.slots, exponent=settings.skew, shift_ms=settings.skew_shift_ms, chance=world.rng)
+        return Skew(
+            heap=world.heap,
+            topic_partitions=self.topic_partitions,
+            exponent=settings.skew,
+            shift_ms=settings.skew_shift_ms,
+            make_rng=world.rng,
+        )
 
     def _make_consumer(self) -> Consumer:
-        return Consumer(client=self._client(), recording=self.recording, settings=self.settings, slots=self.slots)
+        return Consumer(client=self._client(), recording=self.recording, settings=self.settings, topic_partitions=self.topic_partitions)
 
     def _make_member(self, number: int) -> GroupMember | ConsumerMember:
         is_static = self._rng.random() < self.settings.static_share
@@ -421,7 +452,7 @@ class Clients:
         return Reassigner(
             client=self._world.add_client(),
             recording=self.recording,
-            slots=self.slots,
+            topic_partitions=self.topic_partitions,
             group_partitions=GROUP_PARTITIONS if self.settings.group_members else 0,
             node_ids=range(1, len(self._world.machines) + 1),
             min_replicas=self.settings.min_insync_replicas,
@@ -431,20 +462,20 @@ class Clients:
     def _replication_factor(self) -> int:
         return min(self.settings.replication_factor, len(self._world.machines))
 
-    def _minimum(self) -> CreatableTopicConfig:
+    def _min_isr_config(self) -> CreatableTopicConfig:
         return CreatableTopicConfig(name="min.insync.replicas", value=str(self.settings.min_insync_replicas))
 
     async def _create_topic(
         self, client: SimClient, name: str, *, partitions: int | None = None, configs: Sequence[CreatableTopicConfig] = ()
     ) -> bool:
         count = self.settings.partitions if partitions is None else partitions
-        assignments = self._crowded(count)
+        assignments = self._initial_assignment(count)
         topic = CreatableTopic(
             name=name,
             num_partitions=-1 if assignments else count,
             replication_factor=-1 if assignments else self._replication_factor(),
             assignments=assignments,
-            configs=list(configs) or [self._minimum()],
+            configs=list(configs) or [self._min_isr_config()],
         )
         request = CreateTopicsRequest(topics=[topic], timeout_ms=CREATE_TIMEOUT_MS)
         try:

@@ -12,7 +12,7 @@ from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.read_committed import committed_records
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.storage.record_batch import Record
 
@@ -30,21 +30,27 @@ class CommittedReader:
     def __init__(self, client: SimClient, topics: Sequence[str], recording: Recording) -> None:
         self._client = client
         self._recording = recording
-        self._known = KnownCluster(client, topics)
+        self._metadata = MetadataCache(client, topics)
 
-    async def read(self, slot: Slot, position: int) -> tuple[Found, int]:
+    async def read(self, topic_partition: TopicAndPartition, position: int) -> tuple[Found, int]:
         """Fetches up to a few kilobytes from `position`, and returns the committed records and the next position. Returns no records if the
         fetch fails.
         """
-        records, next_position = await self._fetch(slot, position)
+        records, next_position = await self._fetch(topic_partition, position)
         return _numbers(records), next_position
 
-    async def _fetch(self, slot: Slot, position: int) -> tuple[list[Record], int]:
-        leader = self._known.leader(slot) or await self._known.find_leader(slot)
+    async def _fetch(self, topic_partition: TopicAndPartition, position: int) -> tuple[list[Record], int]:
+        leader = self._metadata.leader(topic_partition) or await self._metadata.find_leader(topic_partition)
         if leader is None:
             return [], position
         part = FetchPartition(
-            slot[0], self._known.topic_id(slot[0]), slot[1], position, MAX_BYTES, current_leader_epoch=leader.epoch, last_fetched_epoch=-1
+            topic_partition[0],
+            self._metadata.topic_id(topic_partition[0]),
+            topic_partition[1],
+            position,
+            MAX_BYTES,
+            current_leader_epoch=leader.epoch,
+            last_fetched_epoch=-1,
         )
         request = FetchRequestData(
             partitions=[part], max_wait_ms=MAX_WAIT_MS, min_bytes=1, max_bytes=MAX_BYTES, isolation_level=READ_COMMITTED
@@ -54,29 +60,29 @@ class CommittedReader:
         except RequestLost:
             response = None
         if response is None or response.error_code or not response.partitions or response.partitions[0].error_code:
-            self._known.suspect(slot)
+            self._metadata.invalidate(topic_partition)
             await self._client.retry_pause()
             return [], position
         result = response.partitions[0]
         found, next_position = committed_records(result.records, result.aborted_transactions or (), position)
         if found and self._recording.transactions.read is not None:
-            self._recording.transactions.read(slot, found[-1].offset)
+            self._recording.transactions.read(topic_partition, found[-1].offset)
         return found, next_position
 
-    async def read_all(self, slot: Slot, end_offset: int) -> Found:
+    async def read_all(self, topic_partition: TopicAndPartition, end_offset: int) -> Found:
         """Returns all committed records up to `end_offset`. Retries until a leader serves them."""
-        return _numbers(await self.read_all_records(slot, end_offset))
+        return _numbers(await self.read_all_records(topic_partition, end_offset))
 
-    async def read_all_records(self, slot: Slot, end_offset: int) -> list[Record]:
+    async def read_all_records(self, topic_partition: TopicAndPartition, end_offset: int) -> list[Record]:
         """Like `read_all`, but returns whole records."""
         found: list[Record] = []
         position = 0
         while position < end_offset:
             before = position
-            more, position = await self._fetch(slot, position)
+            more, position = await self._fetch(topic_partition, position)
             found += more
             if position == before:  # the broker may be a deposed leader that does not know it yet
-                self._known.suspect(slot)
+                self._metadata.invalidate(topic_partition)
         return found
 
 

@@ -11,8 +11,8 @@ from collections.abc import Mapping, Sequence
 from jepsen_like.history import OpType
 from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.workload.fetcher import EARLIEST, LATEST, Fetcher, Position
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot, key_of
-from raftkafka.simulation.workload.recording import Recording, slots_text
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
+from raftkafka.simulation.workload.recording import Recording, partitions_text
 from raftkafka.simulation.workload.settings import WorkloadSettings
 
 POLL_TIMEOUT_MS = 1_000
@@ -34,18 +34,20 @@ async def record_poll(recording: Recording, fetcher: Fetcher, process: int, *, w
 class Consumer:
     """Polls until `running` is false."""
 
-    def __init__(self, *, client: SimClient, recording: Recording, settings: WorkloadSettings, slots: Sequence[Slot]) -> None:
+    def __init__(
+        self, *, client: SimClient, recording: Recording, settings: WorkloadSettings, topic_partitions: Sequence[TopicAndPartition]
+    ) -> None:
         self.running = True
         self._client = client
         self._recording = recording
         self._settings = settings
-        self._slots = slots
+        self._topic_partitions = topic_partitions
         self._process = recording.next_process()
-        known = KnownCluster(client, dict.fromkeys(topic for topic, _ in slots))
+        metadata = MetadataCache(client, dict.fromkeys(topic for topic, _ in topic_partitions))
         rng = client.rng
         self._fetcher = Fetcher(
             client=client,
-            known=known,
+            metadata=metadata,
             recording=recording,
             sends_last_epoch=rng.random() < 0.3,
             uses_sessions=rng.random() < 0.5,
@@ -53,7 +55,7 @@ class Consumer:
 
     async def run(self) -> None:
         rng, settings = self._client.rng, self._settings
-        self._assign([Position(slot=slot, offset=EARLIEST) for slot in self._slots])
+        self._assign([Position(topic_partition=topic_partition, offset=EARLIEST) for topic_partition in self._topic_partitions])
         while self.running:
             await record_poll(self._recording, self._fetcher, self._process, who=self._client.name)
             roll = rng.random()
@@ -68,19 +70,26 @@ class Consumer:
         """Picks a random set of partitions, and half of the time also seeks in them."""
         rng = self._client.rng
         old = self._fetcher.positions
-        slots = [slot for slot in self._slots if rng.random() < 0.7] or list(self._slots)
+        topic_partitions = [topic_partition for topic_partition in self._topic_partitions if rng.random() < 0.7] or list(
+            self._topic_partitions
+        )
         if rng.random() < 0.5:
-            self._assign([old.get(slot) or Position(slot=slot, offset=EARLIEST) for slot in slots])
+            self._assign(
+                [
+                    old.get(topic_partition) or Position(topic_partition=topic_partition, offset=EARLIEST)
+                    for topic_partition in topic_partitions
+                ]
+            )
             return
         self._assign(())
-        self._assign([self._moved(old.get(slot), slot) for slot in slots])
+        self._assign([self._moved(old.get(topic_partition), topic_partition) for topic_partition in topic_partitions])
 
-    def _moved(self, old: Position | None, slot: Slot) -> Position:
+    def _moved(self, old: Position | None, topic_partition: TopicAndPartition) -> Position:
         rng = self._client.rng
         choices = [EARLIEST, LATEST]
         if old is not None and old.consumed > 0:
             choices += [old.consumed, rng.randrange(old.consumed), max(0, old.consumed - 10)]
-        return Position(slot=slot, offset=rng.choice(choices))
+        return Position(topic_partition=topic_partition, offset=rng.choice(choices))
 
     def _crash(self) -> None:
         """Simulates a crash and a restart. The new process resumes at the old positions, like an application that stores its
@@ -89,7 +98,9 @@ class Consumer:
         name = self._client.name
         self._recording.instant(self._process, "crash", None, who=name, text=f"process {self._process}")
         positions = [
-            Position(slot=old.slot, offset=old.consumed, epoch=old.epoch) if old.consumed >= 0 else Position(slot=old.slot, offset=EARLIEST)
+            Position(topic_partition=old.topic_partition, offset=old.consumed, epoch=old.epoch)
+            if old.consumed >= 0
+            else Position(topic_partition=old.topic_partition, offset=EARLIEST)
             for old in self._fetcher.positions.values()
         ]
         self._fetcher.restart()
@@ -99,39 +110,41 @@ class Consumer:
 
     def _assign(self, positions: Sequence[Position]) -> None:
         self._fetcher.assign(positions)
-        slots = [position.slot for position in positions]
-        keys = [key_of(slot) for slot in slots]
-        self._recording.instant(self._process, "assign", keys, who=self._client.name, text=slots_text(slots))
+        topic_partitions = [position.topic_partition for position in positions]
+        keys = [partition_name(topic_partition) for topic_partition in topic_partitions]
+        self._recording.instant(self._process, "assign", keys, who=self._client.name, text=partitions_text(topic_partitions))
 
 
 class FinalReader:
     """Reads every partition for the final check, from its start to the end offset that it has when `run` is called."""
 
-    def __init__(self, *, client: SimClient, recording: Recording, slots: Sequence[Slot]) -> None:
+    def __init__(self, *, client: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition]) -> None:
         self._client = client
         self._recording = recording
-        self._slots = slots
-        self._known = KnownCluster(client, dict.fromkeys(topic for topic, _ in slots))
-        self.logs: dict[Slot, list[tuple[int, int]]] = {slot: [] for slot in slots}
+        self._topic_partitions = topic_partitions
+        self._metadata = MetadataCache(client, dict.fromkeys(topic for topic, _ in topic_partitions))
+        self.logs: dict[TopicAndPartition, list[tuple[int, int]]] = {topic_partition: [] for topic_partition in topic_partitions}
         """The (offset, value) pairs that were read from each partition."""
 
     async def run(self) -> None:
         recording, client = self._recording, self._client
-        ends = Fetcher(client=client, known=self._known, recording=recording)
-        ends.assign([Position(slot=slot, offset=LATEST) for slot in self._slots])
+        ends = Fetcher(client=client, metadata=self._metadata, recording=recording)
+        ends.assign([Position(topic_partition=topic_partition, offset=LATEST) for topic_partition in self._topic_partitions])
         while any(position.offset < 0 for position in ends.positions.values()):
             await ends.poll(50)
-        end_offsets = {position.slot: position.offset for position in ends.positions.values()}
+        end_offsets = {position.topic_partition: position.offset for position in ends.positions.values()}
         ends.assign(())
         process = recording.next_process()
-        fetcher = Fetcher(client=client, known=self._known, recording=recording)
-        fetcher.assign([Position(slot=slot, offset=EARLIEST) for slot in self._slots])
-        keys = [key_of(slot) for slot in self._slots]
-        recording.instant(process, "assign", keys, who=client.name, text=slots_text(self._slots))
-        while fetcher.has_records or any(position.offset < end_offsets[position.slot] for position in fetcher.positions.values()):
+        fetcher = Fetcher(client=client, metadata=self._metadata, recording=recording)
+        fetcher.assign([Position(topic_partition=topic_partition, offset=EARLIEST) for topic_partition in self._topic_partitions])
+        keys = [partition_name(topic_partition) for topic_partition in self._topic_partitions]
+        recording.instant(process, "assign", keys, who=client.name, text=partitions_text(self._topic_partitions))
+        while fetcher.has_records or any(
+            position.offset < end_offsets[position.topic_partition] for position in fetcher.positions.values()
+        ):
             self._keep(await record_poll(recording, fetcher, process, who=client.name))
         fetcher.assign(())
 
     def _keep(self, records: Records) -> None:
-        for slot, log in self.logs.items():
-            log += [(offset, value) for offset, value in records.get(key_of(slot), ())]
+        for topic_partition, log in self.logs.items():
+            log += [(offset, value) for offset, value in records.get(partition_name(topic_partition), ())]

@@ -19,14 +19,14 @@ from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
 from raftkafka.simulation.workload.group_offsets import Membership
 from raftkafka.simulation.workload.group_reader import GroupReader
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 
 REBALANCE_TIMEOUT_MS = 4_000
 POLL_TIMEOUT_MS = 100
 JOIN, LEAVE = 0, -1
-LOST = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.FENCED_INSTANCE_ID})
+FENCING_ERRORS = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.FENCED_INSTANCE_ID})
 """Error codes that mean that the member is no longer in the group and has lost its partitions."""
 
 
@@ -44,48 +44,48 @@ class ConsumerMember:
         instance_id: str | None,
     ) -> None:
         self.running = True
-        self.is_restless = True
+        self.may_crash_or_leave = True
         """Whether the member occasionally crashes or leaves the group."""
         self.finished = False
         self._client = client
         self._recording = recording
         self._settings = settings
         self._topics = list(topics)
-        self._known = KnownCluster(client, topics)
+        self._metadata = MetadataCache(client, topics)
         self._coordinator = CoordinatorLink(client, group)
         self._membership = Membership(instance_id=instance_id, is_compared=False)
         self._reader = GroupReader(
             client=client,
             recording=recording,
-            known=self._known,
+            metadata=self._metadata,
             coordinator=self._coordinator,
             membership=self._membership,
             epoch_name="at epoch",
         )
-        self._says_all = True
+        self._sends_all_fields = True
         self._interval_us = 0
         """The heartbeat interval that the coordinator has requested."""
-        self._begin_anew()
+        self._reset()
 
     @property
-    def assigned(self) -> Sequence[Slot]:
+    def assigned(self) -> Sequence[TopicAndPartition]:
         """The partitions that the member is currently consuming."""
         return self._reader.assigned
 
-    def _begin_anew(self) -> None:
+    def _reset(self) -> None:
         """Resets the membership as for a new process, with a new member id."""
         self._membership.member_id = str(uuid.UUID(bytes=self._client.rng.randbytes(16), version=4))
         self._membership.generation = JOIN
-        self._says_all = True
+        self._sends_all_fields = True
         self._interval_us = 0
 
     async def run(self) -> None:
         while self.running:
-            asked_us = self._client.heap.now_us
-            if not await self._ask():
+            requested_us = self._client.heap.now_us
+            if not await self._heartbeat():
                 await self._client.retry_pause()
                 continue
-            while self.running and self._client.heap.now_us - asked_us < self._interval_us:
+            while self.running and self._client.heap.now_us - requested_us < self._interval_us:
                 await self._consume()
         await self._commit()
         await self._leave()
@@ -94,63 +94,63 @@ class ConsumerMember:
 
     # Heartbeats
 
-    async def _ask(self) -> bool:
+    async def _heartbeat(self) -> bool:
         """Sends a heartbeat and applies the response. Returns whether both succeeded."""
         member = self._membership
-        all_said = self._says_all
+        sends_all_fields = self._sends_all_fields
         request = ConsumerGroupHeartbeatRequest(
             group_id=self._coordinator.group,
             member_id=member.member_id,
             member_epoch=member.generation,
             instance_id=member.instance_id,
-            rebalance_timeout_ms=REBALANCE_TIMEOUT_MS if all_said else -1,
-            subscribed_topic_names=self._topics if all_said else None,
+            rebalance_timeout_ms=REBALANCE_TIMEOUT_MS if sends_all_fields else -1,
+            subscribed_topic_names=self._topics if sends_all_fields else None,
             topic_partitions=self._owned(),
         )
         try:
             response = await self._coordinator.call(ApiKey.CONSUMER_GROUP_HEARTBEAT, request)
         except RequestLost:
-            self._says_all = True
+            self._sends_all_fields = True
             return False
         if response.error_code != ErrorCode.NONE:
-            self._refused(ErrorCode(response.error_code))
+            self._handle_error(ErrorCode(response.error_code))
             return False
-        member.generation, self._says_all = response.member_epoch, False
+        member.generation, self._sends_all_fields = response.member_epoch, False
         self._interval_us = 1_000 * response.heartbeat_interval_ms
         if response.assignment is None:
             return True
-        slots = await self._known.slots(response.assignment.topic_partitions)
-        if sorted(slots) == sorted(self.assigned):
+        topic_partitions = await self._metadata.topic_partitions(response.assignment.topic_partitions)
+        if sorted(topic_partitions) == sorted(self.assigned):
             return True
-        return await self._take(slots) and await self._ask()
+        return await self._apply_assignment(topic_partitions) and await self._heartbeat()
 
     def _owned(self) -> list[TopicPartitions]:
         topics: dict[str, list[int]] = {}
         for topic, partition in sorted(self.assigned):
             topics.setdefault(topic, []).append(partition)
-        return [TopicPartitions(topic_id=self._known.topic_id(topic), partitions=partitions) for topic, partitions in topics.items()]
+        return [TopicPartitions(topic_id=self._metadata.topic_id(topic), partitions=partitions) for topic, partitions in topics.items()]
 
-    def _refused(self, code: ErrorCode) -> None:
+    def _handle_error(self, code: ErrorCode) -> None:
         if code in WRONG_COORDINATOR:
             self._coordinator.forget()
-        elif code in LOST:
+        elif code in FENCING_ERRORS:
             self._reader.keep_only(())
             self._membership.generation = JOIN
             if code is ErrorCode.FENCED_INSTANCE_ID:
-                self._begin_anew()
-        self._says_all = True
+                self._reset()
+        self._sends_all_fields = True
 
-    async def _take(self, slots: Sequence[Slot]) -> bool:
-        """Revokes the partitions that are not in `slots`, and starts the new ones at their committed offsets. Returns whether that
+    async def _apply_assignment(self, topic_partitions: Sequence[TopicAndPartition]) -> bool:
+        """Revokes the partitions that are not in `topic_partitions`, and starts the new ones at their committed offsets. Returns whether that
         succeeded.
         """
-        if self._reader.has_others_than(slots):
+        if self._reader.has_partitions_to_revoke(topic_partitions):
             await self._commit()
-            self._reader.keep_only(slots)
-        added = self._reader.not_read(slots)
+            self._reader.keep_only(topic_partitions)
+        added = self._reader.new_partitions(topic_partitions)
         committed = await self._reader.committed(added) if added else {}
         if committed is None or self._membership.generation == JOIN:
-            self._says_all = True
+            self._sends_all_fields = True
             return False
         self._reader.add(added, committed)
         return True
@@ -163,19 +163,19 @@ class ConsumerMember:
         if self._reader.has_uncommitted and rng.random() < 0.5:
             await self._commit()
         await self._client.heap.sleep(1 + rng.randrange(2 * settings.poll_pause_ms))
-        roll = rng.random() if self.is_restless else 1.0
+        roll = rng.random() if self.may_crash_or_leave else 1.0
         if roll < settings.crash_share:
             self._reader.crash()
-            self._begin_anew()
+            self._reset()
         elif roll < settings.crash_share + settings.leave_share:
             await self._commit()
             await self._leave()
             self._reader.keep_only(())
 
     async def _commit(self) -> None:
-        refused = await self._reader.commit() if self._membership.generation != JOIN else None
-        if refused in LOST:
-            self._refused(ErrorCode(refused))
+        error_code = await self._reader.commit() if self._membership.generation != JOIN else None
+        if error_code in FENCING_ERRORS:
+            self._handle_error(ErrorCode(error_code))
 
     async def _leave(self) -> None:
         """Leaves the group. If the request is lost, the coordinator removes the member when its session expires."""
@@ -187,4 +187,4 @@ class ConsumerMember:
             with contextlib.suppress(RequestLost):
                 await self._coordinator.call(ApiKey.CONSUMER_GROUP_HEARTBEAT, request)
             self._recording.note(self._client.name, f"left the group as {member.member_id}")
-        self._begin_anew()
+        self._reset()

@@ -17,26 +17,26 @@ from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, D
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.fetcher import EARLIEST, LATEST
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Leader, Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
 
 TIMEOUT_MS = 2_000
-UNSURE = frozenset({ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.KAFKA_STORAGE_ERROR})
+UNKNOWN_OUTCOME_ERRORS = frozenset({ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.KAFKA_STORAGE_ERROR})
 """Error codes that leave the outcome unknown, because the leader deletes the records first and then waits for its followers."""
-REFUSED = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_LEADER_EPOCH})
+EXPECTED_ERRORS = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_LEADER_EPOCH})
 
 
 class Deleter:
     """Sends DeleteRecords requests, one at a time, until `running` is false."""
 
-    def __init__(self, *, client: SimClient, recording: Recording, slots: Sequence[Slot], interval_ms: int) -> None:
+    def __init__(self, *, client: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int) -> None:
         self.running = True
         self.finished = False
         self._client = client
         self._recording = recording
-        self._slots = slots
+        self._topic_partitions = topic_partitions
         self._interval_ms = interval_ms
-        self._known = KnownCluster(client, dict.fromkeys(topic for topic, _ in slots))
+        self._metadata = MetadataCache(client, dict.fromkeys(topic for topic, _ in topic_partitions))
         self._process = recording.next_process()
 
     async def run(self) -> None:
@@ -44,41 +44,41 @@ class Deleter:
         while self.running:
             await self._client.heap.sleep(1 + rng.randrange(2 * self._interval_ms))
             if self.running:
-                await self._delete_some(rng.choice(self._slots))
+                await self._delete_some(rng.choice(self._topic_partitions))
         self.finished = True
 
-    async def _delete_some(self, slot: Slot) -> None:
-        leader = await self._known.find_leader(slot)
+    async def _delete_some(self, topic_partition: TopicAndPartition) -> None:
+        leader = await self._metadata.find_leader(topic_partition)
         if leader is None:
             return
-        start_offset, end_offset = await self._bound(slot, leader, EARLIEST), await self._bound(slot, leader, LATEST)
+        start_offset, end_offset = await self._bound(topic_partition, leader, EARLIEST), await self._bound(topic_partition, leader, LATEST)
         if start_offset is None or end_offset is None or end_offset <= start_offset:
             return
         rng = self._client.rng
         reach = end_offset - start_offset
         offset = start_offset + rng.choice((1, 1 + reach // 4, 1 + reach // 2, reach))
-        await self._delete(slot, leader, min(offset, end_offset))
+        await self._delete(topic_partition, leader, min(offset, end_offset))
 
-    async def _bound(self, slot: Slot, leader: Leader, which: int) -> int | None:
+    async def _bound(self, topic_partition: TopicAndPartition, leader: Leader, which: int) -> int | None:
         """Returns the partition's earliest or latest offset according to the leader, or None after an error."""
-        topic, partition = slot
+        topic, partition = topic_partition
         what = ListOffsetsPartition(partition_index=partition, current_leader_epoch=leader.epoch, timestamp=which)
         request = ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name=topic, partitions=[what])])
         try:
             response = await self._client.call(leader.address, ApiKey.LIST_OFFSETS, request)
         except RequestLost:
-            self._known.suspect(slot)
+            self._metadata.invalidate(topic_partition)
             return None
         found = response.topics[0].partitions[0]
         if found.error_code != ErrorCode.NONE:
-            self._known.suspect(slot)
+            self._metadata.invalidate(topic_partition)
             return None
         return int(found.offset)
 
-    async def _delete(self, slot: Slot, leader: Leader, offset: int) -> None:
-        recording, (topic, partition) = self._recording, slot
-        value = {key_of(slot): offset}
-        recording.deletion_begins(slot, offset)
+    async def _delete(self, topic_partition: TopicAndPartition, leader: Leader, offset: int) -> None:
+        recording, (topic, partition) = self._recording, topic_partition
+        value = {partition_name(topic_partition): offset}
+        recording.deletion_begins(topic_partition, offset)
         index = recording.invoke(self._process, "delete", value)
         what = DeleteRecordsTopic(name=topic, partitions=[DeleteRecordsPartition(partition_index=partition, offset=offset)])
         error: str | None = None
@@ -87,16 +87,18 @@ class Deleter:
                 leader.address, ApiKey.DELETE_RECORDS, DeleteRecordsRequest(topics=[what], timeout_ms=TIMEOUT_MS)
             )
         except RequestLost as lost:
-            self._known.suspect(slot)
+            self._metadata.invalidate(topic_partition)
             outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no answer"
         else:
             code = response.topics[0].partitions[0].error_code
-            outcome = OpType.OK if code == ErrorCode.NONE else OpType.INFO if code in UNSURE else OpType.FAIL
+            outcome = OpType.OK if code == ErrorCode.NONE else OpType.INFO if code in UNKNOWN_OUTCOME_ERRORS else OpType.FAIL
             error = error_name(code) if code else None
             if code != ErrorCode.NONE:
-                self._known.suspect(slot)
-            if outcome is OpType.FAIL and code not in REFUSED:
-                recording.problem(f"{self._client.name}: deleting {key_of(slot)} before {offset} ended in {error}")
-        recording.complete(index, outcome, value, who=self._client.name, text=f"{key_of(slot)} before {offset}", error=error)
+                self._metadata.invalidate(topic_partition)
+            if outcome is OpType.FAIL and code not in EXPECTED_ERRORS:
+                recording.problem(f"{self._client.name}: deleting {partition_name(topic_partition)} before {offset} ended in {error}")
+        recording.complete(
+            index, outcome, value, who=self._client.name, text=f"{partition_name(topic_partition)} before {offset}", error=error
+        )
         if outcome is OpType.INFO:
             self._process = recording.next_process()

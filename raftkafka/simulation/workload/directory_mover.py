@@ -13,7 +13,7 @@ from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.recording import Recording
 
-EXPECTED_REFUSALS = frozenset({ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.REPLICA_NOT_AVAILABLE})
+EXPECTED_ERRORS = frozenset({ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.REPLICA_NOT_AVAILABLE})
 """These errors occur if the directory fails or the replica is removed between the two requests."""
 
 
@@ -54,8 +54,8 @@ class DirectoryMover:
         target = rng.choice([path for path in working if path != source] or working)
         topic = AlterReplicaLogDirTopic(name=name, partitions=[index])
         request = AlterReplicaLogDirsRequest(dirs=[AlterReplicaLogDir(path=target, topics=[topic])])
-        answered = await self._client.call(address, ApiKey.ALTER_REPLICA_LOG_DIRS, request)
-        code = ErrorCode(answered.results[0].partitions[0].error_code)
+        response = await self._client.call(address, ApiKey.ALTER_REPLICA_LOG_DIRS, request)
+        code = ErrorCode(response.results[0].partitions[0].error_code)
         self._recording.note(self._client.name, f"moves {name}-{index} on {address.host} from {source} to {target}: {code.name}")
-        if code not in (ErrorCode.NONE, *EXPECTED_REFUSALS):
+        if code not in (ErrorCode.NONE, *EXPECTED_ERRORS):
             self._recording.problems.append(f"a move of {name}-{index} to {target} was answered with {code.name}")

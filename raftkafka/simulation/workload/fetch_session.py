@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
-from raftkafka.simulation.workload.known_cluster import Slot
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 
 FINAL_EPOCH = -1
 LAST_EPOCH = 2**31 - 1
@@ -22,39 +22,41 @@ class FetchSession:
         self._enabled = enabled
         self._id = 0
         self._epoch = 0
-        self._held: dict[Slot, FetchPartition] = {}
+        self._held: dict[TopicAndPartition, FetchPartition] = {}
 
     def fill(self, request: FetchRequestData, wanted: Sequence[FetchPartition]) -> None:
         """Sets the session fields and the partition lists of `request`, so that the broker fetches exactly `wanted`."""
         if not self._enabled:
             request.partitions, request.session_epoch = list(wanted), FINAL_EPOCH
             return
-        now = {_slot_of(partition): partition for partition in wanted}
+        now = {_topic_partition_of(partition): partition for partition in wanted}
         if self._epoch == 0:
             request.partitions = list(wanted)
         else:
-            request.partitions = [partition for slot, partition in now.items() if self._held.get(slot) != partition]
+            request.partitions = [partition for topic_partition, partition in now.items() if self._held.get(topic_partition) != partition]
             request.forgotten = [
-                (partition.topic, partition.topic_id, partition.partition) for slot, partition in self._held.items() if slot not in now
+                (partition.topic, partition.topic_id, partition.partition)
+                for topic_partition, partition in self._held.items()
+                if topic_partition not in now
             ]
         self._held = now
         request.session_id, request.session_epoch = self._id, self._epoch
 
-    def answered(self, session_id: int) -> None:
+    def on_response(self, session_id: int) -> None:
         """Advances the session after a response without a session error."""
         if not self._enabled:
             return
         if session_id == 0:
-            self.begin_anew()
+            self.reset()
         else:
             self._id = session_id
             self._epoch = self._epoch + 1 if self._epoch < LAST_EPOCH else 1
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         """Starts a new session, because the broker does not know this one or may have missed the last request."""
         self._id = self._epoch = 0
 
 
-def _slot_of(partition: FetchPartition) -> Slot:
+def _topic_partition_of(partition: FetchPartition) -> TopicAndPartition:
     assert partition.topic is not None
     return partition.topic, partition.partition

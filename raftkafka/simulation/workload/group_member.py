@@ -31,7 +31,7 @@ from raftkafka.simulation.workload.assignor import (
 from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
 from raftkafka.simulation.workload.group_offsets import Membership
 from raftkafka.simulation.workload.group_reader import GroupReader
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 
@@ -56,7 +56,7 @@ class GroupMember:
         instance_id: str | None,
     ) -> None:
         self.running = True
-        self.is_restless = True
+        self.may_crash_or_leave = True
         """Whether the member occasionally crashes or leaves the group."""
         self.finished = False
         self._client = client
@@ -64,13 +64,13 @@ class GroupMember:
         self._settings = settings
         self._topics = list(topics)
         self._protocol = protocol
-        self._known = KnownCluster(client, topics)
+        self._metadata = MetadataCache(client, topics)
         self._coordinator = CoordinatorLink(client, group)
         self._membership = Membership(instance_id=instance_id, is_compared=not settings.consumer_protocol_share)
         self._reader = GroupReader(
             client=client,
             recording=recording,
-            known=self._known,
+            metadata=self._metadata,
             coordinator=self._coordinator,
             membership=self._membership,
             epoch_name="in generation",
@@ -78,18 +78,18 @@ class GroupMember:
         self._rejoin = False
 
     @property
-    def assigned(self) -> Sequence[Slot]:
+    def assigned(self) -> Sequence[TopicAndPartition]:
         """The partitions that the member is currently consuming. With the eager protocol, there are none during a rebalance."""
         return self._reader.assigned
 
     async def run(self) -> None:
         while self.running:
-            slots = await self._join()
-            if slots is None:
+            topic_partitions = await self._join()
+            if topic_partitions is None:
                 if not self._membership.member_id:
                     self._reader.keep_only(())
                 await self._client.retry_pause()
-            elif await self._take(slots):
+            elif await self._apply_assignment(topic_partitions):
                 await self._consume()
         await self._leave()
         self._reader.keep_only(())
@@ -97,7 +97,7 @@ class GroupMember:
 
     # Joining
 
-    async def _join(self) -> list[Slot] | None:
+    async def _join(self) -> list[TopicAndPartition] | None:
         """Joins and syncs. Returns the member's partitions in the new generation, or None if the attempt failed."""
         member = self._membership
         request = JoinGroupRequest(
@@ -117,12 +117,12 @@ class GroupMember:
             member.member_id = response.member_id
             return await self._join()
         if response.error_code != ErrorCode.NONE:
-            self._refused(response.error_code)
+            self._handle_error(response.error_code)
             return None
         member.member_id, member.generation = response.member_id, response.generation_id
         return await self._sync(response)
 
-    async def _sync(self, joined: JoinGroupResponse) -> list[Slot] | None:
+    async def _sync(self, joined: JoinGroupResponse) -> list[TopicAndPartition] | None:
         member = self._membership
         request = SyncGroupRequest(
             group_id=self._coordinator.group,
@@ -138,7 +138,7 @@ class GroupMember:
         except RequestLost:
             return None
         if response.error_code != ErrorCode.NONE:
-            self._refused(response.error_code)
+            self._handle_error(response.error_code)
             return None
         self._recording.newest_generation = max(self._recording.newest_generation, joined.generation_id)
         return decode_assignment(bytes(response.assignment))
@@ -147,14 +147,17 @@ class GroupMember:
         """Computes the assignments of all members. Only the group leader calls this."""
         if joined.skip_assignment:
             return []
-        while not all(map(self._known.partition_count, self._topics)):
-            await self._known.learn()
-        counts = {topic: self._known.partition_count(topic) for topic in self._topics}
+        while not all(map(self._metadata.partition_count, self._topics)):
+            await self._metadata.refresh()
+        counts = {topic: self._metadata.partition_count(topic) for topic in self._topics}
         assign = assign_cooperative if self._protocol == COOPERATIVE else assign_range
         assigned = assign({each.member_id: bytes(each.metadata) for each in joined.members}, counts)
-        return [SyncGroupRequestAssignment(member_id=each, assignment=encode_assignment(slots)) for each, slots in assigned.items()]
+        return [
+            SyncGroupRequestAssignment(member_id=each, assignment=encode_assignment(topic_partitions))
+            for each, topic_partitions in assigned.items()
+        ]
 
-    def _refused(self, code: int) -> None:
+    def _handle_error(self, code: int) -> None:
         """Handles an error from the coordinator: forgets the coordinator or the member id if the code requires it, and
         schedules a rejoin.
         """
@@ -164,26 +167,26 @@ class GroupMember:
             self._membership.forget()
         self._rejoin = True
 
-    async def _take(self, slots: list[Slot]) -> bool:
-        """Revokes the partitions that are not in `slots`, or starts the new ones at their committed offsets. Returns False if the member
+    async def _apply_assignment(self, topic_partitions: list[TopicAndPartition]) -> bool:
+        """Revokes the partitions that are not in `topic_partitions`, or starts the new ones at their committed offsets. Returns False if the member
         must rejoin.
         """
         self._rejoin = False
-        if self._reader.has_others_than(slots):
+        if self._reader.has_partitions_to_revoke(topic_partitions):
             await self._commit()
-            self._reader.keep_only(slots)
+            self._reader.keep_only(topic_partitions)
             return False
-        added = self._reader.not_read(slots)
+        added = self._reader.new_partitions(topic_partitions)
         committed = await self._committed(added) if added else {}
         if committed is None:
             return False
         self._reader.add(added, committed)
         return True
 
-    async def _committed(self, slots: list[Slot]) -> Mapping[Slot, int] | None:
+    async def _committed(self, topic_partitions: list[TopicAndPartition]) -> Mapping[TopicAndPartition, int] | None:
         """Returns the committed offsets of the partitions, or None if ten attempts fail."""
         for _ in range(10):
-            committed = await self._reader.committed(slots)
+            committed = await self._reader.committed(topic_partitions)
             if committed is not None or not self.running:
                 return committed
             await self._client.retry_pause()
@@ -194,13 +197,13 @@ class GroupMember:
     async def _consume(self) -> None:
         """Polls and commits until the member has to rejoin, crashes, leaves or is stopped."""
         rng, settings = self._client.rng, self._settings
-        self._client.heap.spawn(self._beat(self._membership.generation))
+        self._client.heap.spawn(self._send_heartbeats(self._membership.generation))
         while self.running and not self._rejoin:
             await self._reader.poll(POLL_TIMEOUT_MS)
             if self._reader.has_uncommitted and not self._rejoin and rng.random() < 0.5:
                 await self._commit()
             await self._client.heap.sleep(1 + rng.randrange(2 * settings.poll_pause_ms))
-            roll = rng.random() if self.is_restless else 1.0
+            roll = rng.random() if self.may_crash_or_leave else 1.0
             if roll < settings.crash_share:
                 self._reader.crash()
                 self._membership.forget()
@@ -213,7 +216,7 @@ class GroupMember:
         if self._protocol == RANGE or not self._membership.member_id:
             self._reader.keep_only(())
 
-    async def _beat(self, generation: int) -> None:
+    async def _send_heartbeats(self, generation: int) -> None:
         """Sends heartbeats until the member leaves this generation."""
         member = self._membership
         while self.running and not self._rejoin and member.generation == generation:
@@ -236,12 +239,12 @@ class GroupMember:
                 self._coordinator.forget()
                 await self._client.retry_pause()
             else:
-                self._refused(response.error_code)
+                self._handle_error(response.error_code)
 
     async def _commit(self) -> None:
-        refused = await self._reader.commit() if self._membership.member_id else None
-        if refused is not None:
-            self._refused(refused)
+        error_code = await self._reader.commit() if self._membership.member_id else None
+        if error_code is not None:
+            self._handle_error(error_code)
 
     async def _leave(self) -> None:
         """Leaves the group. A static member sends no request, so the coordinator keeps it until its session expires."""

@@ -17,10 +17,10 @@ from raftkafka.protocol.messages.offset_commit import (
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
 
-REFUSED_COMMIT = frozenset(
+REJECTED_COMMIT_ERRORS = frozenset(
     {
         ErrorCode.ILLEGAL_GENERATION,
         ErrorCode.UNKNOWN_MEMBER_ID,
@@ -59,14 +59,14 @@ class GroupOffsets:
         self._coordinator = coordinator
         self._recording = recording
 
-    async def commit(self, offsets: Mapping[Slot, int], member: Membership, *, process: int) -> tuple[OpType, int]:
+    async def commit(self, offsets: Mapping[TopicAndPartition, int], member: Membership, *, process: int) -> tuple[OpType, int]:
         """Commits the offsets of the next records to consume. Returns the outcome and the error code."""
-        value = {key_of(slot): offset for slot, offset in offsets.items()}
+        value = {partition_name(topic_partition): offset for topic_partition, offset in offsets.items()}
         index = self._recording.invoke(process, "commit", value)
         error: str | None = None
         code = 0
         generation, newest = member.generation, self._recording.newest_generation
-        begins = self._recording.commit_begins
+        begins = self._recording.on_commit_request
         accepted = begins(self._coordinator.group, member.member_id, offsets) if begins is not None else None
         try:
             response = await self._coordinator.call(ApiKey.OFFSET_COMMIT, self._commit_request(offsets, member))
@@ -78,25 +78,25 @@ class GroupOffsets:
             if code:
                 error = error_name(code)
                 self._coordinator.forget()
-            outcome = OpType.OK if not code else OpType.FAIL if all(each in REFUSED_COMMIT for each in codes) else OpType.INFO
+            outcome = OpType.OK if not code else OpType.FAIL if all(each in REJECTED_COMMIT_ERRORS for each in codes) else OpType.INFO
         self._recording.complete(index, outcome, value, who=self._client.name, text=_offsets_text(value), error=error)
         if outcome is OpType.OK:
             self._recording.committed.update(offsets)
             if accepted is not None:
                 accepted(f"{self._client.name}: {_offsets_text(value)}")
-            if self._recording.commit_told is not None and member.is_compared:
-                self._recording.commit_told(generation, newest, f"{self._client.name}: {_offsets_text(value)}")
+            if self._recording.on_offset_commit is not None and member.is_compared:
+                self._recording.on_offset_commit(generation, newest, f"{self._client.name}: {_offsets_text(value)}")
         return outcome, code
 
-    async def fetch(self, slots: Sequence[Slot], *, process: int) -> dict[Slot, int] | None:
+    async def fetch(self, topic_partitions: Sequence[TopicAndPartition], *, process: int) -> dict[TopicAndPartition, int] | None:
         """Returns the committed offsets of the partitions that have one, or None if the request failed."""
         index = self._recording.invoke(process, "committed", {})
         known = dict(self._recording.committed)
         commits_known = self._recording.commits_known() if self._recording.commits_known is not None else 0
-        found: dict[Slot, int] = {}
+        found: dict[TopicAndPartition, int] = {}
         error: str | None = None
         try:
-            response = await self._coordinator.call(ApiKey.OFFSET_FETCH, self._fetch_request(slots))
+            response = await self._coordinator.call(ApiKey.OFFSET_FETCH, self._fetch_request(topic_partitions))
         except RequestLost:
             error = "no answer"
         else:
@@ -113,17 +113,19 @@ class GroupOffsets:
                     for partition in topic.partitions
                     if partition.committed_offset >= 0
                 }
-        for slot in slots if not error else ():
-            if slot in known and slot not in found:
-                self._recording.problem(f"{self._client.name}: {key_of(slot)} has no committed offset, after {known[slot]} was committed")
-        value = {key_of(slot): offset for slot, offset in found.items()}
+        for topic_partition in topic_partitions if not error else ():
+            if topic_partition in known and topic_partition not in found:
+                self._recording.problem(
+                    f"{self._client.name}: {partition_name(topic_partition)} has no committed offset, after {known[topic_partition]} was committed"
+                )
+        value = {partition_name(topic_partition): offset for topic_partition, offset in found.items()}
         outcome = OpType.FAIL if error else OpType.OK
         self._recording.complete(index, outcome, value, who=self._client.name, text=_offsets_text(value), error=error)
-        if self._recording.offsets_told is not None:
-            self._recording.offsets_told(value, commits_known)
+        if self._recording.on_offset_fetch is not None:
+            self._recording.on_offset_fetch(value, commits_known)
         return None if error else found
 
-    def _commit_request(self, offsets: Mapping[Slot, int], member: Membership) -> OffsetCommitRequest:
+    def _commit_request(self, offsets: Mapping[TopicAndPartition, int], member: Membership) -> OffsetCommitRequest:
         topics: dict[str, list[OffsetCommitRequestPartition]] = {}
         for (topic, partition), offset in offsets.items():
             part = OffsetCommitRequestPartition(partition_index=partition, committed_offset=offset, committed_metadata="")
@@ -136,9 +138,9 @@ class GroupOffsets:
             topics=[OffsetCommitRequestTopic(name=topic, partitions=parts) for topic, parts in topics.items()],
         )
 
-    def _fetch_request(self, slots: Sequence[Slot]) -> OffsetFetchRequest:
+    def _fetch_request(self, topic_partitions: Sequence[TopicAndPartition]) -> OffsetFetchRequest:
         topics: dict[str, list[int]] = {}
-        for topic, partition in slots:
+        for topic, partition in topic_partitions:
             topics.setdefault(topic, []).append(partition)
         parts = [OffsetFetchRequestTopics(name=topic, partition_indexes=partitions) for topic, partitions in topics.items()]
         return OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=self._coordinator.group, topics=parts)])

@@ -14,8 +14,8 @@ from raftkafka.simulation.workload.consumer import Records, record_poll
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
 from raftkafka.simulation.workload.fetcher import EARLIEST, Fetcher, Position
 from raftkafka.simulation.workload.group_offsets import GroupOffsets, Membership
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot, key_of
-from raftkafka.simulation.workload.recording import Recording, slots_text
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
+from raftkafka.simulation.workload.recording import Recording, partitions_text
 
 
 class GroupReader:
@@ -26,13 +26,13 @@ class GroupReader:
         *,
         client: SimClient,
         recording: Recording,
-        known: KnownCluster,
+        metadata: MetadataCache,
         coordinator: CoordinatorLink,
         membership: Membership,
         epoch_name: str,
     ) -> None:
         """`epoch_name` is the text that precedes the generation or the member epoch in the trace."""
-        self.assigned: Sequence[Slot] = ()
+        self.assigned: Sequence[TopicAndPartition] = ()
         """The partitions that the member is currently consuming."""
         self.has_uncommitted = False
         self._client = client
@@ -40,7 +40,7 @@ class GroupReader:
         self._coordinator = coordinator
         self._membership = membership
         self._epoch_name = epoch_name
-        self._fetcher = Fetcher(client=client, known=known, recording=recording, uses_sessions=client.rng.random() < 0.5)
+        self._fetcher = Fetcher(client=client, metadata=metadata, recording=recording, uses_sessions=client.rng.random() < 0.5)
         self._offsets = GroupOffsets(client=client, coordinator=coordinator, recording=recording)
         self._process = recording.next_process()
 
@@ -56,7 +56,7 @@ class GroupReader:
         If the commit definitely failed, returns the error code, or 0 if the request did not reach the coordinator. Otherwise returns None.
         After an unknown outcome, the member continues under a new process number in the history.
         """
-        offsets = {position.slot: position.consumed for position in self._fetcher.positions.values() if position.consumed >= 0}
+        offsets = {position.topic_partition: position.consumed for position in self._fetcher.positions.values() if position.consumed >= 0}
         if not offsets:
             return None
         outcome, code = await self._offsets.commit(offsets, self._membership, process=self._process)
@@ -66,25 +66,28 @@ class GroupReader:
             self._record_assign(list(self._fetcher.positions))
         return code if outcome is OpType.FAIL else None
 
-    async def committed(self, slots: Sequence[Slot]) -> Mapping[Slot, int] | None:
+    async def committed(self, topic_partitions: Sequence[TopicAndPartition]) -> Mapping[TopicAndPartition, int] | None:
         """Returns the group's committed offsets for these partitions, or None if the request failed."""
-        return await self._offsets.fetch(slots, process=self._process)
+        return await self._offsets.fetch(topic_partitions, process=self._process)
 
-    def has_others_than(self, slots: Collection[Slot]) -> bool:
-        """Returns whether the member consumes any partition that is not in `slots`."""
-        return any(slot not in slots for slot in self._fetcher.positions)
+    def has_partitions_to_revoke(self, topic_partitions: Collection[TopicAndPartition]) -> bool:
+        """Returns whether the member consumes any partition that is not in `topic_partitions`."""
+        return any(topic_partition not in topic_partitions for topic_partition in self._fetcher.positions)
 
-    def not_read(self, slots: Collection[Slot]) -> list[Slot]:
-        """Returns the partitions in `slots` that the member does not consume yet."""
-        return [slot for slot in slots if slot not in self._fetcher.positions]
+    def new_partitions(self, topic_partitions: Collection[TopicAndPartition]) -> list[TopicAndPartition]:
+        """Returns the partitions in `topic_partitions` that the member does not consume yet."""
+        return [topic_partition for topic_partition in topic_partitions if topic_partition not in self._fetcher.positions]
 
-    def keep_only(self, slots: Collection[Slot]) -> None:
-        """Revokes all partitions except `slots`, which keep their positions."""
-        self._assign([position for slot, position in self._fetcher.positions.items() if slot in slots])
+    def keep_only(self, topic_partitions: Collection[TopicAndPartition]) -> None:
+        """Revokes all partitions except `topic_partitions`, which keep their positions."""
+        self._assign([position for topic_partition, position in self._fetcher.positions.items() if topic_partition in topic_partitions])
 
-    def add(self, slots: Sequence[Slot], committed: Mapping[Slot, int]) -> None:
+    def add(self, topic_partitions: Sequence[TopicAndPartition], committed: Mapping[TopicAndPartition, int]) -> None:
         """Adds partitions, starting at their committed offsets or else at the earliest offset."""
-        new = [Position(slot=slot, offset=committed.get(slot, EARLIEST)) for slot in slots]
+        new = [
+            Position(topic_partition=topic_partition, offset=committed.get(topic_partition, EARLIEST))
+            for topic_partition in topic_partitions
+        ]
         self._assign([*self._fetcher.positions.values(), *new])
 
     def crash(self) -> None:
@@ -101,9 +104,15 @@ class GroupReader:
         if not positions and not self.assigned:
             return
         self._fetcher.assign(positions)
-        self.assigned = [position.slot for position in positions]
+        self.assigned = [position.topic_partition for position in positions]
         self._record_assign(self.assigned)
 
-    def _record_assign(self, slots: Sequence[Slot]) -> None:
-        text = f"{slots_text(slots)} {self._epoch_name} {self._membership.generation}"
-        self._recording.instant(self._process, "assign", [key_of(slot) for slot in slots], who=self._client.name, text=text)
+    def _record_assign(self, topic_partitions: Sequence[TopicAndPartition]) -> None:
+        text = f"{partitions_text(topic_partitions)} {self._epoch_name} {self._membership.generation}"
+        self._recording.instant(
+            self._process,
+            "assign",
+            [partition_name(topic_partition) for topic_partition in topic_partitions],
+            who=self._client.name,
+            text=text,
+        )

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import attrs
 
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 
 
 class Outcome(enum.Enum):
@@ -27,16 +27,18 @@ class Outcome(enum.Enum):
 
 
 @attrs.define(eq=False, kw_only=True)
-class Written:
+class LedgerTransaction:
     """The values that one transaction wrote, and its outcome."""
 
     who: str
     number: int
-    values: dict[Slot, list[int]] = attrs.field(factory=dict)
+    values: dict[TopicAndPartition, list[int]] = attrs.field(factory=dict)
     outcome: Outcome = Outcome.OPEN
 
     def __str__(self) -> str:
-        values = " ".join(f"{key_of(slot)}={each[0]}..{each[-1]}" for slot, each in self.values.items() if each)
+        values = " ".join(
+            f"{partition_name(topic_partition)}={each[0]}..{each[-1]}" for topic_partition, each in self.values.items() if each
+        )
         return f"transaction {self.number} of {self.who} ({values or 'empty'})"
 
 
@@ -44,11 +46,11 @@ class Ledger:
     """All transactions of a run."""
 
     def __init__(self) -> None:
-        self.transactions: list[Written] = []
+        self.transactions: list[LedgerTransaction] = []
 
-    def begin(self, who: str) -> Written:
+    def begin(self, who: str) -> LedgerTransaction:
         """Adds a new open transaction, and returns it."""
-        written = Written(who=who, number=len(self.transactions))
+        written = LedgerTransaction(who=who, number=len(self.transactions))
         self.transactions.append(written)
         return written
 
@@ -56,19 +58,21 @@ class Ledger:
     def committed_count(self) -> int:
         return sum(written.outcome is Outcome.COMMITTED for written in self.transactions)
 
-    def judge(self, found: Mapping[Slot, Sequence[int]]) -> Iterator[str]:
+    def check(self, found: Mapping[TopicAndPartition, Sequence[int]]) -> Iterator[str]:
         """Yields a message for each duplicate or atomicity violation in `found`, which holds all committed values of every partition."""
-        counts = {slot: Counter(values) for slot, values in found.items()}
-        for slot, count in counts.items():
+        counts = {topic_partition: Counter(values) for topic_partition, values in found.items()}
+        for topic_partition, count in counts.items():
             for value, times in count.items():
                 if times > 1:
-                    yield f"{key_of(slot)} has the committed value {value} {times} times"
+                    yield f"{partition_name(topic_partition)} has the committed value {value} {times} times"
         for written in self.transactions:
-            there = [value for slot, values in written.values.items() for value in values if value in counts[slot]]
-            missing = [value for slot, values in written.values.items() for value in values if value not in counts[slot]]
-            if written.outcome in (Outcome.ABORTED, Outcome.OPEN) and there:
-                yield f"{written} was not committed, and {there} can be read"
+            visible = [value for topic_partition, values in written.values.items() for value in values if value in counts[topic_partition]]
+            missing = [
+                value for topic_partition, values in written.values.items() for value in values if value not in counts[topic_partition]
+            ]
+            if written.outcome in (Outcome.ABORTED, Outcome.OPEN) and visible:
+                yield f"{written} was not committed, and {visible} can be read"
             elif written.outcome is Outcome.COMMITTED and missing:
                 yield f"{written} was committed, and {missing} cannot be read"
-            elif written.outcome is Outcome.UNKNOWN and there and missing:
-                yield f"{written} is torn: {there} can be read, {missing} cannot"
+            elif written.outcome is Outcome.UNKNOWN and visible and missing:
+                yield f"{written} is torn: {visible} can be read, {missing} cannot"

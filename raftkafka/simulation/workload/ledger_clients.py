@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from raftkafka.simulation.cluster_queries import stable_ends
 from raftkafka.simulation.invariants import transactions
 from raftkafka.simulation.workload.committed_reader import CommittedReader
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
 from raftkafka.simulation.workload.ledger import Ledger
 from raftkafka.simulation.workload.ledger_writer import LedgerWriter
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.orphan_writer import OrphanWriter
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
@@ -25,7 +25,7 @@ class LedgerClients:
 
     def __init__(self, world: World, settings: WorkloadSettings, recording: Recording) -> None:
         self.topics = (LEDGER, TRANSFORMED)
-        self.slots: Sequence[Slot] = [(LEDGER, partition) for partition in range(settings.partitions)]
+        self.topic_partitions: Sequence[TopicAndPartition] = [(LEDGER, partition) for partition in range(settings.partitions)]
         self._world = world
         self._settings = settings
         self._recording = recording
@@ -33,7 +33,7 @@ class LedgerClients:
         self._writers: list[LedgerWriter | OrphanWriter] = []
         self._transformers: list[Transformer] = []
         self._reading = True
-        self._seen: dict[tuple[Slot, int], int] = {}
+        self._seen: dict[tuple[TopicAndPartition, int], int] = {}
 
     def start(self) -> None:
         """Starts the producers, the transformers and the consumer."""
@@ -44,7 +44,7 @@ class LedgerClients:
                 settings=settings,
                 recording=self._recording,
                 ledger=self._ledger,
-                slots=self.slots,
+                topic_partitions=self.topic_partitions,
                 name=f"writer-{number}",
                 has_own_epoch=rng.random() >= settings.transactions_old_share,
             )
@@ -52,24 +52,30 @@ class LedgerClients:
         ]
         if settings.hanging_transaction_interval_ms:
             self._writers.append(
-                OrphanWriter(world=self._world, settings=settings, recording=self._recording, ledger=self._ledger, slots=self.slots)
+                OrphanWriter(
+                    world=self._world,
+                    settings=settings,
+                    recording=self._recording,
+                    ledger=self._ledger,
+                    topic_partitions=self.topic_partitions,
+                )
             )
         self._transformers = [
             Transformer(
                 world=self._world,
                 settings=settings,
                 recording=self._recording,
-                source=slot,
-                target=(TRANSFORMED, slot[1]),
+                source=topic_partition,
+                target=(TRANSFORMED, topic_partition[1]),
                 has_own_epoch=rng.random() >= settings.transactions_old_share,
             )
-            for slot in (self.slots if settings.transformers else ())
+            for topic_partition in (self.topic_partitions if settings.transformers else ())
         ]
         for writer in self._writers:
             writer.start()
         for transformer in self._transformers:
             transformer.start()
-        self._world.heap.spawn(self._read_on())
+        self._world.heap.spawn(self._consume())
 
     def stop_writing(self) -> None:
         for writer in self._writers:
@@ -79,16 +85,16 @@ class LedgerClients:
     def writing_finished(self) -> bool:
         return all(writer.finished for writer in self._writers)
 
-    async def _read_on(self) -> None:
+    async def _consume(self) -> None:
         """Consumes committed records during the run, so that `read_back` can check that reads are repeatable."""
         client = self._world.add_client()
         reader = CommittedReader(client, self.topics, self._recording)
-        positions = {(topic, partition): 0 for topic in self.topics for _, partition in self.slots}
+        positions = {(topic, partition): 0 for topic in self.topics for _, partition in self.topic_partitions}
         while self._reading:
-            slot = client.rng.choice(list(positions))
-            found, positions[slot] = await reader.read(slot, positions[slot])
+            topic_partition = client.rng.choice(list(positions))
+            found, positions[topic_partition] = await reader.read(topic_partition, positions[topic_partition])
             for offset, value in found:
-                self._seen[slot, offset] = value
+                self._seen[topic_partition, offset] = value
             await client.heap.sleep(1 + client.rng.randrange(2 * READ_PAUSE_MS))
 
     async def read_back(self) -> None:
@@ -98,16 +104,19 @@ class LedgerClients:
         client = self._world.add_client()
         reader = CommittedReader(client, self.topics, self._recording)
 
-        async def ends_of(slots: Sequence[Slot]) -> dict[Slot, int]:
+        async def ends_of(topic_partitions: Sequence[TopicAndPartition]) -> dict[TopicAndPartition, int]:
             while True:
                 ends = stable_ends(self._world)
-                if all(key_of(slot) in ends for slot in slots):
-                    return {slot: ends[key_of(slot)] for slot in slots}
+                if all(partition_name(topic_partition) in ends for topic_partition in topic_partitions):
+                    return {topic_partition: ends[partition_name(topic_partition)] for topic_partition in topic_partitions}
                 await client.retry_pause()
 
-        ends = await ends_of(self.slots)
-        written = {slot: [value for _, value in await reader.read_all(slot, end_offset)] for slot, end_offset in ends.items()}
-        transactions.committed_as_a_whole(list(self._ledger.judge(written)))
+        ends = await ends_of(self.topic_partitions)
+        written = {
+            topic_partition: [value for _, value in await reader.read_all(topic_partition, end_offset)]
+            for topic_partition, end_offset in ends.items()
+        }
+        transactions.committed_as_a_whole(list(self._ledger.check(written)))
         for transformer in self._transformers:
             while transformer.position < ends[transformer.source]:
                 await client.retry_pause()
@@ -116,11 +125,13 @@ class LedgerClients:
         self._reading = False
         while not all(transformer.finished for transformer in self._transformers):
             await client.retry_pause()
-        ends = await ends_of([(topic, partition) for topic in self.topics for _, partition in self.slots])
-        found = {slot: await reader.read_all(slot, end_offset) for slot, end_offset in ends.items()}
-        for (slot, offset), value in self._seen.items():
-            transactions.reads_are_repeatable(key_of(slot), offset, value, dict(found[slot]).get(offset))
+        ends = await ends_of([(topic, partition) for topic in self.topics for _, partition in self.topic_partitions])
+        found = {topic_partition: await reader.read_all(topic_partition, end_offset) for topic_partition, end_offset in ends.items()}
+        for (topic_partition, offset), value in self._seen.items():
+            transactions.reads_are_repeatable(partition_name(topic_partition), offset, value, dict(found[topic_partition]).get(offset))
         for transformer in self._transformers:
-            source, target = ([value for _, value in found[slot]] for slot in (transformer.source, transformer.target))
-            transactions.transformed_once(key_of(transformer.target), source, target)
+            source, target = (
+                [value for _, value in found[topic_partition]] for topic_partition in (transformer.source, transformer.target)
+            )
+            transactions.transformed_once(partition_name(transformer.target), source, target)
         self._recording.note("ledger", f"{self._ledger.committed_count} of {len(self._ledger.transactions)} transactions were committed")

@@ -12,8 +12,8 @@ from collections.abc import Sequence
 import attrs
 
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
-from raftkafka.simulation.workload.known_cluster import Slot
-from raftkafka.simulation.workload.ledger import Ledger, Outcome, Written
+from raftkafka.simulation.workload.ledger import Ledger, LedgerTransaction, Outcome
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.workload.transactional_client import EndUnknown, KeyAndValue, TransactionalClient, TransactionFailed, without_key
@@ -28,7 +28,7 @@ class LedgerWriter:
     settings: WorkloadSettings
     recording: Recording
     ledger: Ledger
-    slots: Sequence[Slot]
+    topic_partitions: Sequence[TopicAndPartition]
     name: str
     has_own_epoch: bool
     key_and_value: KeyAndValue = without_key
@@ -44,14 +44,14 @@ class LedgerWriter:
     def start(self) -> None:
         """Starts a new process, even if an earlier one is still running."""
         self._processes += 1
-        self.world.heap.spawn(self._live())
+        self.world.heap.spawn(self._run_process())
 
-    async def _live(self) -> None:
+    async def _run_process(self) -> None:
         client = self.world.add_client()
         producer = TransactionalClient(
             client,
             self.name,
-            sorted({topic for topic, _ in self.slots}),
+            sorted({topic for topic, _ in self.topic_partitions}),
             self.recording.transactions,
             has_own_epoch=self.has_own_epoch,
             is_careless=self.settings.transactions_careless,
@@ -66,10 +66,10 @@ class LedgerWriter:
             written = self.ledger.begin(f"{client.name} ({self.name} {producer.producer_id}/{producer.producer_epoch})")
             try:
                 for _ in range(rng.randint(1, 4)):
-                    slot = rng.choice(self.slots)
+                    topic_partition = rng.choice(self.topic_partitions)
                     values = self.recording.next_values(rng.randint(1, 3))
-                    written.values.setdefault(slot, []).extend(values)
-                    await producer.send(slot, values, self.key_and_value)
+                    written.values.setdefault(topic_partition, []).extend(values)
+                    await producer.send(topic_partition, values, self.key_and_value)
                     if rng.random() < 0.02:  # stall for longer than the transaction timeout
                         await heap.sleep(self.settings.transaction_timeout_ms + rng.randrange(2_000))
                 if group is not None:
@@ -96,19 +96,19 @@ class LedgerWriter:
                 if is_replaced:
                     break
                 await producer.init()
-            if producer.must_begin_anew:
+            if producer.needs_new_epoch:
                 await producer.init()
             await heap.sleep(1 + rng.randrange(2 * self.settings.transaction_interval_ms))
         self._processes -= 1
 
-    async def _end(self, producer: TransactionalClient, written: Written, *, commits: bool) -> None:
+    async def _end(self, producer: TransactionalClient, written: LedgerTransaction, *, commits: bool) -> None:
         written.outcome = Outcome.UNKNOWN if commits else Outcome.ABORTED  # this stays if the response is lost
         await producer.end(commits=commits)
         written.outcome = Outcome.COMMITTED if commits else Outcome.ABORTED
         self._note(producer.client.name, written, written.outcome.value)
         if commits:
-            for slot in written.values:
-                self.recording.acknowledged(slot, begun_us=producer.client.heap.now_us)
+            for topic_partition in written.values:
+                self.recording.acknowledged(topic_partition, begun_us=producer.client.heap.now_us)
 
     async def _recover(self, producer: TransactionalClient, *, is_fenced: bool, is_replaced: bool) -> bool:
         """Aborts a failed transaction, and returns whether the process may continue."""
@@ -119,9 +119,9 @@ class LedgerWriter:
                 await producer.end(commits=False)
             except (TransactionFailed, EndUnknown):
                 is_fenced = True
-        if is_fenced or producer.must_begin_anew:
+        if is_fenced or producer.needs_new_epoch:
             await producer.init()
         return True
 
-    def _note(self, who: str, written: Written, text: str) -> None:
+    def _note(self, who: str, written: LedgerTransaction, text: str) -> None:
         self.recording.note(who, f"{written}: {text}")

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 
 import attrs
 
-from raftkafka.simulation.workload.known_cluster import Slot
 from raftkafka.simulation.workload.ledger import Ledger
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.workload.transactional_client import TransactionalClient, TransactionFailed
@@ -27,7 +27,7 @@ class OrphanWriter:
     settings: WorkloadSettings
     recording: Recording
     ledger: Ledger
-    slots: Sequence[Slot]
+    topic_partitions: Sequence[TopicAndPartition]
     running: bool = True
     finished: bool = False
 
@@ -38,11 +38,11 @@ class OrphanWriter:
         client = self.world.add_client()
         while self.running:
             written = self.ledger.begin(f"{client.name} (unverified)")
-            slot = client.rng.choice(self.slots)
+            topic_partition = client.rng.choice(self.topic_partitions)
             producer = TransactionalClient(
                 client,
                 f"orphan-{written.number}",
-                [slot[0]],
+                [topic_partition[0]],
                 self.recording.transactions,
                 has_own_epoch=False,
                 timeout_ms=self.settings.transaction_timeout_ms,
@@ -50,9 +50,9 @@ class OrphanWriter:
             producer.adds_partitions = False
             await producer.init()
             self.recording.transactions.unverified_producers.add(producer.producer_id)
-            written.values[slot] = list(self.recording.next_values(2))
+            written.values[topic_partition] = list(self.recording.next_values(2))
             with contextlib.suppress(TransactionFailed):
-                await producer.send(slot, written.values[slot])
+                await producer.send(topic_partition, written.values[topic_partition])
             self.recording.note(client.name, f"{written}: left hanging")
             await client.heap.sleep(1 + client.rng.randrange(2 * self.settings.hanging_transaction_interval_ms))
         self.finished = True

@@ -30,7 +30,7 @@ from raftkafka.simulation.client import REQUEST_TIMEOUT_MS, RETRY_MS, Address, R
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS, Promise
 from raftkafka.simulation.workload.batch import Batch, BatchState, Delivery, build_payload, identity_of
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Leader, Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, SentBatch, SentBytes, error_name
 from raftkafka.simulation.workload.settings import ProducerStyle
 
@@ -38,7 +38,7 @@ PRODUCE_TIMEOUT_MS = 2_000
 LATE_READER_TIMEOUT_MS = 6_000
 """The request timeout of a producer that reads its responses late."""
 
-REFUSED_BEFORE_APPEND = frozenset(
+REJECTED_BEFORE_APPEND = frozenset(
     {
         ErrorCode.NOT_ENOUGH_REPLICAS,
         ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -55,7 +55,7 @@ REFUSED_BEFORE_APPEND = frozenset(
 )
 """Error codes that guarantee that nothing was appended. A client must assume that any other error may follow an append."""
 
-NOT_IN_THE_LOG = REFUSED_BEFORE_APPEND | {ErrorCode.NOT_LEADER_OR_FOLLOWER}
+NOT_IN_THE_LOG = REJECTED_BEFORE_APPEND | {ErrorCode.NOT_LEADER_OR_FOLLOWER}
 """Error codes after which the batch must not survive in the log. This is a stronger guarantee than clients can rely on with
 other brokers.
 """
@@ -76,9 +76,9 @@ class PartitionQueue:
     def __init__(
         self,
         *,
-        slot: Slot,
+        topic_partition: TopicAndPartition,
         client: SimClient,
-        known: KnownCluster,
+        metadata: MetadataCache,
         recording: Recording,
         identity: Identity,
         style: ProducerStyle,
@@ -91,9 +91,9 @@ class PartitionQueue:
         """`payload` encodes a batch, like `batch.build_payload`."""
         self.held = False
         """Whether sending is paused while the producer obtains a new id or epoch."""
-        self._slot = slot
+        self._topic_partition = topic_partition
         self._client = client
-        self._known = known
+        self._metadata = metadata
         self._recording = recording
         self._identity = identity
         self._style = style
@@ -156,7 +156,7 @@ class PartitionQueue:
                 self._woken = Promise()
                 await self._woken
                 continue
-            leader = self._known.leader(self._slot) or await self._known.find_leader(self._slot)
+            leader = self._metadata.leader(self._topic_partition) or await self._metadata.find_leader(self._topic_partition)
             if leader is None:
                 self._expire()
                 continue
@@ -188,14 +188,14 @@ class PartitionQueue:
         if batch.state is BatchState.NEW:
             self._in_flight.append(self._new.popleft())
             self._give_sequence(batch)
-        if batch.unanswered:
-            batch.unanswered = False
-            batch.resent_unanswered += 1
+        if batch.is_outcome_unknown:
+            batch.is_outcome_unknown = False
+            batch.possible_duplicates += 1
         batch.state = BatchState.SENT
-        topic, partition = self._slot
+        topic, partition = self._topic_partition
         data = TopicProduceData(
             name=topic,
-            topic_id=self._known.topic_id(topic),
+            topic_id=self._metadata.topic_id(topic),
             partition_data=[PartitionProduceData(index=partition, records=batch.payload)],
         )
         request = ProduceRequest(acks=self._style.acks, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=[data])
@@ -203,11 +203,11 @@ class PartitionQueue:
         promise = self._client.request(leader.address, ApiKey.PRODUCE, request, timeout_ms=timeout_ms)
         sent_us = self._client.heap.now_us
 
-        def answered() -> None:
-            self._answered(batch, promise, leader, sent_us)
+        def on_response() -> None:
+            self._handle_response(batch, promise, leader, sent_us)
             self._on_response()
 
-        promise.then(answered)
+        promise.then(on_response)
 
     def _give_sequence(self, batch: Batch) -> None:
         identity, style = self._identity, self._style
@@ -229,60 +229,66 @@ class PartitionQueue:
             padding_bytes=style.padding_bytes,
         )
         recording = self._recording
-        greatest_time = max(recording.odd_times.get(value, timestamp_ms) for value in batch.values)
-        recording.sent_bytes[identity_of(memoryview(payload), 0, len(payload))] = SentBytes(batch.values, greatest_time)
+        max_timestamp = max(recording.unusual_timestamps.get(value, timestamp_ms) for value in batch.values)
+        recording.sent_bytes[identity_of(memoryview(payload), 0, len(payload))] = SentBytes(batch.values, max_timestamp)
         sent = SentBatch(
-            slot=self._slot, values=batch.values, stream=identity.stream, keeps_order=style.idempotent, timestamp_ms=timestamp_ms
+            topic_partition=self._topic_partition,
+            values=batch.values,
+            stream=identity.stream,
+            keeps_order=style.idempotent,
+            timestamp_ms=timestamp_ms,
         )
         recording.sent.append(sent)
 
     # Responses
 
-    def _answered(self, batch: Batch, promise: Promise[Any], leader: Leader, sent_us: int) -> None:
+    def _handle_response(self, batch: Batch, promise: Promise[Any], leader: Leader, sent_us: int) -> None:
         if batch.state is not BatchState.SENT:
             return  # the producer has already given up on this batch
         try:
             response = promise.result()
         except RequestLost as lost:
             batch.unsure |= lost.sent
-            batch.unanswered = lost.sent
-            self._known.suspect(self._slot)
-            self._refused(batch, "no answer")
+            batch.is_outcome_unknown = lost.sent
+            self._metadata.invalidate(self._topic_partition)
+            self._retry_or_fail(batch, "no answer")
             return
         outcome = response.responses[0].partition_responses[0]
         code = outcome.error_code
         if code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
-            if self._recording.ack_told is not None:
-                self._recording.ack_told(self._slot, leader.node_id, sent_us)
+            if self._recording.on_acknowledgement is not None:
+                self._recording.on_acknowledgement(self._topic_partition, leader.node_id, sent_us)
             self._last_acknowledged = max(self._last_acknowledged, batch.sequence)
             self._finish(batch, Delivery(base_offset=outcome.base_offset))
             return
-        batch.unsure |= code not in REFUSED_BEFORE_APPEND
-        batch.unanswered = code not in NOT_IN_THE_LOG
+        batch.unsure |= code not in REJECTED_BEFORE_APPEND
+        batch.is_outcome_unknown = code not in NOT_IN_THE_LOG
         hint = outcome.current_leader
-        self._known.suspect(self._slot)
+        self._metadata.invalidate(self._topic_partition)
         endpoints = [(endpoint.node_id, Address(endpoint.host, endpoint.port)) for endpoint in response.node_endpoints]
-        self._known.hint(self._slot, (hint.leader_id, hint.leader_epoch), endpoints)
+        self._metadata.hint(self._topic_partition, (hint.leader_id, hint.leader_epoch), endpoints)
         is_early = code == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER and batch is not self._in_flight[0]
         if is_early and self._style.like_librdkafka:
-            self._recording.note(self._client.name, f"{key_of(self._slot)} rejected sequence {batch.sequence} as out of order")
+            self._recording.note(
+                self._client.name, f"{partition_name(self._topic_partition)} rejected sequence {batch.sequence} as out of order"
+            )
             self._on_gap()
         if code in RETRIABLE or is_early:
-            self._refused(batch, error_name(code))
+            self._retry_or_fail(batch, error_name(code))
         else:
             self._give_up(batch, error_name(code), is_final=True)
 
-    def _refused(self, batch: Batch, error: str) -> None:
+    def _retry_or_fail(self, batch: Batch, error: str) -> None:
         """Schedules a retry after a backoff. Fails the batch if its delivery timeout has passed or a retry could create a duplicate."""
         expired = self._client.heap.now_us - batch.begun_us > self._delivery_timeout_us
-        may_double = batch.unsure and not (self._style.idempotent or self._style.resends)
-        if expired or self._closed or may_double:
+        may_duplicate = batch.unsure and not (self._style.idempotent or self._style.resends)
+        if expired or self._closed or may_duplicate:
             self._give_up(batch, error)
             return
-        batch.state = BatchState.REFUSED
+        batch.state = BatchState.BACKING_OFF
 
         def ready() -> None:
-            if batch.state is BatchState.REFUSED:
+            if batch.state is BatchState.BACKING_OFF:
                 batch.state = BatchState.READY
                 self.wake()
 
@@ -296,7 +302,7 @@ class PartitionQueue:
         is_overtaken = batch.sequence == 0 <= self._last_acknowledged
         is_of_sequence = error in ("OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID")
         if is_final and batch.sequence >= 0 and is_of_sequence and not is_overtaken:
-            who, key = self._client.name, key_of(self._slot)
+            who, key = self._client.name, partition_name(self._topic_partition)
             self._recording.problem(f"{who}: {key} refused sequence {batch.sequence}, the next one in order, with {error}")
         self._in_flight.remove(batch)
         if self._style.idempotent:

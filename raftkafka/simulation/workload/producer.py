@@ -20,7 +20,7 @@ from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.batch import Batch, Delivery, build_payload
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.partition_queue import Identity, PartitionQueue
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import ProducerStyle, WorkloadSettings
@@ -39,8 +39,8 @@ class Producer:
         recording: Recording,
         settings: WorkloadSettings,
         style: ProducerStyle,
-        slots: Sequence[Slot],
-        lanes: int,
+        topic_partitions: Sequence[TopicAndPartition],
+        send_loops: int,
         interval_ms: int,
         skew: Skew | None = None,
         payload: Callable[..., bytes] = build_payload,
@@ -50,14 +50,14 @@ class Producer:
         self._recording = recording
         self._settings = settings
         self._style = style
-        self._slots = slots
-        self._lanes = self._unfinished = lanes
+        self._topic_partitions = topic_partitions
+        self._send_loops = self._unfinished = send_loops
         self._interval_ms = interval_ms
         self._skew = skew
         self._payload = payload
-        self._known = KnownCluster(client, dict.fromkeys(topic for topic, _ in slots))
+        self._metadata = MetadataCache(client, dict.fromkeys(topic for topic, _ in topic_partitions))
         self._identity = Identity()
-        self._queues = {slot: self._make_queue(slot) for slot in slots}
+        self._queues = {topic_partition: self._make_queue(topic_partition) for topic_partition in topic_partitions}
         self._renewing = False
         self._draining = False
 
@@ -72,7 +72,7 @@ class Producer:
         self._renew(new_id=True)
         for queue in self._queues.values():
             heap.spawn(queue.run())
-        for _ in range(self._lanes):
+        for _ in range(self._send_loops):
             heap.spawn(self._write())
         if self._style.like_librdkafka:
             heap.spawn(self._read_late())
@@ -110,32 +110,32 @@ class Producer:
         number.
         """
         rng, recording = self._client.rng, self._recording
-        slot = rng.choice(self._slots) if self._skew is None else self._skew.choose(rng)
+        topic_partition = rng.choice(self._topic_partitions) if self._skew is None else self._skew.choose(rng)
         values = recording.next_values(rng.randint(1, self._settings.max_records_per_batch))
-        key = key_of(slot)
-        batch = Batch(slot=slot, values=values, begun_us=self._client.heap.now_us)
+        key = partition_name(topic_partition)
+        batch = Batch(topic_partition=topic_partition, values=values, begun_us=self._client.heap.now_us)
         index = recording.invoke(process, "send", [["send", key, value] for value in values])
-        self._queues[slot].add(batch)
+        self._queues[topic_partition].add(batch)
         delivery = await batch.done
         outcome = outcome_of(delivery)
         base = delivery.base_offset
         offsets: Sequence[int | None] = range(base, base + len(values)) if base >= 0 else [None] * len(values)
         result: list[list[object]] = [["send", key, [offset, value]] for offset, value in zip(offsets, values, strict=True)]
         if not self._style.idempotent:
-            result += [["resent", key, value] for value in values] * batch.resent_unanswered
+            result += [["resent", key, value] for value in values] * batch.possible_duplicates
         text = f"{key} {values[0]}..{values[-1]} at {base if base >= 0 else '?'}"
         recording.complete(index, outcome, result, who=self._client.name, text=text, error=delivery.error)
         if outcome is OpType.OK:
-            recording.acknowledged(slot, begun_us=batch.begun_us)
+            recording.acknowledged(topic_partition, begun_us=batch.begun_us)
         return outcome is not OpType.INFO
 
     # Identity
 
-    def _make_queue(self, slot: Slot) -> PartitionQueue:
+    def _make_queue(self, topic_partition: TopicAndPartition) -> PartitionQueue:
         return PartitionQueue(
-            slot=slot,
+            topic_partition=topic_partition,
             client=self._client,
-            known=self._known,
+            metadata=self._metadata,
             recording=self._recording,
             identity=self._identity,
             style=self._style,

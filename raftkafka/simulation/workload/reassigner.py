@@ -32,7 +32,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from raftkafka.replication.throttle import FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
 from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
 
 TIMEOUT_MS = 3_000
@@ -44,7 +44,7 @@ SET, DELETE = 0, 1
 RATES = ("20000", "200000", None)
 """Throttle rates in bytes per second. None removes the throttle."""
 GROUPS_TOPIC = "__consumer_offsets"
-EXPECTED_REFUSALS = frozenset(
+EXPECTED_ERRORS = frozenset(
     {
         ErrorCode.NO_REASSIGNMENT_IN_PROGRESS,
         ErrorCode.INVALID_REPLICA_ASSIGNMENT,  # a broker is not registered yet, or cancelling would need an unclean election
@@ -63,7 +63,7 @@ class Reassigner:
         *,
         client: SimClient,
         recording: Recording,
-        slots: Sequence[Slot],
+        topic_partitions: Sequence[TopicAndPartition],
         group_partitions: int,
         node_ids: Sequence[int],
         min_replicas: int,
@@ -73,17 +73,17 @@ class Reassigner:
         self.finished = False
         self._client = client
         self._recording = recording
-        self._slots = slots
-        self._group_slots = [(GROUPS_TOPIC, partition) for partition in range(group_partitions)]
+        self._topic_partitions = topic_partitions
+        self._group_partitions = [(GROUPS_TOPIC, partition) for partition in range(group_partitions)]
         self._node_ids = node_ids
         self._min_replicas = min_replicas
         self._interval_ms = interval_ms
-        self._granted: dict[Slot, Replicas] = {}
+        self._accepted: dict[TopicAndPartition, Replicas] = {}
         """The last accepted target of each partition, unless it has since been cancelled."""
-        self._late: dict[Slot, dict[Replicas, None]] = {}
+        self._late: dict[TopicAndPartition, dict[Replicas, None]] = {}
         """Targets whose requests had an unknown outcome. They may take effect at any time."""
-        self._late_cancels: dict[Slot, None] = {}
-        self._moved_us: dict[Slot, int] = {}
+        self._late_cancels: dict[TopicAndPartition, None] = {}
+        self._moved_us: dict[TopicAndPartition, int] = {}
         """The time at which the controller last moved a replica of each partition on its own."""
 
     async def run(self) -> None:
@@ -103,14 +103,14 @@ class Reassigner:
     async def reassign(self) -> None:
         """Reassigns a few partitions to random replica lists of random length."""
         rng = self._client.rng
-        targets: dict[Slot, list[int] | None] = {}
-        for slot in self._some_slots():
+        targets: dict[TopicAndPartition, list[int] | None] = {}
+        for topic_partition in self._random_partitions():
             count = rng.randint(self._min_replicas, min(len(self._node_ids), self._min_replicas + 2))
-            targets[slot] = rng.sample(self._node_ids, count)
+            targets[topic_partition] = rng.sample(self._node_ids, count)
         await self._alter("reassign", targets)
 
     async def cancel(self) -> None:
-        await self._alter("cancel reassignment of", dict.fromkeys(self._some_slots()))
+        await self._alter("cancel reassignment of", dict.fromkeys(self._random_partitions()))
 
     async def elect(self) -> None:
         """Triggers a preferred leader election for all partitions."""
@@ -132,7 +132,7 @@ class Reassigner:
         """Sets a broker's throttle rate, and returns whether that definitely succeeded. Throttles must be removed at the end, because a
         rate may be below the produce rate.
         """
-        resources = throttle_resources(node_id, rate, list(dict.fromkeys(topic for topic, _ in self._slots)))
+        resources = throttle_resources(node_id, rate, list(dict.fromkeys(topic for topic, _ in self._topic_partitions)))
         try:
             response = await self._client.call_any_broker(
                 ApiKey.INCREMENTAL_ALTER_CONFIGS, IncrementalAlterConfigsRequest(resources=resources)
@@ -146,19 +146,21 @@ class Reassigner:
         )
         return not any(codes)
 
-    def _some_slots(self) -> list[Slot]:
+    def _random_partitions(self) -> list[TopicAndPartition]:
         rng = self._client.rng
-        if self._group_slots and rng.random() < 0.2:
-            return [rng.choice(self._group_slots)]
-        return rng.sample(list(self._slots), rng.randint(1, min(3, len(self._slots))))
+        if self._group_partitions and rng.random() < 0.2:
+            return [rng.choice(self._group_partitions)]
+        return rng.sample(list(self._topic_partitions), rng.randint(1, min(3, len(self._topic_partitions))))
 
-    async def _alter(self, what: str, targets: dict[Slot, list[int] | None]) -> None:
+    async def _alter(self, what: str, targets: dict[TopicAndPartition, list[int] | None]) -> None:
         by_topic: dict[str, list[ReassignablePartition]] = {}
         for (topic, partition), replicas in targets.items():
             by_topic.setdefault(topic, []).append(ReassignablePartition(partition_index=partition, replicas=replicas))
         topics = [ReassignableTopic(name=topic, partitions=partitions) for topic, partitions in by_topic.items()]
         request = AlterPartitionReassignmentsRequest(timeout_ms=self._client.rng.choice(TIMEOUTS_MS), topics=topics)
-        text = ", ".join(key_of(slot) + (f" to {replicas}" if replicas else "") for slot, replicas in targets.items())
+        text = ", ".join(
+            partition_name(topic_partition) + (f" to {replicas}" if replicas else "") for topic_partition, replicas in targets.items()
+        )
         begun_us = self._client.heap.now_us
         try:
             response = await self._client.call_any_broker(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)
@@ -174,44 +176,46 @@ class Reassigner:
         if response.error_code:
             self._unsure(targets)  # REQUEST_TIMED_OUT, or the controller was deposed
             return
-        for slot, replicas in targets.items():
-            self._answered(slot, replicas, codes[slot], begun_us)
+        for topic_partition, replicas in targets.items():
+            self._handle_response(topic_partition, replicas, codes[topic_partition], begun_us)
 
-    def _codes(self, response: Any) -> dict[Slot, int]:
+    def _codes(self, response: Any) -> dict[TopicAndPartition, int]:
         return {(topic.name, each.partition_index): each.error_code for topic in response.responses for each in topic.partitions}
 
-    def _unsure(self, targets: dict[Slot, list[int] | None]) -> None:
-        for slot, replicas in targets.items():
+    def _unsure(self, targets: dict[TopicAndPartition, list[int] | None]) -> None:
+        for topic_partition, replicas in targets.items():
             if replicas is None:
-                self._granted.pop(slot, None)
-                self._late_cancels[slot] = None
+                self._accepted.pop(topic_partition, None)
+                self._late_cancels[topic_partition] = None
             else:
-                self._late.setdefault(slot, {})[frozenset(replicas)] = None
+                self._late.setdefault(topic_partition, {})[frozenset(replicas)] = None
 
-    def heard(self, who: str, what: ObservedEvent) -> None:
+    def on_event(self, who: str, what: ObservedEvent) -> None:
         """Stops checking a partition when the controller moves one of its replicas on its own."""
         if what.kind == "replica-moving":
             topic, _, partition = str(what.fields["partition"]).rpartition("-")
-            slot = topic, int(partition)
-            self._granted.pop(slot, None)
-            self._moved_us[slot] = self._client.heap.now_us
+            topic_partition = topic, int(partition)
+            self._accepted.pop(topic_partition, None)
+            self._moved_us[topic_partition] = self._client.heap.now_us
 
-    def _answered(self, slot: Slot, replicas: list[int] | None, code: int, begun_us: int) -> None:
-        if code and code not in EXPECTED_REFUSALS:
-            self._recording.problem(f"{self._client.name}: reassignment of {key_of(slot)} was refused with {error_name(code)}")
+    def _handle_response(self, topic_partition: TopicAndPartition, replicas: list[int] | None, code: int, begun_us: int) -> None:
+        if code and code not in EXPECTED_ERRORS:
+            self._recording.problem(
+                f"{self._client.name}: reassignment of {partition_name(topic_partition)} was refused with {error_name(code)}"
+            )
         if replicas is None and code in (ErrorCode.NONE, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS):
             # A broker forwards a cancellation again after a controller change, and the second attempt fails if the first one succeeded.
-            self._granted.pop(slot, None)
-        elif self._moved_us.get(slot, -1) >= begun_us:
-            self._granted.pop(slot, None)  # the client cannot know whether its request or the controller's move came first
-        elif replicas is not None and code == ErrorCode.NONE and slot not in self._late_cancels:
-            self._granted[slot] = frozenset(replicas)
+            self._accepted.pop(topic_partition, None)
+        elif self._moved_us.get(topic_partition, -1) >= begun_us:
+            self._accepted.pop(topic_partition, None)  # the client cannot know whether its request or the controller's move came first
+        elif replicas is not None and code == ErrorCode.NONE and topic_partition not in self._late_cancels:
+            self._accepted[topic_partition] = frozenset(replicas)
 
     # Final check
 
     async def check(self) -> None:
         """Reports each partition whose replicas match none of its possible targets."""
-        topics = dict.fromkeys(topic for topic, _ in self._granted)
+        topics = dict.fromkeys(topic for topic, _ in self._accepted)
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic) for topic in topics], allow_auto_topic_creation=False)
         while topics:
             try:
@@ -222,11 +226,13 @@ class Reassigner:
             found = {
                 (topic.name, each.partition_index): frozenset(each.replica_nodes) for topic in response.topics for each in topic.partitions
             }
-            for slot, granted in self._granted.items():
-                possible = [granted, *self._late.get(slot, {})]
-                if found.get(slot) not in possible:
+            for topic_partition, accepted in self._accepted.items():
+                possible = [accepted, *self._late.get(topic_partition, {})]
+                if found.get(topic_partition) not in possible:
                     wanted = " or ".join(str(sorted(each)) for each in possible)
-                    self._recording.problem(f"{key_of(slot)} is on {sorted(found.get(slot, ()))}, and was reassigned to {wanted}")
+                    self._recording.problem(
+                        f"{partition_name(topic_partition)} is on {sorted(found.get(topic_partition, ()))}, and was reassigned to {wanted}"
+                    )
             return
 
 

@@ -21,8 +21,8 @@ from jepsen_like.history import History, HistoryRecorder, OpType
 from raftkafka.base.errors import ErrorCode
 from raftkafka.simulation.events import EventHeap
 from raftkafka.simulation.trace import Trace
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
-from raftkafka.simulation.workload.meant_transactions import MeantTransactions
+from raftkafka.simulation.workload.intended_transactions import IntendedTransactions
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 
 NS_PER_US = 1_000
 NEMESIS = "nemesis"
@@ -34,19 +34,19 @@ class SentBatch:
     order.
     """
 
-    slot: Slot
+    topic_partition: TopicAndPartition
     values: Sequence[int]
     stream: int
     keeps_order: bool
     timestamp_ms: int = -1
-    """The timestamp of all records in the batch, except for those listed in `Recording.odd_times`."""
+    """The timestamp of all records in the batch, except for those listed in `Recording.unusual_timestamps`."""
 
 
 class SentBytes(NamedTuple):
     """The values and the max timestamp that a consumer must see when it fetches a batch."""
 
     values: Sequence[int]
-    greatest_time: int
+    max_timestamp: int
 
 
 class Recording:
@@ -59,43 +59,43 @@ class Recording:
         """Incorrect broker behaviour that a client observed, and that the history cannot express."""
         self.sent: list[SentBatch] = []
         self.acknowledged_count = 0
-        self.last_acknowledged_us: dict[Slot, int] = {}
+        self.last_acknowledged_us: dict[TopicAndPartition, int] = {}
         """The creation time of the newest acknowledged batch of each partition."""
-        self.committed: dict[Slot, int] = {}
+        self.committed: dict[TopicAndPartition, int] = {}
         """The offsets that the group committed last."""
-        self.deleted: dict[Slot, int] = {}
+        self.deleted: dict[TopicAndPartition, int] = {}
         """For each partition, the offset below which records may have been deleted by DeleteRecords or by retention."""
-        self.deletion_told: Callable[[Slot, int], None] | None = None
+        self.on_deletion: Callable[[TopicAndPartition, int], None] | None = None
         """Called before a client sends a DeleteRecords request."""
         self.newest_generation = -1
         """The newest generation of the group in which a member has received its assignment."""
         self.sent_bytes: dict[bytes, SentBytes] = {}
         """Every sent batch, keyed by `batch.identity_of`, so that consumers do not need to decode fetched batches."""
-        self.odd_times: dict[int, int] = {}
+        self.unusual_timestamps: dict[int, int] = {}
         """The timestamps of the records in unusual batches, by value."""
-        self.told: Callable[[str, Any], None] | None = None
+        self.on_operation: Callable[[str, Any], None] | None = None
         """Called with the name (`f`) and the value of every successful operation. It may raise `Violation`."""
-        self.ack_told: Callable[[Slot, int, int], None] | None = None
+        self.on_acknowledgement: Callable[[TopicAndPartition, int, int], None] | None = None
         """Called when a batch is acknowledged, with its partition, the broker, and the time at which the request was sent."""
-        self.end_told: Callable[[Slot, int, int, Mapping[int, int]], None] | None = None
-        self.ends_known: Callable[[Slot], Mapping[int, int]] | None = None
-        """`end_told` is called when a leader returns a partition's latest offset, with the partition, the leader epoch, the offset, and the
+        self.on_latest_offset: Callable[[TopicAndPartition, int, int, Mapping[int, int]], None] | None = None
+        self.ends_known: Callable[[TopicAndPartition], Mapping[int, int]] | None = None
+        """`on_latest_offset` is called when a leader returns a partition's latest offset, with the partition, the leader epoch, the offset, and the
         result that `ends_known` returned when the request was sent.
         """
-        self.commit_told: Callable[[int, int, str], None] | None = None
+        self.on_offset_commit: Callable[[int, int, str], None] | None = None
         """Called after a successful offset commit, with its generation, the newest generation when it was sent, and a description."""
-        self.commit_begins: Callable[[str, str, Iterable[Slot]], Callable[[str], None]] | None = None
+        self.on_commit_request: Callable[[str, str, Iterable[TopicAndPartition]], Callable[[str], None]] | None = None
         """Called before an offset commit, with the group, the member id and the partitions. It returns a callback, which is called with a
         description if the commit succeeds.
         """
         self.commits_known: Callable[[], int] | None = None
-        self.offsets_told: Callable[[Mapping[str, int], int], None] | None = None
+        self.on_offset_fetch: Callable[[Mapping[str, int], int], None] | None = None
         """Called after an OffsetFetch, with the offsets by partition name and the result that `commits_known` returned when the request was
         sent.
         """
-        self.transactions = MeantTransactions()
+        self.transactions = IntendedTransactions()
         self._times: list[tuple[int, int]] = []
-        """The first value and the timestamp of each sent batch, sorted by value, for `time_of`."""
+        """The first value and the timestamp of each sent batch, sorted by value, for `timestamp_of`."""
         self._trace = trace
         self._recorder = HistoryRecorder(self.options)
         self._begun: dict[int, str] = {}
@@ -119,17 +119,17 @@ class Recording:
         self._next_value += count
         return range(start, self._next_value)
 
-    def acknowledged(self, slot: Slot, *, begun_us: int) -> None:
+    def acknowledged(self, topic_partition: TopicAndPartition, *, begun_us: int) -> None:
         """Records that a batch was acknowledged."""
         self.acknowledged_count += 1
-        self.last_acknowledged_us[slot] = max(begun_us, self.last_acknowledged_us.get(slot, 0))
+        self.last_acknowledged_us[topic_partition] = max(begun_us, self.last_acknowledged_us.get(topic_partition, 0))
 
-    def time_of(self, value: int) -> int:
+    def timestamp_of(self, value: int) -> int:
         """Returns the timestamp of the record with this value, or -1 if it has none."""
         if len(self._times) < len(self.sent):
             self._times = [(batch.values[0], batch.timestamp_ms) for batch in sorted(self.sent, key=lambda batch: batch.values[0])]
-        odd = self.odd_times.get(value)
-        return odd if odd is not None else self._times[bisect(self._times, (value, math.inf)) - 1][1]
+        unusual = self.unusual_timestamps.get(value)
+        return unusual if unusual is not None else self._times[bisect(self._times, (value, math.inf)) - 1][1]
 
     # Operations
 
@@ -145,22 +145,22 @@ class Recording:
         f = self._begun.pop(index)
         if text:
             self._trace.line(who, f"{f} {text} {outcome.value}{f' {error}' if error else ''}")
-        if self.told is not None and outcome is OpType.OK:
-            self.told(f, value)
+        if self.on_operation is not None and outcome is OpType.OK:
+            self.on_operation(f, value)
 
-    def deletion_begins(self, slot: Slot, offset: int) -> None:
+    def deletion_begins(self, topic_partition: TopicAndPartition, offset: int) -> None:
         """Records that the records below `offset` may be deleted from now on."""
-        self.deleted[slot] = max(offset, self.deleted.get(slot, 0))
-        if self.deletion_told is not None:
-            self.deletion_told(slot, offset)
+        self.deleted[topic_partition] = max(offset, self.deleted.get(topic_partition, 0))
+        if self.on_deletion is not None:
+            self.on_deletion(topic_partition, offset)
 
-    def expired(self, slot: Slot, offset: int) -> None:
+    def expired(self, topic_partition: TopicAndPartition, offset: int) -> None:
         """Records in the history that retention has deleted the records below `offset`."""
-        if offset > self.deleted.get(slot, 0):
-            self.deleted[slot] = offset
-            value = {key_of(slot): offset}
+        if offset > self.deleted.get(topic_partition, 0):
+            self.deleted[topic_partition] = offset
+            value = {partition_name(topic_partition): offset}
             index = self.invoke(self.next_process(), "delete", value)
-            self.complete(index, OpType.INFO, value, who="world", text=f"{key_of(slot)} before {offset} by retention")
+            self.complete(index, OpType.INFO, value, who="world", text=f"{partition_name(topic_partition)} before {offset} by retention")
 
     def instant(self, process: int, f: str, value: Any, *, who: str, text: str) -> None:
         """Records an operation that succeeds instantly."""
@@ -190,6 +190,6 @@ def error_name(code: int) -> str:
         return f"ERROR_{code}"
 
 
-def slots_text(slots: Sequence[Slot]) -> str:
+def partitions_text(topic_partitions: Sequence[TopicAndPartition]) -> str:
     """Formats partitions for a line of the trace."""
-    return " ".join(map(key_of, slots)) or "nothing"
+    return " ".join(map(partition_name, topic_partitions)) or "nothing"

@@ -32,8 +32,8 @@ from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.world import CLIENT_PORT
 
 TIMEOUT_MS = 2_000
-LOOK_EVERY_MS = 100
-PATIENCE = 30
+POLL_INTERVAL_MS = 100
+MAX_THROTTLED_POLLS = 30
 """The number of polls after which the throttle is removed, on the assumption that it keeps a batch from completing."""
 BATCH = 4
 """The number of partitions that are reassigned at a time."""
@@ -68,15 +68,15 @@ class ReplicaMover:
     async def placement(self) -> Placement:
         """Waits until no partition has extra replicas, and returns the placement. It omits fenced and unregistered brokers."""
         while True:
-            placement = await self._ask_placement()
+            placement = await self._read_placement()
             counts = self._replica_counts
             for each in placement.partitions:
                 counts[each.key] = min(len(each.replicas), counts.get(each.key, len(each.replicas)))
             if all(len(each.replicas) == counts[each.key] for each in placement.partitions):
                 return placement
-            await self._client.heap.sleep(LOOK_EVERY_MS)
+            await self._client.heap.sleep(POLL_INTERVAL_MS)
 
-    async def _ask_placement(self) -> Placement:
+    async def _read_placement(self) -> Placement:
         request = MetadataRequest(topics=None, allow_auto_topic_creation=False)
         response = await self.call(ApiKey.METADATA, request)
         brokers = [PlacedBroker(node_id=NodeId(broker.node_id), rack=broker.rack) for broker in response.brokers]
@@ -96,7 +96,7 @@ class ReplicaMover:
         """Moves a fair share of the replicas to a newly added broker."""
         placement = await self.placement()
         if node_id in placement.live:
-            await self._carry_out(fair_share(placement.brokers, placement.partitions).moves, placement.live)
+            await self._execute(fair_share(placement.brokers, placement.partitions).moves, placement.live)
 
     async def drain(self, node_id: NodeId) -> None:
         """Moves replicas off a broker until it has none, including those of topics that are created in the meantime."""
@@ -107,11 +107,11 @@ class ReplicaMover:
                 plan = drain(node_id, brokers, placement.partitions)
             except ApiError as error:
                 self._note(f"cannot drain {node_id} yet: {error}")
-                await self._client.heap.sleep(LOOK_EVERY_MS)
+                await self._client.heap.sleep(POLL_INTERVAL_MS)
                 continue
-            await self._carry_out(plan.moves, placement.live)
+            await self._execute(plan.moves, placement.live)
 
-    async def _carry_out(self, moves: Sequence[ReplicaMove], nodes: Sequence[NodeId]) -> None:
+    async def _execute(self, moves: Sequence[ReplicaMove], nodes: Sequence[NodeId]) -> None:
         """Runs the moves in batches, with a random throttle or no throttle on `nodes`."""
         if not moves:
             return
@@ -122,13 +122,13 @@ class ReplicaMover:
         for start in range(0, len(moves), BATCH):
             batch = moves[start : start + BATCH]
             await self._begin(batch)
-            looked = 0
+            polls = 0
             while await self._are_moving(batch):
-                looked += 1
-                if looked == PATIENCE and rate is not None:  # the produce rate may exceed the throttle
+                polls += 1
+                if polls == MAX_THROTTLED_POLLS and rate is not None:  # the produce rate may exceed the throttle
                     await self._throttle(nodes, topics, None)
                     rate = None
-                await self._client.heap.sleep(LOOK_EVERY_MS)
+                await self._client.heap.sleep(POLL_INTERVAL_MS)
         if rate is not None:
             await self._throttle(nodes, topics, None)
 

@@ -26,12 +26,12 @@ from raftkafka.simulation.workload.replica_mover import ReplicaMover
 from raftkafka.simulation.world import CONTROLLER_LISTENER, CONTROLLER_PORT, World
 
 METADATA_TOPIC = "__cluster_metadata"
-LOOK_EVERY_MS = 100
+POLL_INTERVAL_MS = 100
 ADD_TIMEOUT_MS = 2_000
-SILENCE_MS = 1_000
+MAX_VOTER_LAG_MS = 1_000
 """A voter that has not caught up for this long is considered unhealthy."""
 MIN_VOTERS = 2
-VOTE_SHARE = 0.8
+VOTER_SHARE = 0.8
 """The fraction of added hosts that become voters."""
 
 
@@ -44,7 +44,7 @@ class Scaler:
         """`death_share` is the fraction of removals in which the host fails permanently before it is drained."""
         self.running = True
         self.finished = False
-        self.doing = "nothing"
+        self.current_step = "nothing"
         """A description of the current step, for liveness reports."""
         self.retired: dict[NodeId, None] = {}
         """The ids of the brokers that were removed and have not been added again."""
@@ -68,7 +68,7 @@ class Scaler:
                 await self._scale_out(rng.choice(spares))
             elif can_shrink:
                 await self._scale_in(rng.choice(world.members))
-            self.doing = "nothing"
+            self.current_step = "nothing"
         self.finished = True
 
     # Scale out
@@ -79,8 +79,8 @@ class Scaler:
         self._begin(f"scale out: {name} starts")
         self._world.take_into_service(name)
         while node_id not in (await self._mover.placement()).live:
-            await self._client.heap.sleep(LOOK_EVERY_MS)
-        if self._client.rng.random() < VOTE_SHARE:
+            await self._client.heap.sleep(POLL_INTERVAL_MS)
+        if self._client.rng.random() < VOTER_SHARE:
             self._begin(f"scale out: {name} gets a vote")
             await self._add_voter(node_id)
         self._begin(f"scale out: {name} gets its share")
@@ -102,7 +102,7 @@ class Scaler:
                     listeners=[Listener(name=CONTROLLER_LISTENER, host=f"n{node_id}", port=CONTROLLER_PORT)],
                 )
                 await self._change_voters(f"give n{node_id} a vote", ApiKey.ADD_RAFT_VOTER, request)
-            await self._client.heap.sleep(LOOK_EVERY_MS)
+            await self._client.heap.sleep(POLL_INTERVAL_MS)
 
     # Scale in
 
@@ -128,7 +128,7 @@ class Scaler:
         self._begin(f"scale in: {name} stops")
         machine.stop()
         while machine.process is not None:
-            await self._client.heap.sleep(LOOK_EVERY_MS)
+            await self._client.heap.sleep(POLL_INTERVAL_MS)
         await self._remove_voter(node_id)  # with auto-join, it may have become a voter again
         if not has_died:
             machine.erase()
@@ -155,11 +155,11 @@ class Scaler:
                 return
             others = [each for each in quorum.current_voters if each is not voter]
             newest_ms = max(each.last_caught_up_timestamp for each in quorum.current_voters)
-            well = [each for each in others if each.last_caught_up_timestamp >= newest_ms - SILENCE_MS]
-            if others and well == others:
+            healthy = [each for each in others if each.last_caught_up_timestamp >= newest_ms - MAX_VOTER_LAG_MS]
+            if others and healthy == others:
                 request = RemoveRaftVoterRequest(cluster_id=None, voter_id=node_id, voter_directory_id=voter.replica_directory_id)
                 await self._change_voters(f"take the vote of n{node_id}", ApiKey.REMOVE_RAFT_VOTER, request)
-            await self._client.heap.sleep(LOOK_EVERY_MS)
+            await self._client.heap.sleep(POLL_INTERVAL_MS)
 
     # The quorum
 
@@ -183,5 +183,5 @@ class Scaler:
         return found
 
     def _begin(self, what: str) -> None:
-        self.doing = what
+        self.current_step = what
         self._recording.note(self._client.name, what)

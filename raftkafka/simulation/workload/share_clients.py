@@ -13,10 +13,10 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
 )
 from raftkafka.simulation.client import RequestLost
-from raftkafka.simulation.workload.known_cluster import Slot
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
-from raftkafka.simulation.workload.share_book import ShareBook
+from raftkafka.simulation.workload.share_deliveries import ShareDeliveries
 from raftkafka.simulation.workload.share_member import ShareMember
 from raftkafka.simulation.world import World
 
@@ -29,14 +29,14 @@ class ShareClients:
     """The share group members of one run."""
 
     def __init__(self, world: World, settings: WorkloadSettings, recording: Recording, topics: Sequence[str]) -> None:
-        self.book = ShareBook(reads_everything=not settings.share_start_ms)
+        self.deliveries = ShareDeliveries(reads_everything=not settings.share_start_ms)
         self._world = world
         self._settings = settings
         self._recording = recording
         self._topics = topics
         self._members: list[ShareMember] = []
 
-    async def begin_at_the_start(self) -> None:
+    async def configure_offset_reset(self) -> None:
         """Sets the group's `share.auto.offset.reset` to `earliest`, unless the group starts late. Retries until that succeeds."""
         if self._settings.share_start_ms:
             return
@@ -64,7 +64,7 @@ class ShareClients:
                 settings=self._settings,
                 group=GROUP,
                 topics=self._topics,
-                book=self.book,
+                deliveries=self.deliveries,
             )
             for _ in range(self._settings.share_members)
         ]
@@ -79,6 +79,6 @@ class ShareClients:
         for member in self._members:
             member.running = False
 
-    def unread(self, logs: Mapping[Slot, Sequence[tuple[int, int]]], log_starts: Mapping[str, int]) -> list[str]:
+    def unread(self, logs: Mapping[TopicAndPartition, Sequence[tuple[int, int]]], log_starts: Mapping[str, int]) -> list[str]:
         """Describes each partition that the group has not finished consuming."""
-        return self.book.unread(logs, log_starts)
+        return self.deliveries.unread(logs, log_starts)

@@ -23,10 +23,10 @@ from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.batch import values_in
 from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.workload.settings import WorkloadSettings
-from raftkafka.simulation.workload.share_book import GivenRecords, ShareBook
+from raftkafka.simulation.workload.share_deliveries import AcquiredRecords, ShareDeliveries
 from raftkafka.storage.record_batch import batches
 
 JOIN, LEAVE = 0, -1
@@ -37,7 +37,7 @@ ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
 FINAL = (ACCEPT, REJECT)
 CERTAIN_SHARE = 0.99
 """The fraction of a lock's duration that the member relies on, because broker clocks drift."""
-NOT_HEARD = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)
+NO_EFFECT_ERRORS = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)
 """Error codes that guarantee that an acknowledgement had no effect. After any other error, it may have been written."""
 SILENT_SHARE, RENEW_SHARE, RELEASE_SHARE, REJECT_SHARE = 0.03, 0.05, 0.05, 0.02
 """The probabilities that acquired records are ignored, renewed, released or rejected."""
@@ -49,9 +49,9 @@ class _Session:
 
     address: Address
     epoch: int = OPEN_SESSION
-    slots: Sequence[Slot] = ()
-    given: list[GivenRecords] = attrs.field(factory=list)
-    ignored: list[GivenRecords] = attrs.field(factory=list)
+    topic_partitions: Sequence[TopicAndPartition] = ()
+    given: list[AcquiredRecords] = attrs.field(factory=list)
+    ignored: list[AcquiredRecords] = attrs.field(factory=list)
 
     def ends(self) -> None:
         """Marks all records of the session as no longer held, so that other members may acquire them."""
@@ -60,10 +60,10 @@ class _Session:
 
 
 @attrs.frozen
-class _Said:
+class _Acknowledgement:
     """An acknowledgement of acquired records, with one acknowledge type per record."""
 
-    given: GivenRecords
+    given: AcquiredRecords
     types: tuple[int, ...]
 
     @property
@@ -75,7 +75,14 @@ class ShareMember:
     """Consumes as a member of the share group until `running` is false."""
 
     def __init__(
-        self, *, client: SimClient, recording: Recording, settings: WorkloadSettings, group: str, topics: Sequence[str], book: ShareBook
+        self,
+        *,
+        client: SimClient,
+        recording: Recording,
+        settings: WorkloadSettings,
+        group: str,
+        topics: Sequence[str],
+        deliveries: ShareDeliveries,
     ) -> None:
         self.running = True
         self.finished = False
@@ -83,14 +90,14 @@ class ShareMember:
         self._recording = recording
         self._settings = settings
         self._topics = list(topics)
-        self._book = book
-        self._known = KnownCluster(client, topics)
+        self._deliveries = deliveries
+        self._metadata = MetadataCache(client, topics)
         self._coordinator = CoordinatorLink(client, group)
-        self._assigned: Sequence[Slot] = ()
+        self._assigned: Sequence[TopicAndPartition] = ()
         self._sessions: dict[int, _Session] = {}
-        self._begin_anew()
+        self._reset()
 
-    def _begin_anew(self) -> None:
+    def _reset(self) -> None:
         """Resets the membership as for a new process, with a new member id."""
         self._member_id = str(uuid.UUID(bytes=self._client.rng.randbytes(16), version=4))
         self._epoch = JOIN
@@ -110,7 +117,7 @@ class ShareMember:
                 self._recording.note(self._client.name, f"share member {self._member_id} dies")
                 self._client.crash()
                 self._coordinator.forget()
-                self._begin_anew()
+                self._reset()
             elif roll < self._settings.crash_share + self._settings.leave_share:
                 await self._leave()
         await self._leave()
@@ -140,7 +147,7 @@ class ShareMember:
         self._epoch = response.member_epoch
         self._heartbeat_due_us = self._client.heap.now_us + US_PER_MS * response.heartbeat_interval_ms
         if response.assignment is not None:
-            self._assigned = await self._known.slots(response.assignment.topic_partitions)
+            self._assigned = await self._metadata.topic_partitions(response.assignment.topic_partitions)
         return True
 
     async def _leave(self) -> None:
@@ -149,52 +156,56 @@ class ShareMember:
         """
         for node_id, session in list(self._sessions.items()):
             if session.epoch != OPEN_SESSION:
-                said = self._decide_all(session)
+                acks = self._decide_all(session)
                 session.epoch = CLOSE_SESSION
                 session.ends()
-                await self._say(node_id, session, said)
+                await self._acknowledge(node_id, session, acks)
         request = ShareGroupHeartbeatRequest(group_id=self._coordinator.group, member_id=self._member_id, member_epoch=LEAVE)
         if self._epoch != JOIN:
             with contextlib.suppress(RequestLost):
                 await self._coordinator.call(ApiKey.SHARE_GROUP_HEARTBEAT, request)
-        self._begin_anew()
+        self._reset()
 
     # Fetching
 
     async def _fetch_all(self) -> None:
         """Acknowledges the previous records and fetches once from each leader."""
-        wanted: dict[int, list[Slot]] = {}
-        for slot in self._assigned:
-            leader = await self._known.find_leader(slot)
+        wanted: dict[int, list[TopicAndPartition]] = {}
+        for topic_partition in self._assigned:
+            leader = await self._metadata.find_leader(topic_partition)
             if leader is not None:
-                wanted.setdefault(leader.node_id, []).append(slot)
+                wanted.setdefault(leader.node_id, []).append(topic_partition)
                 self._sessions.setdefault(leader.node_id, _Session(address=leader.address))
         for node_id, session in list(self._sessions.items()):
             if session.given and self._client.rng.random() < RENEW_SHARE:
-                await self._say(node_id, session, [_Said(given, (RENEW,) * len(given.records)) for given in session.given])
+                await self._acknowledge(
+                    node_id, session, [_Acknowledgement(given, (RENEW,) * len(given.records)) for given in session.given]
+                )
                 continue
-            said = self._decide_all(session)
-            if said and self._client.rng.random() < 0.3:
-                await self._say(node_id, session, said)
-                said = []
+            acks = self._decide_all(session)
+            if acks and self._client.rng.random() < 0.3:
+                await self._acknowledge(node_id, session, acks)
+                acks = []
             if self._sessions.get(node_id) is session:
-                await self._fetch(node_id, session, wanted.get(node_id, []), said)
+                await self._fetch(node_id, session, wanted.get(node_id, []), acks)
 
-    def _decide_all(self, session: _Session) -> list[_Said]:
+    def _decide_all(self, session: _Session) -> list[_Acknowledgement]:
         """Returns random acknowledgements for the session's acquired records. Some records are deliberately left unacknowledged."""
         given, session.given = session.given, []
         ignored = [each for each in given if self._client.rng.random() < SILENT_SHARE]
         session.ignored += ignored
         return [self._decide(each) for each in given if each not in ignored]
 
-    def _decide(self, given: GivenRecords) -> _Said:
+    def _decide(self, given: AcquiredRecords) -> _Acknowledgement:
         rng, count = self._client.rng, len(given.records)
         weights = (1 - RELEASE_SHARE - REJECT_SHARE, RELEASE_SHARE, REJECT_SHARE)
         types = rng.choices((ACCEPT, RELEASE, REJECT), weights, k=count if rng.random() < 0.3 else 1)
-        return _Said(given, tuple(types * count if len(types) == 1 else types))
+        return _Acknowledgement(given, tuple(types * count if len(types) == 1 else types))
 
-    async def _fetch(self, node_id: int, session: _Session, slots: Sequence[Slot], said: Sequence[_Said]) -> None:
-        if not slots and not said:
+    async def _fetch(
+        self, node_id: int, session: _Session, topic_partitions: Sequence[TopicAndPartition], acks: Sequence[_Acknowledgement]
+    ) -> None:
+        if not topic_partitions and not acks:
             return
         rng, now_us = self._client.rng, self._client.heap.now_us
         max_records = rng.choice((1, 10, 500))
@@ -208,94 +219,115 @@ class ShareMember:
             max_records=max_records,
             batch_size=max_records,
             share_acquire_mode=rng.randrange(2),
-            topics=self._topics_of(share_fetch, slots, said),
+            topics=self._topics_of(share_fetch, topic_partitions, acks),
             forgotten_topics_data=[
-                share_fetch.ForgottenTopic(topic_id=self._known.topic_id(topic), partitions=[partition])
-                for topic, partition in session.slots
-                if (topic, partition) not in slots
+                share_fetch.ForgottenTopic(topic_id=self._metadata.topic_id(topic), partitions=[partition])
+                for topic, partition in session.topic_partitions
+                if (topic, partition) not in topic_partitions
             ],
         )
-        leaderships = {slot: self._book.leadership(slot, node_id) for slot in slots}
-        session.slots = slots  # set before sending, so that a lost response invalidates the leaders of these partitions
-        response = await self._ask(node_id, session, ApiKey.SHARE_FETCH, request, said)
+        leaderships = {topic_partition: self._deliveries.leadership(topic_partition, node_id) for topic_partition in topic_partitions}
+        session.topic_partitions = (
+            topic_partitions  # set before sending, so that a lost response invalidates the leaders of these partitions
+        )
+        response = await self._request(node_id, session, ApiKey.SHARE_FETCH, request, acks)
         if response is None:
             return
-        names = {bytes(self._known.topic_id(topic)): topic for topic in self._topics}
+        names = {bytes(self._metadata.topic_id(topic)): topic for topic in self._topics}
         for topic in response.responses:
             for result in topic.partitions:
-                slot = (names[bytes(topic.topic_id)], result.partition_index)
+                topic_partition = (names[bytes(topic.topic_id)], result.partition_index)
                 if result.error_code != ErrorCode.NONE:
-                    self._known.suspect(slot)
+                    self._metadata.invalidate(topic_partition)
                 if result.acquired_records:
-                    self._take(node_id, session, slot, result, leaderships[slot], now_us, response.acquisition_lock_timeout_ms)
+                    self._apply_response(
+                        node_id,
+                        session,
+                        topic_partition,
+                        result,
+                        leaderships[topic_partition],
+                        now_us,
+                        response.acquisition_lock_timeout_ms,
+                    )
 
-    def _take(
-        self, node_id: int, session: _Session, slot: Slot, result: share_fetch.PartitionData, leadership: int, asked_us: int, lock_ms: int
+    def _apply_response(
+        self,
+        node_id: int,
+        session: _Session,
+        topic_partition: TopicAndPartition,
+        result: share_fetch.PartitionData,
+        leadership: int,
+        requested_us: int,
+        lock_ms: int,
     ) -> None:
         """Records the acquired records of one partition in a response."""
         side = self._client.side_to(session.address)
         assert side is not None, "the answer came on this connection"
-        values = self._values(slot, result)
+        values = self._values(topic_partition, result)
         for acquired in result.acquired_records:
             offsets = range(acquired.first_offset, acquired.last_offset + 1)
             missing = [offset for offset in offsets if offset not in values]
             if missing:
-                self._recording.problem(f"{self._client.name}: was given offset {missing[0]} of {key_of(slot)} without its record")
+                self._recording.problem(
+                    f"{self._client.name}: was given offset {missing[0]} of {partition_name(topic_partition)} without its record"
+                )
                 continue
-            given = GivenRecords(
+            given = AcquiredRecords(
                 who=self._client.name,
-                slot=slot,
+                topic_partition=topic_partition,
                 records=[(offset, values[offset]) for offset in offsets],
                 delivery_count=acquired.delivery_count,
                 node_id=node_id,
                 leadership=leadership,
-                asked_us=asked_us,
-                locked_until_us=asked_us + int(US_PER_MS * lock_ms * CERTAIN_SHARE / self._book.fastest_clock),
+                requested_us=requested_us,
+                locked_until_us=requested_us + int(US_PER_MS * lock_ms * CERTAIN_SHARE / self._deliveries.fastest_clock),
                 side=side,
             )
             session.given.append(given)
             self._recording.note(
                 self._client.name,
-                f"share gets {key_of(slot)} {offsets[0]}..{offsets[-1]} of n{node_id}, delivery {acquired.delivery_count}",
+                f"share gets {partition_name(topic_partition)} {offsets[0]}..{offsets[-1]} of n{node_id}, delivery {acquired.delivery_count}",
             )
-            self._book.given(given, self._client.heap.now_us)
+            self._deliveries.given(given, self._client.heap.now_us)
 
-    def _values(self, slot: Slot, result: share_fetch.PartitionData) -> dict[int, int]:
+    def _values(self, topic_partition: TopicAndPartition, result: share_fetch.PartitionData) -> dict[int, int]:
         found: dict[int, int] = {}
         data = memoryview(result.records or b"")
         for at, header in batches(data):
             values = values_in(data, at)
             if values is None:
-                self._recording.problem(f"{self._client.name}: {key_of(slot)} has a batch at offset {header.base_offset} that nobody sent")
+                self._recording.problem(
+                    f"{self._client.name}: {partition_name(topic_partition)} has a batch at offset {header.base_offset} that nobody sent"
+                )
             found.update(enumerate(values or (), header.base_offset))
         return found
 
     # Acknowledging
 
-    async def _say(self, node_id: int, session: _Session, said: Sequence[_Said]) -> None:
+    async def _acknowledge(self, node_id: int, session: _Session, acks: Sequence[_Acknowledgement]) -> None:
         """Sends acknowledgements in a ShareAcknowledge request, without fetching."""
         request = share_acknowledge.ShareAcknowledgeRequest(
             group_id=self._coordinator.group,
             member_id=self._member_id,
             share_session_epoch=session.epoch,
-            is_renew_ack=any(RENEW in each.types for each in said),
-            topics=self._topics_of(share_acknowledge, (), said),
+            is_renew_ack=any(RENEW in each.types for each in acks),
+            topics=self._topics_of(share_acknowledge, (), acks),
         )
-        await self._ask(node_id, session, ApiKey.SHARE_ACKNOWLEDGE, request, said)
+        await self._request(node_id, session, ApiKey.SHARE_ACKNOWLEDGE, request, acks)
 
-    def _topics_of(self, schema: Any, slots: Sequence[Slot], said: Sequence[_Said]) -> list[Any]:
+    def _topics_of(self, schema: Any, topic_partitions: Sequence[TopicAndPartition], acks: Sequence[_Acknowledgement]) -> list[Any]:
         """Returns the topics of a request, with their partitions and acknowledgement batches. `schema` is the module that defines the
         request.
         """
         partition_type, topic_type = (
             (schema.FetchPartition, schema.FetchTopic) if schema is share_fetch else (schema.AcknowledgePartition, schema.AcknowledgeTopic)
         )
-        spoken: dict[Slot, list[_Said]] = {slot: [] for slot in slots}
-        for each in said:
-            spoken.setdefault(each.given.slot, []).append(each)
+        acks_by_partition: dict[TopicAndPartition, list[_Acknowledgement]] = {topic_partition: [] for topic_partition in topic_partitions}
+        for each in acks:
+            acks_by_partition.setdefault(each.given.topic_partition, []).append(each)
         return [
             topic_type(
-                topic_id=self._known.topic_id(topic),
+                topic_id=self._metadata.topic_id(topic),
                 partitions=[
                     partition_type(
                         partition_index=partition,
@@ -310,20 +342,20 @@ class ShareMember:
                     )
                 ],
             )
-            for (topic, partition), batch in spoken.items()
+            for (topic, partition), batch in acks_by_partition.items()
         ]
 
-    async def _ask(self, node_id: int, session: _Session, api_key: int, request: object, said: Sequence[_Said]) -> Any:
+    async def _request(self, node_id: int, session: _Session, api_key: int, request: object, acks: Sequence[_Acknowledgement]) -> Any:
         """Sends a request in the share session, records the outcome of its acknowledgements, and returns the response. After a failure, it
         drops the session and returns None.
         """
-        for each in said:
+        for each in acks:
             each.given.is_held = each.types[0] == RENEW
         try:
             response = await self._client.call(session.address, api_key, request)
         except RequestLost as lost:
             if lost.sent:
-                self._done_with(said, is_certain=False)
+                self._record_finished(acks, is_certain=False)
             self._drop(node_id, session)
             return None
         if response.error_code != ErrorCode.NONE:
@@ -336,32 +368,36 @@ class ShareMember:
             for topic in response.responses
             for result in topic.partitions
         }
-        heard, unsure = [], []
-        for each in said:
-            topic, partition = each.given.slot
-            code = errors.get((bytes(self._known.topic_id(topic)), partition))
+        confirmed, unsure = [], []
+        for each in acks:
+            topic, partition = each.given.topic_partition
+            code = errors.get((bytes(self._metadata.topic_id(topic)), partition))
             if code is None:
-                self._recording.problem(f"{self._client.name}: n{node_id} did not answer what was said of {key_of(each.given.slot)}")
+                self._recording.problem(
+                    f"{self._client.name}: n{node_id} did not answer what was said of {partition_name(each.given.topic_partition)}"
+                )
             elif code == ErrorCode.NONE:
-                heard.append(each)
+                confirmed.append(each)
             else:
                 each.given.is_held = False
-                unsure += [each] if code not in NOT_HEARD else []
-                self._recording.note(self._client.name, f"share acknowledgement of {key_of(each.given.slot)}: {error_name(code)}")
-        self._done_with(heard, is_certain=True)
-        self._done_with(unsure, is_certain=False)
+                unsure += [each] if code not in NO_EFFECT_ERRORS else []
+                self._recording.note(
+                    self._client.name, f"share acknowledgement of {partition_name(each.given.topic_partition)}: {error_name(code)}"
+                )
+        self._record_finished(confirmed, is_certain=True)
+        self._record_finished(unsure, is_certain=False)
         if session.epoch != CLOSE_SESSION:
             session.epoch += 1
         return response
 
-    def _done_with(self, said: Sequence[_Said], *, is_certain: bool) -> None:
-        for each in said:
-            self._book.done_with(each.given.slot, each.final_offsets, self._client.heap.now_us, is_certain=is_certain)
+    def _record_finished(self, acks: Sequence[_Acknowledgement], *, is_certain: bool) -> None:
+        for each in acks:
+            self._deliveries.on_finished(each.given.topic_partition, each.final_offsets, self._client.heap.now_us, is_certain=is_certain)
 
     def _drop(self, node_id: int, session: _Session) -> None:
         """Discards a failed session and the records that were acquired in it."""
         session.ends()
-        for slot in session.slots:
-            self._known.suspect(slot)
+        for topic_partition in session.topic_partitions:
+            self._metadata.invalidate(topic_partition)
         if self._sessions.get(node_id) is session:
             del self._sessions[node_id]

@@ -17,7 +17,7 @@ import attrs
 
 from jepsen_like.history import OpType
 from raftkafka.simulation.invariants import compaction
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.storage.record_batch import Record, build_batch
 
@@ -31,7 +31,7 @@ class TableWrite:
     """A record that was sent to the compacted topic. `offset` is set when it is acknowledged."""
 
     number: int
-    slot: Slot
+    topic_partition: TopicAndPartition
     key: str
     deletes: bool
     begun_us: int
@@ -54,15 +54,17 @@ class Table:
 
     def __init__(self, recording: Recording) -> None:
         self._recording = recording
-        self.writes: dict[tuple[Slot, str], list[TableWrite]] = {}
+        self.writes: dict[tuple[TopicAndPartition, str], list[TableWrite]] = {}
         self._by_number: dict[int, TableWrite] = {}
-        self._at: dict[tuple[Slot, int], int] = {}
+        self._at: dict[tuple[TopicAndPartition, int], int] = {}
 
-    def begin(self, slot: Slot, key: str, *, deletes: bool, now_us: int) -> TableWrite:
+    def begin(self, topic_partition: TopicAndPartition, key: str, *, deletes: bool, now_us: int) -> TableWrite:
         """Registers and returns a write that is about to be sent."""
-        write = TableWrite(number=self._recording.next_values(1)[0], slot=slot, key=key, deletes=deletes, begun_us=now_us)
+        write = TableWrite(
+            number=self._recording.next_values(1)[0], topic_partition=topic_partition, key=key, deletes=deletes, begun_us=now_us
+        )
         self._by_number[write.number] = write
-        self.writes.setdefault((slot, key), []).append(write)
+        self.writes.setdefault((topic_partition, key), []).append(write)
         return write
 
     def payload(self, numbers: Sequence[int], *, timestamp_ms: int, padding_bytes: int, **fields: Any) -> bytes:
@@ -77,26 +79,28 @@ class Table:
             **fields,
         )
 
-    def seen(self, slot: Slot, record: Record, who: str) -> int:
+    def seen(self, topic_partition: TopicAndPartition, record: Record, who: str) -> int:
         """Checks a record that was read, and returns its write number. Raises `Violation` if a different record was written or read at that
         offset.
         """
         number = int(dict(record.headers)[NUMBER_HEADER] or b"-1")
         write = self._by_number.get(number)
-        before = self._at.setdefault((slot, record.offset), number)
+        before = self._at.setdefault((topic_partition, record.offset), number)
         is_it = (
             write is not None
             and before == number
-            and write.slot == slot
+            and write.topic_partition == topic_partition
             and (record.key, record.value is None) == (write.key.encode(), write.deletes)
             and write.offset in (-1, record.offset)
         )
         compaction.offsets_keep_their_records(
-            f"{who}: {key_of(slot)}", record.offset, str(self._by_number.get(before)), str(write), is_it=is_it
+            f"{who}: {partition_name(topic_partition)}", record.offset, str(self._by_number.get(before)), str(write), is_it=is_it
         )
         return number
 
-    def judge(self, slot: Slot, found: Found, *, since_us: int, now_us: int, who: str, end_offset: int | None = None) -> None:
+    def check(
+        self, topic_partition: TopicAndPartition, found: Found, *, since_us: int, now_us: int, who: str, end_offset: int | None = None
+    ) -> None:
         """Checks the result of a read that began at `since_us` and covered the whole partition as of that time. Raises `Violation`.
 
         Keys that were written at or after `end_offset` are skipped, because an isolated, deposed leader returns a stale end offset.
@@ -105,7 +109,7 @@ class Table:
         it.
         """
         for (place, key), writes in self.writes.items():
-            if place != slot or any(write.begun_us > since_us or since_us < write.ended_us < NEVER_US for write in writes):
+            if place != topic_partition or any(write.begun_us > since_us or since_us < write.ended_us < NEVER_US for write in writes):
                 continue
             if any(write.outcome is None for write in writes):
                 continue
@@ -118,7 +122,7 @@ class Table:
                 number is None and (not acknowledged or any(write.deletes for write in allowed))
             )
             compaction.last_value_of_each_key(
-                f"{who}: {key_of(slot)}",
+                f"{who}: {partition_name(topic_partition)}",
                 key,
                 "nothing" if number is None else str(self._by_number[number]),
                 " or ".join(map(str, allowed)) or "nothing",

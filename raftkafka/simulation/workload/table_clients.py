@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from raftkafka.protocol.messages.create_topics import CreatableTopicConfig
 from raftkafka.simulation.cluster_queries import running_nodes
-from raftkafka.simulation.workload.known_cluster import Slot
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.workload.table import TABLE_TOPIC, Table
@@ -22,7 +22,7 @@ class TableClients:
     """The clients of the compacted topic in one run."""
 
     def __init__(self, world: World, settings: WorkloadSettings, recording: Recording) -> None:
-        self.slots: list[Slot] = [(TABLE_TOPIC, partition) for partition in range(settings.table_partitions)]
+        self.topic_partitions: list[TopicAndPartition] = [(TABLE_TOPIC, partition) for partition in range(settings.table_partitions)]
         self.configs = [
             CreatableTopicConfig(name="cleanup.policy", value="compact"),
             CreatableTopicConfig(name="min.insync.replicas", value=str(settings.min_insync_replicas)),
@@ -43,7 +43,7 @@ class TableClients:
                 recording=self._recording,
                 settings=self._settings,
                 table=self._table,
-                slots=self.slots,
+                topic_partitions=self.topic_partitions,
                 name=f"w{number}",
             )
             for number in range(self._settings.table_writers)
@@ -70,7 +70,7 @@ class TableClients:
         await self._new_reader().read_all()
 
     @property
-    def replicas_are_level(self) -> bool:
+    def replicas_are_caught_up(self) -> bool:
         """Whether all replicas of each partition have the same log end offset."""
         ends: dict[int, set[int]] = {}
         for _, log in self._logs():
@@ -81,7 +81,7 @@ class TableClients:
         """Reads and checks the log of every replica directly, as its broker would serve it as leader. Raises `Violation`."""
         now_us = self._world.heap.now_us
         for name, log in self._logs():
-            slot = (TABLE_TOPIC, log.partition)
+            topic_partition = (TABLE_TOPIC, log.partition)
             found: dict[str, int] = {}
             offset = log.log_start_offset
             while offset < log.log_end_offset:
@@ -89,9 +89,9 @@ class TableClients:
                 for buffer in read.records:
                     for position, _ in batches(buffer):
                         for record in decode_records(buffer, position):
-                            found[(record.key or b"").decode()] = self._table.seen(slot, record, name)
+                            found[(record.key or b"").decode()] = self._table.seen(topic_partition, record, name)
                 offset = read.next_offset
-            self._table.judge(slot, found, since_us=now_us, now_us=now_us, who=name)
+            self._table.check(topic_partition, found, since_us=now_us, now_us=now_us, who=name)
 
     def _logs(self) -> list[tuple[str, PartitionLog]]:
         return [
@@ -106,7 +106,7 @@ class TableClients:
             client=self._world.add_client(),
             recording=self._recording,
             table=self._table,
-            slots=self.slots,
+            topic_partitions=self.topic_partitions,
             patience_ms=self._settings.table_patience_ms,
             pause_ms=READ_PAUSE_MS,
         )

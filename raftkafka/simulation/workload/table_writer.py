@@ -10,7 +10,7 @@ from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.batch import Batch
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.partition_queue import Identity, PartitionQueue
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import ProducerStyle, WorkloadSettings
@@ -22,7 +22,14 @@ class TableWriter:
     """Produces until `running` is false. `finished` becomes true when its last batch has completed."""
 
     def __init__(
-        self, *, client: SimClient, recording: Recording, settings: WorkloadSettings, table: Table, slots: Sequence[Slot], name: str
+        self,
+        *,
+        client: SimClient,
+        recording: Recording,
+        settings: WorkloadSettings,
+        table: Table,
+        topic_partitions: Sequence[TopicAndPartition],
+        name: str,
     ) -> None:
         self.running = True
         self.finished = False
@@ -30,8 +37,11 @@ class TableWriter:
         self._recording = recording
         self._settings = settings
         self._table = table
-        self._keys = {slot: [f"{name}-{key_of(slot)}-{index}" for index in range(settings.table_keys)] for slot in slots}
-        self._known = KnownCluster(client, [TABLE_TOPIC])
+        self._keys = {
+            topic_partition: [f"{name}-{partition_name(topic_partition)}-{index}" for index in range(settings.table_keys)]
+            for topic_partition in topic_partitions
+        }
+        self._metadata = MetadataCache(client, [TABLE_TOPIC])
         self._identity = Identity()
         self._broken = True
         style = ProducerStyle(
@@ -42,18 +52,18 @@ class TableWriter:
             padding_bytes=client.rng.choice((1, 30, 200)),
         )
         self._queues = {
-            slot: PartitionQueue(
-                slot=slot,
+            topic_partition: PartitionQueue(
+                topic_partition=topic_partition,
                 client=client,
-                known=self._known,
+                metadata=self._metadata,
                 recording=recording,
                 identity=self._identity,
                 style=style,
                 delivery_timeout_ms=settings.delivery_timeout_ms,
-                on_broken=self._begin_anew,
+                on_broken=self._reset,
                 payload=table.payload,
             )
-            for slot in slots
+            for topic_partition in topic_partitions
         }
 
     async def run(self) -> None:
@@ -63,7 +73,7 @@ class TableWriter:
             heap.spawn(queue.run())
         while self.running:
             if rng.random() < self._settings.table_restart_share:
-                self._begin_anew()
+                self._reset()
             if self._broken:
                 await self._get_id()
             await self._write_batch()
@@ -74,24 +84,25 @@ class TableWriter:
 
     async def _write_batch(self) -> None:
         rng, heap = self._client.rng, self._client.heap
-        slot = rng.choice(list(self._keys))
-        keys = rng.choices(self._keys[slot], k=rng.randint(1, self._settings.max_records_per_batch))
+        topic_partition = rng.choice(list(self._keys))
+        keys = rng.choices(self._keys[topic_partition], k=rng.randint(1, self._settings.max_records_per_batch))
         writes = [
-            self._table.begin(slot, key, deletes=rng.random() < self._settings.table_delete_share, now_us=heap.now_us) for key in keys
+            self._table.begin(topic_partition, key, deletes=rng.random() < self._settings.table_delete_share, now_us=heap.now_us)
+            for key in keys
         ]
-        batch = Batch(slot=slot, values=[write.number for write in writes], begun_us=heap.now_us)
-        self._queues[slot].add(batch)
+        batch = Batch(topic_partition=topic_partition, values=[write.number for write in writes], begun_us=heap.now_us)
+        self._queues[topic_partition].add(batch)
         delivery = await batch.done
         outcome = OpType.OK if delivery.error is None else OpType.FAIL if delivery.definite else OpType.INFO
         for index, write in enumerate(writes):
             write.outcome, write.ended_us = outcome, heap.now_us
             write.offset = delivery.base_offset + index if delivery.base_offset >= 0 else -1
-        where = f"{key_of(slot)} {writes[0].number}..{writes[-1].number} at {delivery.base_offset}"
+        where = f"{partition_name(topic_partition)} {writes[0].number}..{writes[-1].number} at {delivery.base_offset}"
         self._recording.note(self._client.name, f"put {where} {outcome.value}{f' {delivery.error}' if delivery.error else ''}")
         if outcome is OpType.OK:
-            self._recording.acknowledged(slot, begun_us=batch.begun_us)
+            self._recording.acknowledged(topic_partition, begun_us=batch.begun_us)
 
-    def _begin_anew(self) -> None:
+    def _reset(self) -> None:
         """Fails the batches in flight, and makes the producer obtain a new id before its next batch."""
         self._broken = True
         for queue in self._queues.values():

@@ -32,15 +32,15 @@ from raftkafka.simulation.client import REQUEST_TIMEOUT_MS, RequestLost, SimClie
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.coordinator_link import TRANSACTION, WRONG_COORDINATOR, CoordinatorLink
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot
-from raftkafka.simulation.workload.meant_transactions import MeantTransaction, MeantTransactions
+from raftkafka.simulation.workload.intended_transactions import IntendedTransaction, IntendedTransactions
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
 from raftkafka.simulation.workload.recording import error_name
 from raftkafka.storage.record_batch import Record, build_batch
 
 PRODUCE_TIMEOUT_MS = 2_000
-IMPATIENT_MS = 50
+CARELESS_END_TIMEOUT_MS = 50
 """The request timeout after which a careless producer retries EndTxn."""
-AGAIN = frozenset(
+RETRIABLE_ERRORS = frozenset(
     {
         ErrorCode.CONCURRENT_TRANSACTIONS,
         ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -88,7 +88,7 @@ class TransactionalClient:
         client: SimClient,
         transactional_id: str,
         topics: Sequence[str],
-        meant: MeantTransactions,
+        intended: IntendedTransactions,
         *,
         has_own_epoch: bool,
         is_careless: bool = False,
@@ -100,21 +100,21 @@ class TransactionalClient:
         self.has_own_epoch = has_own_epoch
         self.adds_partitions = not has_own_epoch
         """Whether it sends AddPartitionsToTxn before its first batch to a partition."""
-        self.known = KnownCluster(client, topics)
+        self.metadata = MetadataCache(client, topics)
         self.producer_id, self.producer_epoch = -1, -1
-        self.transaction = MeantTransaction(-1, -1)
+        self.transaction = IntendedTransaction(-1, -1)
         """The most recently begun transaction."""
-        self._meant = meant
+        self._intended = intended
         self._is_careless = is_careless
         self._id = transactional_id
         self._coordinator = CoordinatorLink(client, transactional_id, key_type=TRANSACTION)
         self._timeout_ms = timeout_ms
         self._patience_us = patience_ms * US_PER_MS
         self._request_ms = min(REQUEST_TIMEOUT_MS, patience_ms)
-        self._end_ms = IMPATIENT_MS if is_careless else REQUEST_TIMEOUT_MS
-        self._sequences: dict[Slot, int] = {}
-        self._added: dict[Slot | str, None] = {}
-        self._must_begin_anew = False
+        self._end_ms = CARELESS_END_TIMEOUT_MS if is_careless else REQUEST_TIMEOUT_MS
+        self._sequences: dict[TopicAndPartition, int] = {}
+        self._added: dict[TopicAndPartition | str, None] = {}
+        self._needs_new_epoch = False
         self._has_begun = False
         """Whether anything was sent since the last transaction ended."""
         client.versions.update(
@@ -127,7 +127,7 @@ class TransactionalClient:
         """Sends InitProducerId until it succeeds, which fences any earlier producer with this transactional id."""
         request = InitProducerIdRequest(transactional_id=self._id, transaction_timeout_ms=self._timeout_ms)
         while True:
-            response = await self._ask_once(ApiKey.INIT_PRODUCER_ID, request)
+            response = await self._request_once(ApiKey.INIT_PRODUCER_ID, request)
             if response is not None and response.error_code == ErrorCode.NONE:
                 break
             await self.client.retry_pause()
@@ -137,27 +137,27 @@ class TransactionalClient:
         self.producer_id, self.producer_epoch = producer_id, producer_epoch
         self._sequences.clear()
         self._added.clear()
-        self._must_begin_anew = self._has_begun = False
+        self._needs_new_epoch = self._has_begun = False
 
     def _begin(self) -> None:
         if not self._has_begun:
             self._has_begun = True
-            self.transaction = self._meant.begin(self.producer_id, self.producer_epoch)
+            self.transaction = self._intended.begin(self.producer_id, self.producer_epoch)
 
-    async def send(self, slot: Slot, values: Sequence[int], key_and_value: KeyAndValue = without_key) -> None:
+    async def send(self, topic_partition: TopicAndPartition, values: Sequence[int], key_and_value: KeyAndValue = without_key) -> None:
         """Sends a batch in the transaction. Raises `TransactionFailed` if the batch is rejected or not acknowledged in time."""
         self._begin()
-        if self.adds_partitions and slot not in self._added:
-            topics = [AddPartitionsToTxnTopic(name=slot[0], partitions=[slot[1]])]
+        if self.adds_partitions and topic_partition not in self._added:
+            topics = [AddPartitionsToTxnTopic(name=topic_partition[0], partitions=[topic_partition[1]])]
             request = AddPartitionsToTxnRequest(
                 v3_and_below_transactional_id=self._id,
                 v3_and_below_producer_id=self.producer_id,
                 v3_and_below_producer_epoch=self.producer_epoch,
                 v3_and_below_topics=topics,
             )
-            await self._ask(ApiKey.ADD_PARTITIONS_TO_TXN, request, _code_of_partitions)
-            self._added[slot] = None
-        sequence = self._sequences.get(slot, 0)
+            await self._request(ApiKey.ADD_PARTITIONS_TO_TXN, request, _code_of_partitions)
+            self._added[topic_partition] = None
+        sequence = self._sequences.get(topic_partition, 0)
         payload = build_batch(
             [Record(0, EPOCH_MS + self.client.heap.now_us // US_PER_MS, *key_and_value(value)) for value in values],
             producer_id=self.producer_id,
@@ -165,45 +165,47 @@ class TransactionalClient:
             base_sequence=sequence,
             is_transactional=True,
         )
-        self._must_begin_anew = True  # if the batch fails, its sequence numbers must not be reused in this epoch
-        await self._produce(slot, payload)
-        self._must_begin_anew = False
-        self._sequences[slot] = sequence + len(values)
+        self._needs_new_epoch = True  # if the batch fails, its sequence numbers must not be reused in this epoch
+        await self._produce(topic_partition, payload)
+        self._needs_new_epoch = False
+        self._sequences[topic_partition] = sequence + len(values)
 
-    async def _produce(self, slot: Slot, payload: bytes) -> None:
+    async def _produce(self, topic_partition: TopicAndPartition, payload: bytes) -> None:
         until_us = self.client.heap.now_us + self._patience_us
         while self.client.heap.now_us < until_us:
-            leader = self.known.leader(slot) or await self.known.find_leader(slot)
+            leader = self.metadata.leader(topic_partition) or await self.metadata.find_leader(topic_partition)
             if leader is None:
                 await self.client.retry_pause()
                 continue
             data = TopicProduceData(
-                name=slot[0], topic_id=self.known.topic_id(slot[0]), partition_data=[PartitionProduceData(index=slot[1], records=payload)]
+                name=topic_partition[0],
+                topic_id=self.metadata.topic_id(topic_partition[0]),
+                partition_data=[PartitionProduceData(index=topic_partition[1], records=payload)],
             )
             request = ProduceRequest(transactional_id=self._id, acks=-1, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=[data])
             try:
                 response = await self.client.call(leader.address, ApiKey.PRODUCE, request, timeout_ms=self._request_ms)
             except RequestLost:
-                self.known.suspect(slot)
+                self.metadata.invalidate(topic_partition)
                 await self.client.retry_pause()
                 continue
             code = response.responses[0].partition_responses[0].error_code
             if code == ErrorCode.NONE:
                 return
-            if code not in AGAIN:
+            if code not in RETRIABLE_ERRORS:
                 raise TransactionFailed(error_name(code), is_fenced=False)
-            self.known.suspect(slot)
+            self.metadata.invalidate(topic_partition)
             await self.client.retry_pause()
         raise TransactionFailed("a batch was not acknowledged in time", is_fenced=False)
 
-    async def commit_offsets(self, group: CoordinatorLink, offsets: Mapping[Slot, int]) -> None:
+    async def commit_offsets(self, group: CoordinatorLink, offsets: Mapping[TopicAndPartition, int]) -> None:
         """Commits a group's offsets as part of the transaction."""
         self._begin()
         if not self.has_own_epoch and group.group not in self._added:
             adding = AddOffsetsToTxnRequest(
                 transactional_id=self._id, producer_id=self.producer_id, producer_epoch=self.producer_epoch, group_id=group.group
             )
-            await self._ask(ApiKey.ADD_OFFSETS_TO_TXN, adding, lambda response: int(response.error_code))
+            await self._request(ApiKey.ADD_OFFSETS_TO_TXN, adding, lambda response: int(response.error_code))
             self._added[group.group] = None
         topics: dict[str, TxnOffsetCommitRequestTopic] = {}
         for (topic, partition), offset in offsets.items():
@@ -216,7 +218,7 @@ class TransactionalClient:
             producer_epoch=self.producer_epoch,
             topics=list(topics.values()),
         )
-        await self._ask(ApiKey.TXN_OFFSET_COMMIT, request, _code_of_offsets, group)
+        await self._request(ApiKey.TXN_OFFSET_COMMIT, request, _code_of_offsets, group)
 
     async def end(self, *, commits: bool) -> None:
         """Commits or aborts the transaction. Raises `TransactionFailed` if it definitely was not committed, and `EndUnknown` if the outcome
@@ -225,7 +227,7 @@ class TransactionalClient:
         if not self._has_begun or not (self.has_own_epoch or self._added):
             return
         self._has_begun = False
-        self.transaction.is_commit_asked = commits
+        self.transaction.is_commit_requested = commits
         request = EndTxnRequest(
             transactional_id=self._id, producer_id=self.producer_id, producer_epoch=self.producer_epoch, committed=commits
         )
@@ -240,14 +242,14 @@ class TransactionalClient:
                 continue
             code = response.error_code
             if code == ErrorCode.NONE:
-                if commits and self._meant.commit_answered is not None:
-                    self._meant.commit_answered(self.transaction)
+                if commits and self._intended.on_commit_response is not None:
+                    self._intended.on_commit_response(self.transaction)
                 if self.has_own_epoch:
                     self._become(response.producer_id, response.producer_epoch)
                 self._added.clear()
-                self._must_begin_anew |= is_unsure and not self.has_own_epoch and not self._is_careless
+                self._needs_new_epoch |= is_unsure and not self.has_own_epoch and not self._is_careless
                 return
-            if code not in AGAIN:
+            if code not in RETRIABLE_ERRORS:
                 if is_unsure and commits:
                     raise EndUnknown(error_name(code))
                 raise TransactionFailed(error_name(code), is_fenced=True)
@@ -258,27 +260,27 @@ class TransactionalClient:
         raise EndUnknown("no answer")
 
     @property
-    def must_begin_anew(self) -> bool:
+    def needs_new_epoch(self) -> bool:
         """Whether `init` must obtain a new epoch before the next transaction."""
-        return self._must_begin_anew
+        return self._needs_new_epoch
 
-    async def _ask(self, api_key: int, request: object, code_of: Any, link: CoordinatorLink | None = None) -> None:
+    async def _request(self, api_key: int, request: object, code_of: Any, link: CoordinatorLink | None = None) -> None:
         """Sends a request to a coordinator until it succeeds. Raises `TransactionFailed` after a non-retriable error or a timeout."""
         until_us = self.client.heap.now_us + self._patience_us
         while self.client.heap.now_us < until_us:
-            response = await self._ask_once(api_key, request, link)
+            response = await self._request_once(api_key, request, link)
             if response is not None:
                 code = code_of(response)
                 if code == ErrorCode.NONE:
                     return
                 if code in WRONG_COORDINATOR:
                     (link or self._coordinator).forget()
-                elif code not in AGAIN:
+                elif code not in RETRIABLE_ERRORS:
                     raise TransactionFailed(error_name(code), is_fenced=code in FENCED)
             await self.client.retry_pause()
         raise TransactionFailed("no coordinator has agreed in time", is_fenced=False)
 
-    async def _ask_once(self, api_key: int, request: object, link: CoordinatorLink | None = None) -> Any:
+    async def _request_once(self, api_key: int, request: object, link: CoordinatorLink | None = None) -> Any:
         try:
             response = await (link or self._coordinator).call(api_key, request)
         except RequestLost:

@@ -15,8 +15,8 @@ from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetF
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.committed_reader import CommittedReader
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
-from raftkafka.simulation.workload.known_cluster import Slot, key_of
-from raftkafka.simulation.workload.meant_transactions import MeantTransaction
+from raftkafka.simulation.workload.intended_transactions import IntendedTransaction
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.workload.transactional_client import EndUnknown, TransactionalClient, TransactionFailed
@@ -32,13 +32,13 @@ class Transformer:
     world: World
     settings: WorkloadSettings
     recording: Recording
-    source: Slot
-    target: Slot
+    source: TopicAndPartition
+    target: TopicAndPartition
     has_own_epoch: bool
     running: bool = True
     position: int = 0
     _processes: int = 0
-    _made: dict[int, list[MeantTransaction]] = attrs.field(factory=dict)
+    _made: dict[int, list[IntendedTransaction]] = attrs.field(factory=dict)
     """For each offset, the transactions that tried to commit it."""
 
     @property
@@ -48,14 +48,14 @@ class Transformer:
     def start(self) -> None:
         """Starts a new process, even if an earlier one is still running."""
         self._processes += 1
-        self.world.heap.spawn(self._live())
+        self.world.heap.spawn(self._run_process())
 
-    async def _live(self) -> None:
+    async def _run_process(self) -> None:
         client = self.world.add_client()
         topics = sorted({self.source[0], self.target[0]})
         producer = TransactionalClient(
             client,
-            f"transform-{key_of(self.source)}",
+            f"transform-{partition_name(self.source)}",
             topics,
             self.recording.transactions,
             has_own_epoch=self.has_own_epoch,
@@ -87,14 +87,14 @@ class Transformer:
                 await producer.end(commits=True)
                 position = next_position
                 self.position = max(self.position, position)
-                self.recording.note(client.name, f"transformed {key_of(self.source)} to {position}: {len(values)} values")
+                self.recording.note(client.name, f"transformed {partition_name(self.source)} to {position}: {len(values)} values")
             except (TransactionFailed, EndUnknown) as failure:
-                self.recording.note(client.name, f"did not transform {key_of(self.source)} {position}..{next_position}: {failure}")
+                self.recording.note(client.name, f"did not transform {partition_name(self.source)} {position}..{next_position}: {failure}")
                 if is_replaced:
                     break
                 await client.retry_pause()
                 position = await self._begin(producer, group)
-            if producer.must_begin_anew:
+            if producer.needs_new_epoch:
                 position = await self._begin(producer, group)
         self._processes -= 1
 
@@ -102,8 +102,8 @@ class Transformer:
         """Fences the previous process, and returns the group's committed offset."""
         await producer.init()
         position = await self._committed(producer.client, group)
-        if self.recording.transactions.position_told is not None:
-            self.recording.transactions.position_told(self.source, position, self._made.get(position, ()))
+        if self.recording.transactions.on_offset_fetched is not None:
+            self.recording.transactions.on_offset_fetched(self.source, position, self._made.get(position, ()))
         self.position = max(self.position, position)  # the last commit may have succeeded without a response
         return position
 
@@ -112,13 +112,13 @@ class Transformer:
         request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id=group.group, topics=topics)], require_stable=True)
         while True:
             try:
-                answer = (await group.call(ApiKey.OFFSET_FETCH, request)).groups[0]
+                result = (await group.call(ApiKey.OFFSET_FETCH, request)).groups[0]
             except RequestLost:
-                answer = None
-            if answer is not None and answer.error_code == ErrorCode.NONE:
-                partition = answer.topics[0].partitions[0]
+                result = None
+            if result is not None and result.error_code == ErrorCode.NONE:
+                partition = result.topics[0].partitions[0]
                 if partition.error_code == ErrorCode.NONE:
                     return max(0, int(partition.committed_offset))
-            elif answer is not None:
+            elif result is not None:
                 group.forget()
             await client.retry_pause()

@@ -41,8 +41,8 @@ class Upgrader:
         """Sets the feature level, and returns whether that definitely succeeded. The current level is unknown, so it tries an upgrade and
         then a downgrade.
         """
-        for way in (UPGRADE, SAFE_DOWNGRADE):
-            update = FeatureUpdateKey(feature=FEATURE, max_version_level=level, upgrade_type=way)
+        for upgrade_type in (UPGRADE, SAFE_DOWNGRADE):
+            update = FeatureUpdateKey(feature=FEATURE, max_version_level=level, upgrade_type=upgrade_type)
             try:
                 response = await self._client.call_any_broker(ApiKey.UPDATE_FEATURES, UpdateFeaturesRequest(feature_updates=[update]))
             except RequestLost:

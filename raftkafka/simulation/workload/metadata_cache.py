@@ -18,13 +18,13 @@ from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataReques
 from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.events import Promise
 
-Slot = tuple[str, int]
+TopicAndPartition = tuple[str, int]
 """A topic name and a partition number."""
 
 
-def key_of(slot: Slot) -> str:
+def partition_name(topic_partition: TopicAndPartition) -> str:
     """Returns the partition's name as used in the history, such as `orders-0`."""
-    return f"{slot[0]}-{slot[1]}"
+    return f"{topic_partition[0]}-{topic_partition[1]}"
 
 
 @attrs.frozen
@@ -40,10 +40,10 @@ class Leader:
 class _Partition:
     leader_id: int
     epoch: int
-    suspect: bool = False
+    invalidate: bool = False
 
 
-class KnownCluster:
+class MetadataCache:
     """The metadata cache of one client. At most one Metadata request is in flight, and concurrent refreshes wait for it."""
 
     def __init__(self, client: SimClient, topics: Iterable[str]) -> None:
@@ -52,14 +52,14 @@ class KnownCluster:
         self._client = client
         self._brokers: dict[int, Address] = {}
         self._topic_ids: dict[str, bytes] = {}
-        self._partitions: dict[Slot, _Partition] = {}
+        self._partitions: dict[TopicAndPartition, _Partition] = {}
         self._counts: dict[str, int] = {}
         self._waiting: list[Promise[None]] = []
 
-    def leader(self, slot: Slot) -> Leader | None:
+    def leader(self, topic_partition: TopicAndPartition) -> Leader | None:
         """Returns the cached leader, or None if it is unknown or has been invalidated."""
-        known = self._partitions.get(slot)
-        if known is None or known.suspect:
+        known = self._partitions.get(topic_partition)
+        if known is None or known.invalidate:
             return None
         address = self._brokers.get(known.leader_id)
         return Leader(known.leader_id, known.epoch, address) if address is not None else None
@@ -67,7 +67,7 @@ class KnownCluster:
     def topic_id(self, topic: str) -> bytes:
         return self._topic_ids.get(topic, ZERO_ID)
 
-    async def slots(self, topics: Sequence[Any]) -> list[Slot]:
+    async def topic_partitions(self, topics: Sequence[Any]) -> list[TopicAndPartition]:
         """Converts a coordinator's assignment, whose items have a `topic_id` and `partitions`, to partitions by topic name. Refreshes the
         metadata until all topic ids are known.
         """
@@ -75,7 +75,7 @@ class KnownCluster:
             names = {bytes(self.topic_id(topic)): topic for topic in self.topics}
             if all(bytes(topic.topic_id) in names for topic in topics):
                 return [(names[bytes(topic.topic_id)], partition) for topic in topics for partition in topic.partitions]
-            await self.learn()
+            await self.refresh()
 
     def partition_count(self, topic: str) -> int:
         """Returns the topic's cached partition count, or 0 if the topic is unknown."""
@@ -84,63 +84,63 @@ class KnownCluster:
     def address(self, node_id: int) -> Address | None:
         return self._brokers.get(node_id)
 
-    def suspect(self, slot: Slot) -> None:
+    def invalidate(self, topic_partition: TopicAndPartition) -> None:
         """Invalidates the cached leader, after the broker returned an error or did not respond."""
-        known = self._partitions.get(slot)
+        known = self._partitions.get(topic_partition)
         if known is not None:
-            known.suspect = True
+            known.invalidate = True
 
-    def hint(self, slot: Slot, leader: tuple[int, int] | None, endpoints: Iterable[tuple[int, Address]]) -> None:
+    def hint(self, topic_partition: TopicAndPartition, leader: tuple[int, int] | None, endpoints: Iterable[tuple[int, Address]]) -> None:
         """Applies a leader hint from a response: a (leader id, leader epoch) pair, and any broker endpoints."""
         self._brokers.update(endpoints)
         if leader is not None and leader[0] >= 0:
-            known = self._partitions.get(slot)
+            known = self._partitions.get(topic_partition)
             if known is None or leader[1] > known.epoch:
-                self._partitions[slot] = _Partition(leader[0], leader[1])
+                self._partitions[topic_partition] = _Partition(leader[0], leader[1])
 
-    async def find_leader(self, slot: Slot) -> Leader | None:
+    async def find_leader(self, topic_partition: TopicAndPartition) -> Leader | None:
         """Returns the leader, after refreshing the metadata if necessary. If the leader is still unknown, backs off and returns None."""
-        leader = self.leader(slot)
+        leader = self.leader(topic_partition)
         if leader is None:
-            await self.learn()
-            leader = self.leader(slot)
+            await self.refresh()
+            leader = self.leader(topic_partition)
             if leader is None:
                 await self._client.retry_pause()
         return leader
 
-    async def learn(self) -> None:
+    async def refresh(self) -> None:
         """Refreshes the metadata from any broker. Leaders with a stale epoch are ignored."""
         promise: Promise[None] = Promise()
         self._waiting.append(promise)
         if len(self._waiting) == 1:
-            self._client.heap.spawn(self._ask())
+            self._client.heap.spawn(self._request())
         await promise
 
-    async def _ask(self) -> None:
+    async def _request(self) -> None:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic) for topic in self.topics], allow_auto_topic_creation=False)
         try:
             response: MetadataResponse = await self._client.call_any_broker(ApiKey.METADATA, request)
         except RequestLost:
             pass
         else:
-            self._take(response)
+            self._apply_response(response)
         waiting, self._waiting = self._waiting, []
         for promise in waiting:
             promise.resolve(None)
 
-    def _take(self, response: MetadataResponse) -> None:
+    def _apply_response(self, response: MetadataResponse) -> None:
         for broker in response.brokers:
             self._brokers[broker.node_id] = Address(broker.host, broker.port)
         for topic in response.topics:
             if topic.name is not None and topic.error_code == ErrorCode.NONE:
-                self._take_topic(topic.name, topic)
+                self._apply_topic(topic.name, topic)
 
-    def _take_topic(self, name: str, topic: MetadataResponseTopic) -> None:
+    def _apply_topic(self, name: str, topic: MetadataResponseTopic) -> None:
         is_another = self._topic_ids.get(name, topic.topic_id) != topic.topic_id
         self._topic_ids[name] = topic.topic_id
         self._counts[name] = len(topic.partitions)
         for partition in topic.partitions:
-            slot = (name, partition.partition_index)
-            known = self._partitions.get(slot)
+            topic_partition = (name, partition.partition_index)
+            known = self._partitions.get(topic_partition)
             if partition.leader_id >= 0 and (known is None or is_another or partition.leader_epoch >= known.epoch):
-                self._partitions[slot] = _Partition(partition.leader_id, partition.leader_epoch)
+                self._partitions[topic_partition] = _Partition(partition.leader_id, partition.leader_epoch)

@@ -18,30 +18,30 @@ from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListO
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS
-from raftkafka.simulation.workload.known_cluster import KnownCluster, Slot, key_of
+from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
 
-LATEST, EARLIEST, GREATEST_TIME, EARLIEST_LOCAL, LATEST_TIERED = -1, -2, -3, -4, -5
-QUESTIONS = (LATEST, EARLIEST, GREATEST_TIME, GREATEST_TIME, EARLIEST_LOCAL, LATEST_TIERED)
+LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED = -1, -2, -3, -4, -5
+SPECIAL_TIMESTAMPS = (LATEST, EARLIEST, MAX_TIMESTAMP, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED)
 VERSIONS = (1, 2, 4, 5, 6, 7, 8, 9, 10)
-OLDEST_WITH_ALL = 9
-NOWHERE = (-1, -1)
-FINAL_TIMES = 3
+FIRST_VERSION_WITH_ALL_LOOKUPS = 9
+NOT_FOUND = (-1, -1)
+FINAL_LOOKUP_COUNT = 3
 
 Log = Sequence[tuple[int, int]]
 
 
-class Asker:
+class ListOffsetsClient:
     """Sends random ListOffsets requests until `running` is false."""
 
-    def __init__(self, *, client: SimClient, recording: Recording, slots: Sequence[Slot], interval_ms: int) -> None:
+    def __init__(self, *, client: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int) -> None:
         self.running = True
         self.finished = False
         self._client = client
         self._recording = recording
-        self._slots = slots
+        self._topic_partitions = topic_partitions
         self._interval_ms = interval_ms
-        self._known = KnownCluster(client, dict.fromkeys(topic for topic, _ in slots))
+        self._metadata = MetadataCache(client, dict.fromkeys(topic for topic, _ in topic_partitions))
 
     async def run(self) -> None:
         rng, heap = self._client.rng, self._client.heap
@@ -50,41 +50,43 @@ class Asker:
             version = rng.choice(VERSIONS)
             now_ms = EPOCH_MS + heap.now_us // US_PER_MS
             by_time = (0, 1 << 62, now_ms, now_ms - rng.randrange(10_000), now_ms - rng.randrange(1 << 30))
-            timestamp = rng.choice(by_time if rng.random() < 0.4 else QUESTIONS)
-            await self._ask(rng.choice(self._slots), timestamp, version)
+            timestamp = rng.choice(by_time if rng.random() < 0.4 else SPECIAL_TIMESTAMPS)
+            await self._request(rng.choice(self._topic_partitions), timestamp, version)
         self.finished = True
 
-    async def check(self, logs: Mapping[Slot, Log]) -> None:
+    async def check(self, logs: Mapping[TopicAndPartition, Log]) -> None:
         """Checks timestamp lookups against `logs`. The partitions must have been read completely, and all producers must have stopped."""
         rng = self._client.rng
-        for slot, log in logs.items():
-            times = [(self._recording.time_of(value), offset) for offset, value in log]
+        for topic_partition, log in logs.items():
+            times = [(self._recording.timestamp_of(value), offset) for offset, value in log]
             known = [time for time, _ in times if time >= 0]
             if not known:
                 continue
             latest = max(known)
-            found = await self._ask_until_answered(slot, GREATEST_TIME)
+            found = await self._request_until_success(topic_partition, MAX_TIMESTAMP)
             if found[0] != latest or found not in times:
-                self._problem(f"{key_of(slot)}: the greatest time is {latest}, and the answer {found}")
-            for time in [latest, latest + 1, *(rng.choice(known) + rng.randrange(2) for _ in range(FINAL_TIMES))]:
-                right = next((each for each in times if each[0] >= time), NOWHERE)
-                found = await self._ask_until_answered(slot, time)
+                self._problem(f"{partition_name(topic_partition)}: the greatest time is {latest}, and the answer {found}")
+            for time in [latest, latest + 1, *(rng.choice(known) + rng.randrange(2) for _ in range(FINAL_LOOKUP_COUNT))]:
+                right = next((each for each in times if each[0] >= time), NOT_FOUND)
+                found = await self._request_until_success(topic_partition, time)
                 if found != right:
-                    self._problem(f"{key_of(slot)}: the first record of {time} or later is {right}, and the answer {found}")
+                    self._problem(
+                        f"{partition_name(topic_partition)}: the first record of {time} or later is {right}, and the answer {found}"
+                    )
 
-    async def _ask_until_answered(self, slot: Slot, timestamp: int) -> tuple[int, int]:
+    async def _request_until_success(self, topic_partition: TopicAndPartition, timestamp: int) -> tuple[int, int]:
         while True:
-            found = await self._ask(slot, timestamp, OLDEST_WITH_ALL)
+            found = await self._request(topic_partition, timestamp, FIRST_VERSION_WITH_ALL_LOOKUPS)
             if found is not None:
                 return found
             await self._client.retry_pause()
 
-    async def _ask(self, slot: Slot, timestamp: int, version: int) -> tuple[int, int] | None:
+    async def _request(self, topic_partition: TopicAndPartition, timestamp: int, version: int) -> tuple[int, int] | None:
         """Returns the timestamp and the offset from the leader's response, or None after an error."""
-        leader = await self._known.find_leader(slot)
+        leader = await self._metadata.find_leader(topic_partition)
         if leader is None:
             return None
-        topic, partition = slot
+        topic, partition = topic_partition
         what = ListOffsetsPartition(partition_index=partition, timestamp=timestamp)
         request = ListOffsetsRequest(
             replica_id=-1, isolation_level=self._client.rng.randrange(2), topics=[ListOffsetsTopic(name=topic, partitions=[what])]
@@ -93,15 +95,17 @@ class Asker:
         try:
             response: Any = await self._client.call(leader.address, ApiKey.LIST_OFFSETS, request)
         except RequestLost:
-            self._known.suspect(slot)
+            self._metadata.invalidate(topic_partition)
             return None
-        answer = response.topics[0].partitions[0]
-        code = answer.error_code
+        result = response.topics[0].partitions[0]
+        code = result.error_code
         if code == ErrorCode.NONE:
-            return answer.timestamp, answer.offset
-        self._known.suspect(slot)
+            return result.timestamp, result.offset
+        self._metadata.invalidate(topic_partition)
         if code not in RETRIABLE and code != ErrorCode.UNSUPPORTED_VERSION:
-            self._problem(f"{key_of(slot)}: version {version} asked for {timestamp} was answered with {error_name(code)}")
+            self._problem(
+                f"{partition_name(topic_partition)}: version {version} asked for {timestamp} was answered with {error_name(code)}"
+            )
         return None
 
     def _problem(self, text: str) -> None:

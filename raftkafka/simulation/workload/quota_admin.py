@@ -30,7 +30,7 @@ RATES = {
     CONSUMER_BYTE_RATE: (1_000, 5_000, 50_000),
     CONTROLLER_MUTATION_RATE: (1, 5),
 }
-SETTINGS = {"log.segment.bytes": "2000000", "log.index.interval.bytes": "100", "log.flush.interval.messages": "3"}
+BROKER_CONFIGS = {"log.segment.bytes": "2000000", "log.index.interval.bytes": "100", "log.flush.interval.messages": "3"}
 """Dynamic broker configs that change a broker's behaviour in ways that clients cannot observe."""
 SET, DELETE = 0, 1
 
@@ -38,7 +38,7 @@ Quota = tuple[str, str]
 """An (entity type, quota key) pair."""
 
 
-class Limiter:
+class QuotaAdmin:
     """Makes random changes, one at a time, until `running` is false, and then removes all quotas."""
 
     def __init__(self, *, client: SimClient, recording: Recording, interval_ms: int) -> None:
@@ -54,8 +54,8 @@ class Limiter:
             await self._client.heap.sleep(1 + rng.randrange(2 * self._interval_ms))
             if not self.running:
                 break
-            await rng.choice((self.set_quota, self.set_quota, self.take_quota, self.change_setting))()
-        await self.lift()
+            await rng.choice((self.set_quota, self.set_quota, self.remove_quota, self.change_broker_config))()
+        await self.remove_all_quotas()
         self.finished = True
 
     # Operations
@@ -65,15 +65,15 @@ class Limiter:
         key = rng.choice(list(RATES))
         await self._alter([(rng.choice(ENTITIES), key)], float(rng.choice(RATES[key])))
 
-    async def take_quota(self) -> None:
+    async def remove_quota(self) -> None:
         rng = self._client.rng
         await self._alter([(rng.choice(ENTITIES), rng.choice(list(RATES)))], None)
 
-    async def change_setting(self) -> None:
+    async def change_broker_config(self) -> None:
         """Sets or deletes a cluster-wide default for a broker config."""
         rng = self._client.rng
-        name = rng.choice(list(SETTINGS))
-        value = rng.choice((SETTINGS[name], None))
+        name = rng.choice(list(BROKER_CONFIGS))
+        value = rng.choice((BROKER_CONFIGS[name], None))
         config = AlterableConfig(name=name, config_operation=DELETE if value is None else SET, value=value)
         resource = AlterConfigsResource(resource_type=ResourceType.BROKER, resource_name=CLUSTER_DEFAULT, configs=[config])
         try:
@@ -84,7 +84,7 @@ class Limiter:
             return
         self._note(f"{name}={value} for all brokers", response.responses[0].error_code)
 
-    async def lift(self) -> None:
+    async def remove_all_quotas(self) -> None:
         """Removes all quotas, and retries until that definitely succeeds."""
         while not await self._alter([(entity, key) for entity in ENTITIES for key in RATES], None):
             await self._client.retry_pause()
@@ -94,7 +94,7 @@ class Limiter:
         late.
         """
         while True:
-            await self.lift()
+            await self.remove_all_quotas()
             try:
                 response = await self._client.call_any_broker(ApiKey.DESCRIBE_CLIENT_QUOTAS, DescribeClientQuotasRequest())
             except RequestLost:

@@ -29,7 +29,7 @@ FURTHEST_AHEAD_MS = 1_800_000
 HEADER_KEYS = (b"trace", "Größe".encode(), b"caf\xe9", b"\xff\xfe\x00", b"")
 
 
-class OddBatches:
+class UnusualBatches:
     """Builds the unusual batches of one producer, and stores the timestamp of each value in `times`."""
 
     def __init__(self, rng: random.Random, times: MutableMapping[int, int]) -> None:
@@ -59,7 +59,7 @@ class OddBatches:
         codec, payload = self._compressed(bytes(records))
         batch = bytearray(HEADER_SIZE + len(payload))
         length, last_delta = len(batch) - LENGTH_OVERHEAD, len(values) - 1
-        header = (0, length, NO_EPOCH, MAGIC, 0, int(codec), last_delta, base_timestamp, self._greatest_time_said(times))
+        header = (0, length, NO_EPOCH, MAGIC, 0, int(codec), last_delta, base_timestamp, self._header_max_timestamp(times))
         HEADER.pack_into(batch, 0, *header, producer_id, producer_epoch, base_sequence, len(values))
         batch[HEADER_SIZE:] = payload
         seal(batch)
@@ -78,7 +78,7 @@ class OddBatches:
                 leap = (-1, 1, -rng.randrange(LONGEST_AGO_MS), rng.randrange(FURTHEST_AHEAD_MS))
                 return [now_ms + rng.choice(leap) for _ in range(count)]
 
-    def _greatest_time_said(self, times: Sequence[int]) -> int:
+    def _header_max_timestamp(self, times: Sequence[int]) -> int:
         latest = max(times)
         return self._rng.choice((latest, NO_TIMESTAMP, 0, times[0], latest - 1, latest + MS_PER_DAY))
 

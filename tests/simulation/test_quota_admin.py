@@ -15,7 +15,7 @@ from raftkafka.simulation.profiles import Profile, load_profile
 from raftkafka.simulation.run import run_seed
 
 
-def calm() -> Profile:
+def fault_free_profile() -> Profile:
     profile = load_profile("limits")
     faults = attrs.evolve(profile.faults, kinds=())
     workload = attrs.evolve(profile.workload, limit_interval_ms=60, topics=1, partitions=2, group_members=0)
@@ -34,7 +34,7 @@ def test_throttled_clients_lose_nothing(monkeypatch: pytest.MonkeyPatch) -> None
 
     monkeypatch.setattr(MutedConnections, "throttle", counted)
     lines: list[str] = []
-    result = run_seed(1, profile=calm(), sink=lines.append)
+    result = run_seed(1, profile=fault_free_profile(), sink=lines.append)
     assert result.violations == ()
     assert any("limit producer_byte_rate of each" in line for line in lines)
     assert any("for all brokers" in line for line in lines)
@@ -50,5 +50,5 @@ def test_quota_that_cannot_be_removed_is_detected(monkeypatch: pytest.MonkeyPatc
         return attrs.evolve(decision, records=[record for record in decision.records if getattr(record, "value", None) is not None])
 
     monkeypatch.setattr(controller, "decide_alter_client_quotas", removes_nothing)
-    result = run_seed(1, profile=calm())
+    result = run_seed(1, profile=fault_free_profile())
     assert any("quotas that were taken away are still there" in str(violation) for violation in result.violations)

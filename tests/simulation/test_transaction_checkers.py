@@ -13,7 +13,7 @@ from raftkafka.simulation.invariants.memory import PartitionMemory
 from raftkafka.simulation.invariants.mirror import Batch
 from raftkafka.simulation.invariants.producer_checker import ProducerChecker
 from raftkafka.simulation.invariants.transaction_checker import TransactionChecker
-from raftkafka.simulation.workload.meant_transactions import MeantTransactions
+from raftkafka.simulation.workload.intended_transactions import IntendedTransactions
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.record_batch import (
     ControlType,
@@ -25,7 +25,7 @@ from raftkafka.storage.record_batch import (
 )
 from raftkafka.transaction.records import transaction_record
 from raftkafka.transaction.values import Transaction, TransactionStatus
-from tests.simulation.doctored import KEY, NAME, FixedLog, partition, replica
+from tests.simulation.state_builders import KEY, NAME, FixedLog, partition, replica
 
 PRODUCER, EPOCH = 7, 2
 PLACE = TopicPartition("records", 0)
@@ -55,7 +55,7 @@ class WrittenLog(FixedLog):
         )
 
 
-class Silent:
+class StubCoordinator:
     """A stub coordinator with no loaded state."""
 
     def read_end_offset(self, partition: int) -> None: ...
@@ -67,9 +67,9 @@ class Watched:
     """A data partition and the transaction log, which are checked after every write."""
 
     def __init__(self) -> None:
-        self.meant = MeantTransactions()
-        self.eye = TransactionChecker()
-        self.eye.listen(self.meant)
+        self.intended = IntendedTransactions()
+        self.checker = TransactionChecker()
+        self.checker.listen(self.intended)
         self._states, self._state_memory = WrittenLog(), PartitionMemory(STATES)
         self._log, self._memory = WrittenLog(), partition()
         self.decide(TransactionStatus.EMPTY)
@@ -82,14 +82,14 @@ class Watched:
         for data, _ in encode_batches([transaction_record("writer", transaction, cluster_version=2)], wall_ms=0):
             self._state_memory.true_high_watermark = self._states.write(data).next_offset
         view = replica(name="__transaction_state-0", high_watermark=0)
-        coordinator: Any = Silent()
-        self.eye.check(view, self._state_memory, self._states, coordinator)
+        coordinator: Any = StubCoordinator()
+        self.checker.check(view, self._state_memory, self._states, coordinator)
 
     def append(self, *written: bytes) -> None:
         """Appends batches to the data partition as its leader."""
         new = [self._log.write(each) for each in written]
-        self.eye.appended(replica(), self._memory, self._log, new)
-        self.eye.check_appends()
+        self.checker.appended(replica(), self._memory, self._log, new)
+        self.checker.check_appends()
 
 
 def data(*, sequence: int = 0) -> bytes:
@@ -106,13 +106,13 @@ def marker(control_type: ControlType) -> bytes:
 def test_correct_transaction_violates_nothing() -> None:
     watched = Watched()
     for _ in range(2):
-        meant = watched.meant.begin(PRODUCER, EPOCH)
+        intended = watched.intended.begin(PRODUCER, EPOCH)
         watched.decide(TransactionStatus.ONGOING, PLACE)
         watched.append(data())
-        meant.is_commit_asked = True
+        intended.is_commit_requested = True
         watched.decide(TransactionStatus.PREPARE_COMMIT, PLACE)
-        assert watched.meant.commit_answered is not None
-        watched.meant.commit_answered(meant)
+        assert watched.intended.on_commit_response is not None
+        watched.intended.on_commit_response(intended)
         watched.append(marker(ControlType.COMMIT))
         watched.decide(TransactionStatus.COMPLETE_COMMIT)
 
@@ -144,8 +144,8 @@ def test_t6_partly_aborted_committed_transaction_is_detected() -> None:
 
 def test_t7_commit_that_the_producer_did_not_request_is_detected() -> None:
     watched = Watched()
-    watched.meant.begin(PRODUCER, EPOCH).is_commit_asked = True
-    watched.meant.begin(PRODUCER, EPOCH)  # the producer got no response, and begins its next transaction
+    watched.intended.begin(PRODUCER, EPOCH).is_commit_requested = True
+    watched.intended.begin(PRODUCER, EPOCH)  # the producer got no response, and begins its next transaction
     watched.decide(TransactionStatus.ONGOING, PLACE)
     with pytest.raises(Violation, match="T7"):
         watched.decide(TransactionStatus.PREPARE_COMMIT, PLACE)
@@ -153,12 +153,12 @@ def test_t7_commit_that_the_producer_did_not_request_is_detected() -> None:
 
 def committed(*written: Sequence[bytes], bumps_epoch_per_transaction: bool = True) -> ProducerChecker:
     """Returns a checker that has seen these lists of batches being committed, one list at a time."""
-    eye, log, memory = ProducerChecker(lambda producer_id: bumps_epoch_per_transaction), WrittenLog(), PartitionMemory(KEY)
+    checker, log, memory = ProducerChecker(lambda producer_id: bumps_epoch_per_transaction), WrittenLog(), PartitionMemory(KEY)
     for part in written:
         end_offset = [log.write(each) for each in part][-1].next_offset
-        eye.committed(replica(high_watermark=end_offset), memory, log)
+        checker.committed(replica(high_watermark=end_offset), memory, log)
         memory.true_high_watermark = end_offset
-    return eye
+    return checker
 
 
 def test_t3_only_a_producer_that_keeps_its_epoch_may_start_at_a_nonzero_sequence() -> None:

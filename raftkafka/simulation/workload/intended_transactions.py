@@ -9,16 +9,16 @@ from collections.abc import Callable, Sequence
 
 import attrs
 
-from raftkafka.simulation.workload.known_cluster import Slot
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 
 
 @attrs.define(eq=False)
-class MeantTransaction:
+class IntendedTransaction:
     """One transaction of a producer, from its first request until the producer begins the next transaction."""
 
     producer_id: int
     producer_epoch: int
-    is_commit_asked: bool = False
+    is_commit_requested: bool = False
     is_committed: bool = False
     """Whether the commit decision is final. The checker that reads the transaction log sets this."""
 
@@ -26,25 +26,25 @@ class MeantTransaction:
         return f"transaction of producer {self.producer_id}/{self.producer_epoch}"
 
 
-class MeantTransactions:
+class IntendedTransactions:
     """The transactions of all producers in a run. The invariant checkers set the callbacks, which may raise `Violation`."""
 
     def __init__(self) -> None:
-        self.commit_answered: Callable[[MeantTransaction], None] | None = None
+        self.on_commit_response: Callable[[IntendedTransaction], None] | None = None
         """Called when a producer receives a successful response to a commit."""
-        self.position_told: Callable[[Slot, int, Sequence[MeantTransaction]], None] | None = None
+        self.on_offset_fetched: Callable[[TopicAndPartition, int, Sequence[IntendedTransaction]], None] | None = None
         """Called when a coordinator returns a group's committed offset, with the transactions that tried to commit that offset."""
-        self.read: Callable[[Slot, int], None] | None = None
+        self.read: Callable[[TopicAndPartition, int], None] | None = None
         """Called with the last offset whenever a `read_committed` consumer receives records."""
         self.unverified_producers: set[int] = set()
         """The producer ids of `orphan_writer`, whose transactions no coordinator owns."""
-        self._newest: dict[tuple[int, int], MeantTransaction] = {}
+        self._newest: dict[tuple[int, int], IntendedTransaction] = {}
 
-    def begin(self, producer_id: int, producer_epoch: int) -> MeantTransaction:
+    def begin(self, producer_id: int, producer_epoch: int) -> IntendedTransaction:
         """Records that a producer has begun a transaction, and returns it."""
-        meant = self._newest[producer_id, producer_epoch] = MeantTransaction(producer_id, producer_epoch)
-        return meant
+        intended = self._newest[producer_id, producer_epoch] = IntendedTransaction(producer_id, producer_epoch)
+        return intended
 
-    def newest(self, producer_id: int, producer_epoch: int) -> MeantTransaction | None:
+    def newest(self, producer_id: int, producer_epoch: int) -> IntendedTransaction | None:
         """Returns the most recent transaction of this producer id and epoch, or None."""
         return self._newest.get((producer_id, producer_epoch))

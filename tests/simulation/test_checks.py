@@ -26,7 +26,7 @@ def test_complete_batches_in_producer_order_pass(values: list[int]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("values", "complaint"),
+    ("values", "message"),
     [
         ([0], "ends in the middle of a batch"),
         ([0, 2, 1], "where 1 of a batch should follow"),

@@ -91,7 +91,7 @@ def test_unknown_profile_is_rejected(command: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "expected"),
     [
         ("seed 7\nset workload.partition 1\n", "workload.partition"),
         ("seed\n", "line 1"),
@@ -124,7 +124,7 @@ def test_passing_seed_exits_with_0_and_prints_its_digest() -> None:
     assert "digest" in result.output
 
 
-@pytest.mark.usefixtures("_made_up_runs")
+@pytest.mark.usefixtures("_fake_runs")
 def test_violation_report_has_details_plan_and_command_to_reproduce() -> None:
     result = call("sim", "--seed", "5", "--break", "truncate-by-epoch")
     assert result.exit_code == 1
@@ -164,7 +164,7 @@ def test_every_profile_is_listed() -> None:
 # Many seeds
 
 
-@pytest.mark.usefixtures("_made_up_runs")
+@pytest.mark.usefixtures("_fake_runs")
 @pytest.mark.slow
 def test_lowest_failing_seed_is_reported_even_if_it_finishes_last() -> None:
     result = call("sim-many", "--seed", "1", "--count", "20", "--jobs", "4")
@@ -174,7 +174,7 @@ def test_lowest_failing_seed_is_reported_even_if_it_finishes_last() -> None:
     assert "5/20 seeds" in result.output
 
 
-@pytest.mark.usefixtures("_made_up_runs")
+@pytest.mark.usefixtures("_fake_runs")
 def test_keep_going_reports_all_failing_seeds() -> None:
     result = call("sim-many", "--seed", "1", "--count", "20", "--keep-going", "--jobs", "2")
     assert result.exit_code == 1
@@ -184,7 +184,7 @@ def test_keep_going_reports_all_failing_seeds() -> None:
     assert "2 failed" in result.output
 
 
-@pytest.mark.usefixtures("_made_up_runs")
+@pytest.mark.usefixtures("_fake_runs")
 def test_summary_counts_passing_seeds_and_faults() -> None:
     result = call("sim-many", "--seed", "8", "--count", "6", "--jobs", "2")
     assert result.exit_code == 0
@@ -226,7 +226,7 @@ def test_script_with_newer_format_is_rejected(tmp_path: Path) -> None:
     assert "line 1: it was written by a newer version of raftkafka (format 2; this one reads up to 1)" in result.output
 
 
-@pytest.mark.usefixtures("_made_up_runs")
+@pytest.mark.usefixtures("_fake_runs")
 def test_passing_seed_cannot_be_shrunk(tmp_path: Path) -> None:
     result = call("sim-shrink", "--seed", "1", "--jobs", "1", "--output", str(tmp_path / "x.plan"))
     assert result.exit_code == 2

@@ -33,7 +33,7 @@ def test_every_fault_kind_has_traits_and_an_injector() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         ("# nothing\n10 ms +5 kil n1", "line 2: there is no fault 'kil'; did you mean 'kill'?"),
         ("10 ms +5 cut n1", "needs a second machine"),

@@ -30,7 +30,7 @@ def test_profiles_with_disk_loss_require_two_in_sync_replicas_for_group_offsets(
 
 
 @pytest.mark.parametrize(
-    ("text", "complaint"),
+    ("text", "message"),
     [
         ("node_cont = 5", "there is no setting 'node_cont'; did you mean 'node_count'?"),
         ("node_count = '5'", "node_count is '5', but must be of type int"),

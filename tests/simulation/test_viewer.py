@@ -122,7 +122,7 @@ def test_a_page_opens_after_the_fault() -> None:
 
 
 @pytest.mark.parametrize(
-    "told",
+    "output",
     [
         r"n\d election quorum LEADS the quorum in epoch 1 from offset 0",
         r"n\d→n\d raft quorum Vote reply epoch 1, granted",

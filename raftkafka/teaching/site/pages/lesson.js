@@ -1,10 +1,10 @@
 "use strict";
-// Shows a lesson next to the timeline: its question, its runs, and the steps of the current run.
+// Shows a lesson next to the timeline: its introduction, its runs, and the steps of the current run.
 
 const SHORTEST_US = 3_000;
 const LONGEST_US = 400_000;
 
-/** Shows the question of a lesson at once and runs one part. The steps appear when the run has finished. */
+/** Shows the introduction of a lesson at once and runs one part. The steps appear when the run has finished. */
 function openLesson(number, part) {
   showLesson(number, part);
   simulate({ seed: 0, profile: "", broken: [], overlooked: [], settings: {}, plan: [] }, { lesson: { number, part } });
@@ -32,7 +32,7 @@ function closeLesson() {
   element("caption").replaceChildren();
 }
 
-/** Shows the title, the question and the introduction, which do not depend on the run. */
+/** Shows the title, the `ask` line and the introduction, which do not depend on the run. */
 function showLesson(number, part) {
   const lesson = SITE.lessons[language][number - 1];
   if (!lesson) {

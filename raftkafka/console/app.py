@@ -8,11 +8,11 @@ from starlette.applications import Starlette
 from starlette.routing import Route
 
 from raftkafka.console import balance, exporter, faults, groups, messages, settings, topics, trace, workload
-from raftkafka.console.answers import answering
 from raftkafka.console.console import Console
+from raftkafka.console.handlers import json_handler
 from raftkafka.console.page_files import PageFiles, own_pages
 
-PARTS = (topics, messages, settings, groups, faults, workload, trace, balance, exporter)
+MODULES = (topics, messages, settings, groups, faults, workload, trace, balance, exporter)
 """Each of these modules has a function `routes(console)`."""
 
 
@@ -21,9 +21,9 @@ def application(console: Console) -> Starlette:
     pages = PageFiles({"": own_pages(), "film/": resources.files("raftkafka.trace") / "viewer"})
     return Starlette(
         routes=[
-            Route("/api/session", answering(console.session)),
+            Route("/api/session", json_handler(console.session)),
             Route("/api/live", console.live),
-            *(route for part in PARTS for route in part.routes(console)),
-            Route("/{path:path}", pages.answer),
+            *(route for part in MODULES for route in part.routes(console)),
+            Route("/{path:path}", pages.serve_file),
         ]
     )

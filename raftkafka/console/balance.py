@@ -35,11 +35,11 @@ async def _sections(cluster: ClusterClient, *, execute: bool) -> list[dict[str, 
     try:
         response = await request_balance(cluster, execute=execute, timeout_ms=TIMEOUT_MS)
     except BalanceUnsupported:  # Apache Kafka has no balancer API
-        return [_told(section) for section in metadata_page(await count_leaders(cluster))]
-    return [_told(section) for section in balance_page(response, executed=execute, partitions_shown=PARTITIONS_SHOWN)]
+        return [_section_as_json(section) for section in metadata_page(await count_leaders(cluster))]
+    return [_section_as_json(section) for section in balance_page(response, executed=execute, partitions_shown=PARTITIONS_SHOWN)]
 
 
-def _told(section: Section) -> dict[str, Any]:
+def _section_as_json(section: Section) -> dict[str, Any]:
     return {
         "sentence": section.sentence.replace(HOW_TO_MOVE, ""),  # the page has a button instead of this hint
         "headings": [{"text": heading, "isNumber": heading in section.right} for heading in section.headings],

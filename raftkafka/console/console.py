@@ -16,14 +16,14 @@ from starlette.routing import Route
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.snapshot import PartitionView
-from raftkafka.console.answers import answering, body_of
-from raftkafka.console.audience import Audience
-from raftkafka.console.board import Board
-from raftkafka.console.latencies import Latencies
-from raftkafka.console.story import Story
+from raftkafka.console.event_log import EventLog
+from raftkafka.console.handlers import json_handler, read_json_body
+from raftkafka.console.latencies import LatencyPoller
+from raftkafka.console.live_state import LiveState
+from raftkafka.console.open_pages import OpenPages
 from raftkafka.console.target import Target
-from raftkafka.console.volumes import Volumes
-from raftkafka.console.watcher import Picture, Watcher
+from raftkafka.console.topic_stats import TopicStats
+from raftkafka.console.watcher import Snapshot, Watcher
 
 Query = Callable[[ClusterClient, Request], Awaitable[object]]
 Change = Callable[[ClusterClient, dict[str, Any]], Awaitable[object]]
@@ -34,14 +34,14 @@ class Console:
 
     def __init__(self, target: Target, *, read_only: bool = False, token: str = "") -> None:
         self.target = target
-        self.board = Board()
-        self.audience = Audience()
-        self.watcher = Watcher(target, self._see)
-        self.story = Story(lambda sentences: self.board.put("story", sentences))
-        volumes, latencies = Volumes(target, self.board, lambda: self.watcher.partitions), Latencies(target, self.board)
-        self.works: list[Callable[[], Awaitable[None]]] = [self._follow, volumes.run, latencies.run]
+        self.live_state = LiveState()
+        self.open_pages = OpenPages()
+        self.watcher = Watcher(target, self._on_snapshot)
+        self.event_log = EventLog(lambda entries: self.live_state.put("story", entries))
+        volumes, latencies = TopicStats(target, self.live_state, lambda: self.watcher.partitions), LatencyPoller(target, self.live_state)
+        self.background_tasks: list[Callable[[], Awaitable[None]]] = [self._follow, volumes.run, latencies.run]
         """The background tasks that run while a page is open. Modules add their tasks before `run` is called."""
-        self._told: Sequence[PartitionView] | None = None
+        self._published_partitions: Sequence[PartitionView] | None = None
         """The partitions that were last published to the pages."""
         self._tools = "bin/" if Path("bin/kafka-topics.sh").exists() else ""
         self._read_only = read_only
@@ -49,10 +49,10 @@ class Console:
 
     async def run(self) -> None:
         """Runs the background tasks whenever a page is open. Never returns."""
-        await self.audience.entertain(*self.works)
+        await self.open_pages.run_while_open(*self.background_tasks)
 
     async def _follow(self) -> None:
-        self.story.rest()
+        self.event_log.reset()
         await self.watcher.run()
 
     # --- helpers for defining routes
@@ -60,23 +60,23 @@ class Console:
     def get(self, path: str, query: Query) -> Route:
         """Returns a GET route that calls `query` with a cluster client."""
 
-        async def answer(request: Request) -> object:
-            return await self.ask(lambda cluster: query(cluster, request))
+        async def handle(request: Request) -> object:
+            return await self.with_client(lambda cluster: query(cluster, request))
 
-        return Route(path, answering(answer))
+        return Route(path, json_handler(handle))
 
     def post(self, path: str, change: Change) -> Route:
         """Returns a POST route that calls `change` with a cluster client and the JSON body of the request."""
 
-        async def answer(request: Request) -> object:
-            body = await body_of(request)
-            return await self.ask(lambda cluster: change(cluster, body))
+        async def handle(request: Request) -> object:
+            body = await read_json_body(request)
+            return await self.with_client(lambda cluster: change(cluster, body))
 
-        return Route(path, answering(answer), methods=["POST"])
+        return Route(path, json_handler(handle), methods=["POST"])
 
-    async def ask(self, work: Callable[[ClusterClient], Awaitable[object]]) -> object:
+    async def with_client(self, work: Callable[[ClusterClient], Awaitable[object]]) -> object:
         """Opens a cluster client, calls the function with it, and returns the result."""
-        async with self.target.client(rather=self.watcher.answering) as cluster:
+        async with self.target.client(preferred=self.watcher.responsive_addresses) as cluster:
             return await work(cluster)
 
     # --- routes that every page uses
@@ -100,16 +100,16 @@ class Console:
         """Streams the live state to a page as server-sent events."""
 
         async def events() -> AsyncIterator[str]:
-            async with self.audience.member():
-                async for event in self.board.stream():
+            async with self.open_pages.track():
+                async for event in self.live_state.stream():
                     yield event
 
         return event_stream(events())
 
-    def _see(self, picture: Picture) -> None:
-        self.story.saw(picture)
-        quorum = picture.quorum
-        self.board.put(
+    def _on_snapshot(self, snapshot: Snapshot) -> None:
+        self.event_log.observe(snapshot)
+        quorum = snapshot.quorum
+        self.live_state.put(
             "nodes",
             {
                 "quorum": {
@@ -124,23 +124,23 @@ class Console:
                         "address": node.address,
                         "roles": node.roles,
                         "process": node.process.value if node.process is not None else None,
-                        "answers": node.answers,
+                        "answers": node.is_responsive,
                         "fenced": node.fenced,
                         "cut": node.cut,
                         "late": node.late,
                     }
-                    for node in picture.nodes
+                    for node in snapshot.nodes
                 ],
             },
         )
-        if picture.partitions is self._told:
+        if snapshot.partitions is self._published_partitions:
             return
-        self._told = picture.partitions
+        self._published_partitions = snapshot.partitions
         by_topic: dict[str, list[list[object]]] = {}
-        for each in picture.partitions:
+        for each in snapshot.partitions:
             state = [each.leader_id, each.leader_epoch, each.replicas, each.isr, *([each.awaited] if each.leader_id < 0 else [])]
             by_topic.setdefault(each.topic, []).append(state)
-        self.board.put("topics", by_topic)
+        self.live_state.put("topics", by_topic)
 
 
 def event_stream(events: AsyncIterator[str]) -> Response:

@@ -16,10 +16,10 @@ from starlette.routing import Route
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.console.answers import answering
 from raftkafka.console.console import Console
 from raftkafka.console.groups import oldest_unread
-from raftkafka.console.volumes import Offsets, log_offsets
+from raftkafka.console.handlers import json_handler
+from raftkafka.console.topic_stats import Offsets, log_offsets
 from raftkafka.protocol.messages.metadata import MetadataResponse
 from raftkafka.tools.consumer_groups.groups import committed_offsets, described_group, listed_groups
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST
@@ -30,14 +30,14 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 def routes(console: Console) -> list[Route]:
     """Returns the routes of this module."""
 
-    async def answer(_: Request) -> Response:
-        page = await console.ask(scraped)
+    async def handle(_: Request) -> Response:
+        page = await console.with_client(scrape)
         return Response(str(page), 200, {"cache-control": "no-store"}, CONTENT_TYPE)
 
-    return [Route("/metrics", answering(answer))]
+    return [Route("/metrics", json_handler(handle))]
 
 
-async def scraped(cluster: ClusterClient) -> str:
+async def scrape(cluster: ClusterClient) -> str:
     """Queries the cluster and returns all metrics in the Prometheus text format."""
     metadata = await cluster.metadata()
     partitions = [TopicPartition(topic.name or "", each.partition_index) for topic in metadata.topics for each in topic.partitions]

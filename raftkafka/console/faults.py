@@ -19,8 +19,8 @@ from raftkafka.base.program import program
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.leadership import make_leader
-from raftkafka.console.answers import Refused, answering, body_of, number_in, text_in
 from raftkafka.console.console import Console
+from raftkafka.console.handlers import BadRequest, integer_field, json_handler, read_json_body, string_field
 
 Body = Mapping[str, Any]
 
@@ -28,42 +28,42 @@ Body = Mapping[str, Any]
 def routes(console: Console) -> list[Route]:
     """Returns the routes of this module."""
 
-    async def break_it(request: Request) -> dict[str, Any]:
-        body = await body_of(request)
+    async def inject_fault(request: Request) -> dict[str, Any]:
+        body = await read_json_body(request)
         command = command_of(body)
         if console.target.name is None:
-            raise Refused("Only the processes of a cluster that was started with `raftkafka cluster up` can be broken from here.")
-        console.watcher.hurry()
-        with console.story.doing(text_in(body, "what"), **{key: body.get(key) for key in ("node", "from", "to", "delay")}):
+            raise BadRequest("Only the processes of a cluster that was started with `raftkafka cluster up` can be broken from here.")
+        console.watcher.poll_faster()
+        with console.event_log.user_action(string_field(body, "what"), **{key: body.get(key) for key in ("node", "from", "to", "delay")}):
             return {"said": await _run(["cluster", command[0], "--name", console.target.name, *command[1:]])}
 
-    async def lead_it(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-        partition = f"{text_in(body, 'topic')}-{number_in(body, 'partition')}"
-        with console.story.doing("lead", node=number_in(body, "node"), partition=partition):
+    async def move_leader(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
+        partition = f"{string_field(body, 'topic')}-{integer_field(body, 'partition')}"
+        with console.event_log.user_action("lead", node=integer_field(body, "node"), partition=partition):
             return await lead(cluster, body)
 
     return [
-        Route("/api/faults", answering(break_it), methods=["POST"]),
-        console.post("/api/lead", lead_it),
+        Route("/api/faults", json_handler(inject_fault), methods=["POST"]),
+        console.post("/api/lead", move_leader),
     ]
 
 
 def command_of(body: dict[str, Any]) -> Sequence[str]:
     """Returns the command-line arguments for a fault request. `what` names the fault; `node`, or `from` and `to`, name its targets."""
-    what = text_in(body, "what")
+    what = string_field(body, "what")
     if what not in _COMMANDS:
-        raise Refused(f"There is no fault {what!r}; there are {', '.join(_COMMANDS)}.")
+        raise BadRequest(f"There is no fault {what!r}; there are {', '.join(_COMMANDS)}.")
     return _COMMANDS[what](body)
 
 
 def _on_node(verb: str, *options: str) -> Callable[[dict[str, Any]], Sequence[str]]:
-    return lambda body: [verb, "--node", str(number_in(body, "node")), *options]
+    return lambda body: [verb, "--node", str(integer_field(body, "node")), *options]
 
 
 def _between(*options: str) -> Callable[[dict[str, Any]], Sequence[str]]:
     def words(body: dict[str, Any]) -> Sequence[str]:
         to = ["--to", _ids(body, "to")] if body.get("to") else []
-        delay = ["--delay", str(number_in(body, "delay"))] if body.get("delay") else []
+        delay = ["--delay", str(integer_field(body, "delay"))] if body.get("delay") else []
         return ["partition", "--from", _ids(body, "from"), *to, *delay, *options]
 
     return words
@@ -72,7 +72,7 @@ def _between(*options: str) -> Callable[[dict[str, Any]], Sequence[str]]:
 def _ids(body: Body, key: str) -> str:
     value = body.get(key)
     if not isinstance(value, list) or not value or not all(type(each) is int for each in value):
-        raise Refused(f"`{key}` is a list of node ids.")
+        raise BadRequest(f"`{key}` is a list of node ids.")
     return ",".join(map(str, value))
 
 
@@ -90,19 +90,19 @@ _COMMANDS: Mapping[str, Callable[[dict[str, Any]], Sequence[str]]] = {
 
 
 async def _run(arguments: Sequence[str]) -> str:
-    """Runs a `raftkafka` command and returns its output. Raises `Refused` with the output if the command fails."""
+    """Runs a `raftkafka` command and returns its output. Raises `BadRequest` with the output if the command fails."""
     done = await trio.run_process(program(*arguments), stdin=b"", capture_stdout=True, stderr=subprocess.STDOUT, check=False)
-    said = done.stdout.decode(errors="replace").strip()
+    output = done.stdout.decode(errors="replace").strip()
     if done.returncode:
-        raise Refused(said or f"The command ended with exit code {done.returncode}.")
-    return said
+        raise BadRequest(output or f"The command ended with exit code {done.returncode}.")
+    return output
 
 
 async def lead(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
     """Moves the leadership of a partition to one of its in-sync replicas."""
-    where = TopicPartition(text_in(body, "topic"), number_in(body, "partition"))
+    where = TopicPartition(string_field(body, "topic"), integer_field(body, "partition"))
     try:
-        await make_leader(cluster, where, number_in(body, "node"))
+        await make_leader(cluster, where, integer_field(body, "node"))
     except ClusterError as error:
-        raise Refused(str(error)) from None
+        raise BadRequest(str(error)) from None
     return {}

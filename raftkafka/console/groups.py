@@ -16,13 +16,13 @@ from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
-from raftkafka.console.answers import Refused, text_in
-from raftkafka.console.board import Board
 from raftkafka.console.console import Console
+from raftkafka.console.handlers import BadRequest, string_field
+from raftkafka.console.live_state import LiveState
 from raftkafka.console.records import read
-from raftkafka.console.share_groups import serves_share_groups, share_lags, shown_share_group
+from raftkafka.console.share_groups import describe_share_group, share_lags, supports_share_groups
 from raftkafka.console.target import Target
-from raftkafka.console.volumes import log_offsets
+from raftkafka.console.topic_stats import log_offsets
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.tools.consumer_groups.describing import offset_rows
 from raftkafka.tools.consumer_groups.failure import CommandFailed, raise_for
@@ -34,7 +34,7 @@ from raftkafka.tools.consumer_groups.resetting import commit_offsets, planned_of
 INTERVAL_S = 2.0
 _PAUSE_FACTOR = 25
 _RETRY_S = 1.0
-_LOOK_BYTES = 16 << 10
+_PEEK_BYTES = 16 << 10
 RESETS = ("to-earliest", "to-latest", "to-current", "to-offset", "to-datetime", "by-duration", "shift-by")
 _WITHOUT_VALUE = RESETS[:3]
 _CLASSIC, _CONSUMER = "classic", "consumer"
@@ -43,7 +43,7 @@ _CLASSIC, _CONSUMER = "classic", "consumer"
 
 def routes(console: Console) -> list[Route]:
     """Returns the routes of this module and registers the task that polls consumer lag."""
-    console.works.append(Lags(console.target, console.board).run)
+    console.background_tasks.append(LagPoller(console.target, console.live_state).run)
     return [
         console.get("/api/group", show),
         console.post("/api/groups/reset", reset),
@@ -57,8 +57,8 @@ async def show(cluster: ClusterClient, request: Request) -> dict[str, Any]:
     try:
         group = await required_group(cluster, name)
     except CommandFailed:
-        if serves_share_groups(cluster):
-            return await shown_share_group(cluster, name)
+        if supports_share_groups(cluster):
+            return await describe_share_group(cluster, name)
         raise
     rows = await offset_rows(cluster, group)
     waiting_since = await oldest_unread(
@@ -111,8 +111,8 @@ async def oldest_unread(cluster: ClusterClient, behind: Mapping[TopicPartition, 
                 by_leader.setdefault(each.leader_id, {})[partition] = behind[partition]
         for leader_id, wanted in by_leader.items():
             while wanted:  # a fetch returns only one batch that exceeds the size limit, so several fetches may be needed
-                answer = await read(cluster, leader_id, topic.topic_id, wanted, partition_bytes=_LOOK_BYTES)
-                found = {partition: portion.records[0].timestamp for partition, portion in answer.items() if portion.records}
+                response = await read(cluster, leader_id, topic.topic_id, wanted, partition_bytes=_PEEK_BYTES)
+                found = {partition: fetched.records[0].timestamp for partition, fetched in response.items() if fetched.records}
                 times |= found
                 wanted = {partition: offset for partition, offset in wanted.items() if partition not in found} if found else {}
     return times
@@ -123,16 +123,16 @@ async def reset(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
 
     `to` names one of the reset options of kafka-consumer-groups, and `value` is the argument of that option if it takes one.
     """
-    group_id, to = text_in(body, "group"), text_in(body, "to")
+    group_id, to = string_field(body, "group"), string_field(body, "to")
     if to not in RESETS:
-        raise Refused(f"`to` is one of {', '.join(RESETS)}.")
-    value = [] if to in _WITHOUT_VALUE else [text_in(body, "value")]
-    topic = text_in(body, "topic", "")
+        raise BadRequest(f"`to` is one of {', '.join(RESETS)}.")
+    value = [] if to in _WITHOUT_VALUE else [string_field(body, "value")]
+    topic = string_field(body, "topic", "")
     scope = ["--topic", topic] if topic else ["--all-topics"]
     options = PARSER.read(["--reset-offsets", "--group", group_id, *scope, f"--{to}", *value])
     group = await described_group(cluster, group_id)
     if group is not None and group.state != EMPTY:
-        raise Refused(f"{group_id} has members that read now. Stop them first: they would go on where they are.")
+        raise BadRequest(f"{group_id} has members that read now. Stop them first: they would go on where they are.")
     before = await committed_offsets(cluster, group_id)
     plan = await planned_offsets(cluster, options, group_id)
     if body.get("execute") is True:
@@ -147,18 +147,18 @@ async def reset(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
 
 async def delete(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
     """Deletes an empty group and its committed offsets."""
-    group_id = text_in(body, "group")
+    group_id = string_field(body, "group")
     response = await cluster.send_to_coordinator(group_id, DeleteGroupsRequest(groups_names=[group_id]))
     raise_for(response.results[0].error_code)
     return {}
 
 
-class Lags:
+class LagPoller:
     """Publishes the state and the per-topic lag of every group as the subject `groups`."""
 
-    def __init__(self, target: Target, board: Board) -> None:
+    def __init__(self, target: Target, live_state: LiveState) -> None:
         self._target = target
-        self._board = board
+        self._live_state = live_state
 
     async def run(self) -> None:
         """Polls the groups until it is cancelled."""
@@ -167,7 +167,7 @@ class Lags:
                 async with self._target.client() as cluster:
                     while True:
                         began = trio.current_time()
-                        self._board.put("groups", await lags(cluster))
+                        self._live_state.put("groups", await lags(cluster))
                         await trio.sleep(max(INTERVAL_S, _PAUSE_FACTOR * (trio.current_time() - began)))
             except (RequestFailed, PeerError, CommandFailed):
                 await trio.sleep(_RETRY_S)
@@ -187,4 +187,4 @@ async def lags(cluster: ClusterClient) -> dict[str, Any]:
                 by_topic[partition.topic] = by_topic.get(partition.topic, 0) + max(0, ends[partition] - offset.offset)
         protocol = group.group_type.lower() or _CLASSIC
         found[group.group_id] = {"state": group.group_state, "protocol": protocol, "lag": by_topic}
-    return found | (await share_lags(cluster) if serves_share_groups(cluster) else {})
+    return found | (await share_lags(cluster) if supports_share_groups(cluster) else {})

@@ -45,7 +45,7 @@ _HEADERS = (
 
 
 @attrs.frozen(kw_only=True)
-class Rules:
+class AccessPolicy:
     """The access policy of a console."""
 
     token: str
@@ -59,9 +59,9 @@ class Rules:
 class Guard:
     """ASGI middleware that rejects requests which violate the access policy and adds security headers to every response."""
 
-    def __init__(self, app: ASGIApp, rules: Rules) -> None:
+    def __init__(self, app: ASGIApp, policy: AccessPolicy) -> None:
         self._app = app
-        self._rules = rules
+        self._policy = policy
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
@@ -70,10 +70,10 @@ class Guard:
         if scope["type"] != "http":
             await send({"type": "websocket.close", "code": 1008})
             return
-        exchange = _Exchange(receive, send, is_authenticated=lambda: _is_authenticated(scope["headers"], self._rules))
-        refusal = refusal_of(scope["method"], scope["headers"], self._rules)
-        if refusal is not None:
-            await exchange.reject(*refusal)
+        exchange = _Exchange(receive, send, is_authenticated=lambda: _is_authenticated(scope["headers"], self._policy))
+        rejection = check_request(scope["method"], scope["headers"], self._policy)
+        if rejection is not None:
+            await exchange.reject(*rejection)
             return
         with contextlib.suppress(ClientDisconnect):
             await self._app(scope, exchange.receive, exchange.send)
@@ -123,31 +123,31 @@ class _Exchange:
         await self._send(message)
 
 
-def refusal_of(method: str, headers: Sequence[tuple[bytes, bytes]], rules: Rules) -> tuple[int, str] | None:
+def check_request(method: str, headers: Sequence[tuple[bytes, bytes]], policy: AccessPolicy) -> tuple[int, str] | None:
     """Returns the HTTP status and message with which to reject a request, or None if it is allowed. Header names must be in lower case."""
     hosts = _values(headers, "host")
-    if len(hosts) != 1 or _without_port(hosts[0]) not in rules.hosts:
+    if len(hosts) != 1 or _without_port(hosts[0]) not in policy.hosts:
         named = hosts[0] if hosts else "no host"
         return 421, f"This console does not answer to {named[:200]}. Open it at the address that it printed, or start it with --allow-host."
     origins = _values(headers, "origin")
     if origins and origins != [f"http://{hosts[0]}"]:
         return 403, "This request comes from another page than the console's own."
-    if not _is_authenticated(headers, rules):
+    if not _is_authenticated(headers, policy):
         return UNAUTHENTICATED
     if method in ("GET", "HEAD"):
         return None
     if method != "POST":
         return 405, f"{method} is not understood here."
-    if rules.read_only:
+    if policy.read_only:
         return 403, "This console is read-only: it was started with --read-only."
     tokens = _values(headers, TOKEN_HEADER)
-    if len(tokens) != 1 or not hmac.compare_digest(tokens[0].encode(), rules.token.encode()):
+    if len(tokens) != 1 or not hmac.compare_digest(tokens[0].encode(), policy.token.encode()):
         return 403, "The console was started anew since this page was loaded. Reload it."
     return None
 
 
-def _is_authenticated(headers: Sequence[tuple[bytes, bytes]], rules: Rules) -> bool:
-    password = rules.password()
+def _is_authenticated(headers: Sequence[tuple[bytes, bytes]], policy: AccessPolicy) -> bool:
+    password = policy.password()
     return password is None or is_let_in(next(iter(_values(headers, "authorization")), None), password)
 
 

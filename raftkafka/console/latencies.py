@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 import trio
 
 from raftkafka.cluster.node_files import http_address
-from raftkafka.console.board import Board
+from raftkafka.console.live_state import LiveState
 from raftkafka.console.node_http import read_page
 from raftkafka.console.target import Target
 
@@ -29,23 +29,23 @@ Times = dict[str, float]
 """Latencies in milliseconds, by quantile."""
 
 
-class Latencies:
+class LatencyPoller:
     """Polls the latency metrics of the nodes while a page is open."""
 
-    def __init__(self, target: Target, board: Board) -> None:
+    def __init__(self, target: Target, live_state: LiveState) -> None:
         self._target = target
-        self._board = board
+        self._live_state = live_state
 
     async def run(self) -> None:
         """Polls until it is cancelled."""
         while True:
             layout = self._target.layout()
-            doors = [address for node in (layout.nodes if layout is not None else ()) if (address := http_address(node))]
+            endpoints = [address for node in (layout.nodes if layout is not None else ()) if (address := http_address(node))]
             pages: list[str] = []
             async with trio.open_nursery() as nursery:
-                for address in doors:
-                    nursery.start_soon(_ask, address, self._target.password(), pages)
-            self._board.put("latencies", list(slowest(pages).items()))
+                for address in endpoints:
+                    nursery.start_soon(_fetch_metrics, address, self._target.password(), pages)
+            self._live_state.put("latencies", list(slowest(pages).items()))
             await trio.sleep(INTERVAL_S)
 
 
@@ -58,7 +58,7 @@ def slowest(pages: Iterable[str]) -> dict[str, Times]:
     return {request: times[request] for request in SHOWN if request in times}
 
 
-async def _ask(address: str, password: str | None, pages: list[str]) -> None:
+async def _fetch_metrics(address: str, password: str | None, pages: list[str]) -> None:
     """Adds the metrics of a node to `pages`, unless the node is down or slow."""
     page = bytearray()
 

@@ -33,12 +33,12 @@ from confluent_kafka.cimpl import NewTopic
 from raftkafka.tools.clients import end_on_sigterm, open_consumer, open_producer
 from raftkafka.tools.properties_file import librdkafka_settings, read_properties
 
-TELL_S = 0.1
+REPORT_INTERVAL_S = 0.1
 PARTITIONS = 6
 REPLICAS = 3
 _REMEMBERED = 20_000
 _BATCH = 500
-_ANSWER_S = 10.0
+_REQUEST_TIMEOUT_S = 10.0
 _CATCH_UP_S = 0.2
 """After a stall, the producer makes up for at most this much of the missed sending time."""
 _GAP_S = 0.05
@@ -64,7 +64,7 @@ class Ledger:
 
     def __init__(self, partitions: int) -> None:
         self.partitions = [Partition() for _ in range(partitions)]
-        self.sent = self.acknowledged = self.failed = self.read = self.lost = self.doubled = 0
+        self.sent = self.acknowledged = self.failed = self.read = self.lost = self.duplicated = 0
         self.latencies_ms: deque[float] = deque(maxlen=2_000)
 
     def was_acknowledged(self, partition: int, number: int, took_ms: float, now: float) -> None:
@@ -76,7 +76,7 @@ class Ledger:
             state.longest_gap_s = max(state.longest_gap_s, now - state.acknowledged_at)
         state.acknowledged_at = now
         state.acknowledged.append(number)
-        self._look_for(state)
+        self._count_lost(state)
 
     def was_read(self, partition: int, offset: int, number: int) -> None:
         """Notes that the consumer read a record at this offset."""
@@ -86,12 +86,12 @@ class Ledger:
         state.last_offset = offset
         self.read += 1
         if number in state.seen:
-            self.doubled += 1
+            self.duplicated += 1
         state.seen.add(number)
         state.last_read = max(state.last_read, number)
-        self._look_for(state)
+        self._count_lost(state)
 
-    def _look_for(self, state: Partition) -> None:
+    def _count_lost(self, state: Partition) -> None:
         """Counts lost records. Records are produced in order, so the consumer must have seen every acknowledged record up to the last one
         it read.
         """
@@ -102,7 +102,7 @@ class Ledger:
         if len(state.seen) > _REMEMBERED:
             state.seen = {number for number in state.seen if number > state.last_read - _REMEMBERED // 2}
 
-    def told(self, now: float) -> dict[str, Any]:
+    def report(self, now: float) -> dict[str, Any]:
         """Returns the counters for the page. The acknowledgement gaps cover the time since the previous call."""
         ordered = sorted(self.latencies_ms)
         gaps = []
@@ -116,7 +116,7 @@ class Ledger:
             "failed": self.failed,
             "read": self.read,
             "lost": self.lost,
-            "doubled": self.doubled,
+            "doubled": self.duplicated,
             "latency": [round(ordered[int(len(ordered) * share)], 2) for share in (0.5, 0.99)] if ordered else [],
             "gaps": [gap if gap >= _GAP_S else 0 for gap in gaps],
         }
@@ -129,7 +129,7 @@ class Load:
         self._topic = topic
         self._interval_s = 1 / rate
         self._run = uuid.uuid4().hex[:8]
-        self._turn = threading.Lock()
+        self._lock = threading.Lock()
         settings = {
             **(read_properties(client_file) if client_file else {}),
             "bootstrap.servers": addresses,
@@ -143,13 +143,15 @@ class Load:
         self._consumer = open_consumer({**settings, "group.id": topic, "fetch.wait.max.ms": "50"})
         count = partitions_of(settings, topic)
         self._ledger = Ledger(count)
-        ends = [self._consumer.get_watermark_offsets(TopicPartition(topic, number), timeout=_ANSWER_S)[1] for number in range(count)]
+        ends = [
+            self._consumer.get_watermark_offsets(TopicPartition(topic, number), timeout=_REQUEST_TIMEOUT_S)[1] for number in range(count)
+        ]
         self._consumer.assign([TopicPartition(topic, number, end) for number, end in enumerate(ends)])
 
     def run(self) -> None:
         """Produces, consumes and reports until the process is terminated."""
-        threading.Thread(target=self._hear_acknowledgements, daemon=True).start()
-        due = told_at = time.monotonic()
+        threading.Thread(target=self._poll_delivery_reports, daemon=True).start()
+        due = reported_at = time.monotonic()
         places = itertools.cycle(range(len(self._ledger.partitions)))
         while True:
             now = time.monotonic()
@@ -158,14 +160,14 @@ class Load:
                 due = max(due + self._interval_s, now - _CATCH_UP_S)
             for message in self._consumer.consume(_BATCH, max(0.001, min(0.01, due - now))):
                 self._read(message)
-            if now - told_at >= TELL_S:
-                told_at = now
-                with self._turn:
-                    told = self._ledger.told(now)
-                sys.stdout.write(json.dumps(told) + "\n")
+            if now - reported_at >= REPORT_INTERVAL_S:
+                reported_at = now
+                with self._lock:
+                    report = self._ledger.report(now)
+                sys.stdout.write(json.dumps(report) + "\n")
                 sys.stdout.flush()
 
-    def _hear_acknowledgements(self) -> None:
+    def _poll_delivery_reports(self) -> None:
         """Polls for delivery reports in a separate thread, so that their times are measured accurately."""
         while True:
             self._producer.poll(1)
@@ -183,7 +185,7 @@ class Load:
         self._ledger.sent += 1
 
     def _delivered(self, partition: int, number: int, error: KafkaError | None, message: Message) -> None:
-        with self._turn:
+        with self._lock:
             if error is not None:
                 self._ledger.failed += 1
             else:
@@ -194,7 +196,7 @@ class Load:
             return
         run, _, number = (message.value() or b"").partition(b" ")
         if run.decode(errors="replace") == self._run:
-            with self._turn:
+            with self._lock:
                 self._ledger.was_read(message.partition() or 0, message.offset() or 0, int(number))
         self._consumer.store_offsets(message)
 
@@ -202,10 +204,10 @@ class Load:
 def partitions_of(settings: Mapping[str, str], topic: str) -> int:
     """Returns the number of partitions of the topic. Creates the topic if it does not exist."""
     admin = AdminClient(dict(librdkafka_settings(settings)))
-    found = admin.list_topics(timeout=_ANSWER_S)
+    found = admin.list_topics(timeout=_REQUEST_TIMEOUT_S)
     if topic not in found.topics:
         wanted = NewTopic(topic, num_partitions=PARTITIONS, replication_factor=min(REPLICAS, len(found.brokers)))
-        admin.create_topics([wanted])[topic].result(_ANSWER_S)
+        admin.create_topics([wanted])[topic].result(_REQUEST_TIMEOUT_S)
         return PARTITIONS
     return len(found.topics[topic].partitions)
 

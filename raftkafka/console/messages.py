@@ -14,10 +14,10 @@ from starlette.routing import Route
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.console.answers import Refused, number_in, text_in
 from raftkafka.console.console import Console
-from raftkafka.console.records import Portion, read
-from raftkafka.console.volumes import log_offsets
+from raftkafka.console.handlers import BadRequest, integer_field, string_field
+from raftkafka.console.records import FetchedRecords, read
+from raftkafka.console.topic_stats import log_offsets
 from raftkafka.protocol.messages.metadata import MetadataResponseTopic
 from raftkafka.storage.record_batch import Record
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST
@@ -53,26 +53,26 @@ async def browse(cluster: ClusterClient, request: Request) -> dict[str, Any]:
     The response has `records`, the number `scanned`, and `next`, the offset at which to continue in each partition that has more records.
     `reached` has the position in every partition, for a page that polls for new records. It is empty for `newest`.
     """
-    asked = request.query_params
-    topic = await _topic(cluster, asked.get("topic", ""))
-    limit = max(1, min(LIMIT, _number(asked.get("limit") or "100")))
-    chosen = asked.get("partition") or "all"
+    params = request.query_params
+    topic = await _topic(cluster, params.get("topic", ""))
+    limit = max(1, min(LIMIT, _number(params.get("limit") or "100")))
+    chosen = params.get("partition") or "all"
     partitions = [
         TopicPartition(topic.name or "", each.partition_index)
         for each in topic.partitions
         if chosen == "all" or each.partition_index == _number(chosen)
     ]
     if not partitions:
-        raise Refused(f"{topic.name} has no partition {chosen}.")
-    search = _Search(cluster, topic, _filter(asked.get("text") or "", asked.get("key") or ""), limit)
+        raise BadRequest(f"{topic.name} has no partition {chosen}.")
+    search = _Search(cluster, topic, _filter(params.get("text") or "", params.get("key") or ""), limit)
     starts = dict(await log_offsets(cluster, partitions, EARLIEST))
     ends = dict(await log_offsets(cluster, partitions, LATEST))
-    begin, at = asked.get("from") or "newest", asked.get("at") or ""
+    begin, at = params.get("from") or "newest", params.get("at") or ""
     if begin == "newest":
-        before = _offsets(asked.get("before") or "")
+        before = _offsets(params.get("before") or "")
         await search.backward(starts, {each: min(end, before.get(each.partition, end)) for each, end in ends.items()})
     else:
-        first = await _first(cluster, begin, at, _offsets(asked.get("after") or ""), starts, ends)
+        first = await _first(cluster, begin, at, _offsets(params.get("after") or ""), starts, ends)
         await search.forward(first, ends)
     return {"records": search.found, "scanned": search.scanned, "next": search.left, "reached": search.reached}
 
@@ -82,12 +82,12 @@ async def produce(cluster: ClusterClient, body: dict[str, Any], client_file: str
 
     If no partition is given, the key selects it as in the Java producer. `client_file` has the credentials (see `Target.client_file`).
     """
-    topic = text_in(body, "topic")
+    topic = string_field(body, "topic")
     raise_for_error((await cluster.metadata([topic])).topics[0].error_code)
     headers = body.get("headers") or []
     if not isinstance(headers, list) or not all(isinstance(each, list) and len(each) == 2 for each in headers):
-        raise Refused("`headers` is a list of names and values.")
-    partition = ANY_PARTITION if body.get("partition") in (None, "") else number_in(body, "partition")
+        raise BadRequest("`headers` is a list of names and values.")
+    partition = ANY_PARTITION if body.get("partition") in (None, "") else integer_field(body, "partition")
     settings = {
         **(read_properties(client_file) if client_file else {}),
         "bootstrap.servers": ",".join(f"{each.host}:{each.port}" for each in await cluster.brokers()),
@@ -118,10 +118,10 @@ def _write(
     try:
         producer.produce(topic, value=value, key=key, headers=headers, on_delivery=delivered, partition=partition)
     except KafkaException as error:
-        raise Refused(error.args[0].str()) from None
+        raise BadRequest(error.args[0].str()) from None
     producer.flush()
     if "error" in answers[0]:
-        raise Refused(f"It was not written: {answers[0]['error']}.")
+        raise BadRequest(f"It was not written: {answers[0]['error']}.")
     return answers[0]
 
 
@@ -146,14 +146,14 @@ class _Search:
         self.reached = {each.partition: offset for each, offset in first.items()}
         left = {each: offset for each, offset in first.items() if offset < ends.get(each, offset)}
         while left and len(self.found) < self._limit and trio.current_time() < self._deadline:
-            for partition, portion in (await self._read(left)).items():
-                for record in portion.records:
+            for partition, fetched in (await self._read(left)).items():
+                for record in fetched.records:
                     if len(self.found) >= self._limit:
                         left[partition] = record.offset
                         break
-                    self._look_at(partition, record)
+                    self._scan(partition, record)
                 else:
-                    left[partition] = portion.next_offset
+                    left[partition] = fetched.next_offset
                 self.reached[partition.partition] = left[partition]
             left = {each: offset for each, offset in left.items() if offset < ends[each]}
         self.left = {each.partition: offset for each, offset in left.items()}
@@ -167,13 +167,13 @@ class _Search:
                 begin = max(starts[partition], end - step)
                 offset = begin
                 while offset < end:
-                    portion = (await self._read({partition: offset})).get(partition)
-                    if portion is None or portion.next_offset <= offset:
+                    fetched = (await self._read({partition: offset})).get(partition)
+                    if fetched is None or fetched.next_offset <= offset:
                         break
-                    for record in portion.records:
+                    for record in fetched.records:
                         if record.offset < end:
-                            self._look_at(partition, record)
-                    offset = portion.next_offset
+                            self._scan(partition, record)
+                    offset = fetched.next_offset
                 left[partition] = begin
             left = {each: end for each, end in left.items() if end > starts[each]}
             step *= 4
@@ -182,27 +182,27 @@ class _Search:
 
     def _keep_newest(self, left: Mapping[TopicPartition, int]) -> None:
         """Drops the matches beyond the limit, and sets the continuation offsets so that the next search finds them again."""
-        cut = self.found[self._limit :]
+        dropped = self.found[self._limit :]
         del self.found[self._limit :]
         before = {each.partition: end for each, end in left.items()}
-        for each in cut:
+        for each in dropped:
             before[each["partition"]] = max(before.get(each["partition"], 0), each["offset"] + 1)
         self.left = before
 
-    async def _read(self, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, Portion]:
+    async def _read(self, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, FetchedRecords]:
         by_leader: dict[int, dict[TopicPartition, int]] = {}
         for partition, offset in wanted.items():
             leader_id = self._leaders[partition]
             if leader_id >= 0:
                 by_leader.setdefault(leader_id, {})[partition] = offset
-        found: dict[TopicPartition, Portion] = {}
+        found: dict[TopicPartition, FetchedRecords] = {}
         for leader_id, its_partitions in by_leader.items():
             found |= await read(self._cluster, leader_id, self._topic.topic_id, its_partitions)
         if not found:
-            raise Refused("No leader of this topic gives records now. Try again in a moment.")
+            raise BadRequest("No leader of this topic gives records now. Try again in a moment.")
         return found
 
-    def _look_at(self, partition: TopicPartition, record: Record) -> None:
+    def _scan(self, partition: TopicPartition, record: Record) -> None:
         self.scanned += 1
         if self._matches(record):
             self.found.append(shown(partition.partition, record))
@@ -254,7 +254,7 @@ async def _first(
     if begin == "time":
         found = await log_offsets(cluster, list(ends), _number(at))
         return {each: found.get(each, end) for each, end in ends.items()}
-    raise Refused(f"`from` is newest, oldest, offset, time or after, not {begin}.")
+    raise BadRequest(f"`from` is newest, oldest, offset, time or after, not {begin}.")
 
 
 def _filter(text: str, key: str) -> Matches:
@@ -282,9 +282,9 @@ def _offsets(text: str) -> dict[int, int]:
 
 def _number(text: str) -> int:
     if not text.lstrip("-").isdecimal() or len(text) > 19:
-        raise Refused(f"{text[:40]!r} is no whole number.")
+        raise BadRequest(f"{text[:40]!r} is no whole number.")
     return int(text)
 
 
 def _optional(body: dict[str, Any], key: str) -> bytes | None:
-    return None if body.get(key) is None else text_in(body, key).encode()
+    return None if body.get(key) is None else string_field(body, key).encode()

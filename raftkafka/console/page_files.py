@@ -34,7 +34,7 @@ class PageFiles:
             elif entry.name.rpartition(".")[2] in _TYPES:
                 self._files[f"{prefix}{entry.name}"] = entry
 
-    async def answer(self, request: Request) -> Response:
+    async def serve_file(self, request: Request) -> Response:
         path = request.path_params.get("path") or INDEX
         file = self._files.get(path)
         if file is None:

@@ -20,7 +20,7 @@ PARTITION_BYTES = 256 << 10
 
 
 @attrs.frozen(kw_only=True)
-class Portion:
+class FetchedRecords:
     """The records that were fetched from one partition, and the offset for the next fetch."""
 
     records: Sequence[Record]
@@ -35,7 +35,7 @@ async def read(
     wanted: Mapping[TopicPartition, int],
     *,
     partition_bytes: int = PARTITION_BYTES,
-) -> dict[TopicPartition, Portion]:
+) -> dict[TopicPartition, FetchedRecords]:
     """Fetches records from the given offsets. The partitions must belong to one topic and be led by this broker.
 
     The broker returns whole batches up to the size limit, and at least one batch. Partitions with an error are omitted from the result.
@@ -53,14 +53,14 @@ async def read(
     )
     response = await cluster.send(request, leader_id)
     return {
-        each: _portion(found, wanted[each])
-        for answered in response.responses
-        for found in answered.partitions
+        each: _decode_partition(found, wanted[each])
+        for topic_response in response.responses
+        for found in topic_response.partitions
         if found.error_code == ErrorCode.NONE and (each := TopicPartition(topic, found.partition_index)) in wanted
     }
 
 
-def _portion(found: PartitionData, offset: int) -> Portion:
+def _decode_partition(found: PartitionData, offset: int) -> FetchedRecords:
     """Decodes the records at or after the offset. Skips control batches and corrupt batches."""
     records: list[Record] = []
     next_offset = offset
@@ -73,4 +73,4 @@ def _portion(found: PartitionData, offset: int) -> Portion:
             records += [record for record in decode_records(data, position) if record.offset >= offset]
         except CorruptRecord:
             continue
-    return Portion(records=records, next_offset=next_offset, end_offset=found.high_watermark)
+    return FetchedRecords(records=records, next_offset=next_offset, end_offset=found.high_watermark)

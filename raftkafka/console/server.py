@@ -21,10 +21,10 @@ from hypercorn.trio import serve
 
 from raftkafka.console.app import application
 from raftkafka.console.console import Console
-from raftkafka.console.guard import LOOPBACK_NAMES, Guard, Rules
+from raftkafka.console.guard import LOOPBACK_NAMES, AccessPolicy, Guard
 from raftkafka.console.target import Target
 
-_CLUSTER_GONE_S = 3.0
+_CLUSTER_DELETED_S = 3.0
 
 
 @attrs.frozen(kw_only=True)
@@ -46,7 +46,7 @@ async def _serve(listener: socket.socket, options: Options) -> None:
     console = Console(options.target, read_only=options.read_only, token=options.token)
     hosts = LOOPBACK_NAMES | {host.lower() for host in options.allowed_hosts}
     app = Guard(
-        application(console), Rules(token=options.token, read_only=options.read_only, hosts=hosts, password=options.target.password)
+        application(console), AccessPolicy(token=options.token, read_only=options.read_only, hosts=hosts, password=options.target.password)
     )
     config = Config()
     config.bind = [f"fd://{listener.detach()}"]
@@ -58,25 +58,25 @@ async def _serve(listener: socket.socket, options: Options) -> None:
     config.h11_max_incomplete_size = 64 << 10
     async with trio.open_nursery() as nursery:
         ended = trio.Event()
-        nursery.start_soon(_hear_signals, ended)
-        nursery.start_soon(_until_cluster_is_gone, options.target, ended)
+        nursery.start_soon(_handle_signals, ended)
+        nursery.start_soon(_stop_when_cluster_is_deleted, options.target, ended)
         nursery.start_soon(console.run)
         await serve(app, config, shutdown_trigger=ended.wait, mode="asgi")  # type: ignore[arg-type]  # hypercorn has its own ASGI types
         nursery.cancel_scope.cancel()
 
 
-async def _hear_signals(ended: trio.Event) -> None:
+async def _handle_signals(ended: trio.Event) -> None:
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
         async for _ in signals:
             ended.set()
 
 
-async def _until_cluster_is_gone(target: Target, ended: trio.Event) -> None:
+async def _stop_when_cluster_is_deleted(target: Target, ended: trio.Event) -> None:
     """Shuts the console down when the cluster's files have been missing for a few seconds, whatever removed them."""
     if target.name is None:
         return
     missing_since: float | None = None
-    while missing_since is None or trio.current_time() - missing_since < _CLUSTER_GONE_S:
+    while missing_since is None or trio.current_time() - missing_since < _CLUSTER_DELETED_S:
         await trio.sleep(1.0)
         if target.layout() is not None:
             missing_since = None

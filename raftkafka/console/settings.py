@@ -8,8 +8,8 @@ from starlette.requests import Request
 from starlette.routing import Route
 
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.console.answers import Refused, text_in
 from raftkafka.console.console import Console
+from raftkafka.console.handlers import BadRequest, string_field
 from raftkafka.tools.configs.entities import BROKERS, TOPICS
 from raftkafka.tools.configs.resources import alter_resource, settings_of
 from raftkafka.tools.configs.settings_text import Change
@@ -43,14 +43,14 @@ async def show(cluster: ClusterClient, request: Request) -> list[dict[str, Any]]
 
 async def change(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
     """Sets one config, or removes its override if `value` is null."""
-    setting = text_in(body, "setting")
+    setting = string_field(body, "setting")
     is_reset = body.get("value") is None
-    wanted = Change(added={} if is_reset else {setting: text_in(body, "value")}, deleted=(setting,) if is_reset else ())
-    await alter_resource(cluster, _kind(text_in(body, "kind")), text_in(body, "name"), wanted)
+    wanted = Change(added={} if is_reset else {setting: string_field(body, "value")}, deleted=(setting,) if is_reset else ())
+    await alter_resource(cluster, _kind(string_field(body, "kind")), string_field(body, "name"), wanted)
     return {}
 
 
 def _kind(text: str) -> str:
     if text not in KINDS:
-        raise Refused(f"There are settings of a topic or a broker, not of {text!r}.")
+        raise BadRequest(f"There are settings of a topic or a broker, not of {text!r}.")
     return KINDS[text]

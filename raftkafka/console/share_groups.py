@@ -12,7 +12,7 @@ from raftkafka.tools.share_groups.groups import described_group, share_groups
 PROTOCOL = "share"
 
 
-def serves_share_groups(cluster: ClusterClient) -> bool:
+def supports_share_groups(cluster: ClusterClient) -> bool:
     """Returns whether the brokers support share groups."""
     return cluster.supports(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS)
 
@@ -27,7 +27,7 @@ async def share_lags(cluster: ClusterClient) -> dict[str, Any]:
     return found
 
 
-async def shown_share_group(cluster: ClusterClient, group_id: str) -> dict[str, Any]:
+async def describe_share_group(cluster: ClusterClient, group_id: str) -> dict[str, Any]:
     """Describes a share group. Several members may share one partition. The start offset is reported in place of the committed offset."""
     group = await described_group(cluster, group_id)
     offsets = await group_offsets(cluster, group_id)

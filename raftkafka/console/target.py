@@ -15,7 +15,7 @@ from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.securing import admin_properties_file, http_password, security_of
 
 CLIENT_ID = "raftkafka-console"
-ANSWER_TIMEOUT_S = 5.0
+REQUEST_TIMEOUT_S = 5.0
 """The timeout for one request to one broker."""
 TIMEOUT_S = 12.0
 """The timeout for a whole operation, including retries. It is long enough for an election, and short enough for a user to wait."""
@@ -43,14 +43,14 @@ class Target:
         except ClusterError:
             return None
 
-    def addresses(self, *, rather: Iterable[str] = ()) -> str:
+    def addresses(self, *, preferred: Iterable[str] = ()) -> str:
         """Returns a value for `bootstrap.servers`. For a local cluster it lists the running nodes, with the preferred addresses first."""
         layout = self.layout()
         if layout is None:
             return self.bootstrap
         running = [node.address for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
-        answering = [address for address in rather if address in running]
-        return ",".join(dict.fromkeys([*answering, *running])) or layout.bootstrap
+        responsive_addresses = [address for address in preferred if address in running]
+        return ",".join(dict.fromkeys([*responsive_addresses, *running])) or layout.bootstrap
 
     def security(self) -> ClientSecurity:
         """Returns the client security settings: the administrator's for a local cluster, and otherwise those that the console was given."""
@@ -78,13 +78,13 @@ class Target:
         return self._last_password
 
     @asynccontextmanager
-    async def client(self, *, rather: Iterable[str] = ()) -> AsyncIterator[ClusterClient]:
+    async def client(self, *, preferred: Iterable[str] = ()) -> AsyncIterator[ClusterClient]:
         """Opens a new client. A client per operation avoids waiting again on a connection to a broker that hangs."""
         async with open_cluster(
-            self.addresses(rather=rather),
+            self.addresses(preferred=preferred),
             client_id=CLIENT_ID,
             timeout_s=TIMEOUT_S,
-            request_timeout_s=ANSWER_TIMEOUT_S,
+            request_timeout_s=REQUEST_TIMEOUT_S,
             security=self.security(),
         ) as cluster:
             yield cluster

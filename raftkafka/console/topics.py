@@ -8,9 +8,9 @@ from starlette.routing import Route
 
 from raftkafka.base.ids import TopicPartition, id_to_text
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.console.answers import Refused, number_in, text_in
 from raftkafka.console.console import Console
-from raftkafka.console.volumes import disk_sizes, log_offsets
+from raftkafka.console.handlers import BadRequest, integer_field, string_field
+from raftkafka.console.topic_stats import disk_sizes, log_offsets
 from raftkafka.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
@@ -25,7 +25,7 @@ def routes(console: Console) -> list[Route]:
     return [
         console.get("/api/topic", lambda cluster, request: partitions_of(cluster, request.query_params.get("name", ""))),
         console.post("/api/topics/create", create),
-        console.post("/api/topics/enlarge", enlarge),
+        console.post("/api/topics/enlarge", add_partitions),
         console.post("/api/topics/delete", delete),
     ]
 
@@ -55,11 +55,11 @@ async def create(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]
     """Creates a topic. A partition count or replication factor of -1 selects the cluster's default."""
     configs = body.get("settings", {})
     if not isinstance(configs, dict):
-        raise Refused("`settings` is no object.")
+        raise BadRequest("`settings` is no object.")
     topic = CreatableTopic(
-        name=text_in(body, "name"),
-        num_partitions=number_in(body, "partitions", -1),
-        replication_factor=number_in(body, "replicationFactor", -1),
+        name=string_field(body, "name"),
+        num_partitions=integer_field(body, "partitions", -1),
+        replication_factor=integer_field(body, "replicationFactor", -1),
         configs=[CreatableTopicConfig(name=str(name), value=str(value)) for name, value in configs.items()],
     )
     response = await cluster.send_to_controller(CreateTopicsRequest(topics=[topic], timeout_ms=CHANGE_TIMEOUT_MS))
@@ -67,9 +67,9 @@ async def create(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]
     return {"created": topic.name}
 
 
-async def enlarge(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
+async def add_partitions(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
     """Increases the partition count of a topic."""
-    topic = CreatePartitionsTopic(name=text_in(body, "name"), count=number_in(body, "partitions"), assignments=None)
+    topic = CreatePartitionsTopic(name=string_field(body, "name"), count=integer_field(body, "partitions"), assignments=None)
     response = await cluster.send_to_controller(CreatePartitionsRequest(topics=[topic], timeout_ms=CHANGE_TIMEOUT_MS))
     raise_for_error(response.results[0].error_code, response.results[0].error_message)
     return {"partitions": topic.count}
@@ -77,9 +77,9 @@ async def enlarge(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any
 
 async def delete(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
     """Deletes a topic. This cannot be undone, so the request must repeat the topic's name as a confirmation."""
-    name = text_in(body, "name")
-    if text_in(body, "repeated", "") != name:
-        raise Refused("Type the name of the topic to delete it.")
+    name = string_field(body, "name")
+    if string_field(body, "repeated", "") != name:
+        raise BadRequest("Type the name of the topic to delete it.")
     request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], topic_names=[name], timeout_ms=CHANGE_TIMEOUT_MS)
     response = await cluster.send_to_controller(request)
     raise_for_error(response.responses[0].error_code, response.responses[0].error_message)

@@ -18,14 +18,14 @@ from raftkafka.cluster.node_files import http_address
 from raftkafka.console.console import Console, event_stream
 from raftkafka.console.node_http import read_page
 from raftkafka.console.target import CLIENT_ID
-from raftkafka.console.watcher import Picture
+from raftkafka.console.watcher import Snapshot
 from raftkafka.trace.messages import Kind
 from raftkafka.trace.page import empty_page, live_page
 
-AGAIN_S = 0.2
-MACHINES_S = 0.1
+RECONNECT_S = 0.2
+NODE_STATE_INTERVAL_S = 0.1
 _LINE_BYTES = 8 << 20
-_WAITING = 100
+_MAX_BUFFERED_LINES = 100
 """The number of trace lines that are buffered for a slow page. When the buffer is full, the console stops reading and the nodes drop more
 events.
 """
@@ -41,7 +41,7 @@ def routes(console: Console) -> list[Route]:
         return Response(empty_page(_title(console)), 200, {"cache-control": "no-store"}, "text/plain")
 
     async def film(_: Request) -> Response:
-        return event_stream(_takes(console))
+        return event_stream(_trace_events(console))
 
     return [Route("/film/", show), Route("/film/empty", empty), Route("/api/film", film)]
 
@@ -50,16 +50,16 @@ def _title(console: Console) -> str:
     return f"cluster {console.target.name}"
 
 
-async def _takes(console: Console) -> AsyncIterator[str]:
+async def _trace_events(console: Console) -> AsyncIterator[str]:
     """Yields the list of nodes, followed by the trace lines of all nodes as they arrive."""
     layout = console.target.layout()
-    doors = {node.node_id: address for node in (layout.nodes if layout is not None else ()) if (address := http_address(node))}
-    yield _event({"kinds": [kind.value for kind in Kind], "nodes": [f"n{node_id}" for node_id in doors], "title": _title(console)})
-    send, receive = trio.open_memory_channel[str](_WAITING)
-    async with console.audience.member(), trio.open_nursery() as nursery:
-        for address in doors.values():
+    endpoints = {node.node_id: address for node in (layout.nodes if layout is not None else ()) if (address := http_address(node))}
+    yield _event({"kinds": [kind.value for kind in Kind], "nodes": [f"n{node_id}" for node_id in endpoints], "title": _title(console)})
+    send, receive = trio.open_memory_channel[str](_MAX_BUFFERED_LINES)
+    async with console.open_pages.track(), trio.open_nursery() as nursery:
+        for address in endpoints.values():
             nursery.start_soon(_follow, address, console.target.password(), send.clone())
-        nursery.start_soon(_see_machines, lambda: console.watcher.picture, send)
+        nursery.start_soon(_send_node_states, lambda: console.watcher.snapshot, send)
         async for line in receive:
             yield f"data: {line}\n\n"
 
@@ -80,14 +80,14 @@ async def _follow(address: str, password: str | None, send: trio.MemorySendChann
     while True:
         received.clear()
         await read_page(address, f"/film?without={CLIENT_ID}", password=password, receive=receive)
-        await trio.sleep(AGAIN_S)
+        await trio.sleep(RECONNECT_S)
 
 
-async def _see_machines(picture: Callable[[], Picture | None], send: trio.MemorySendChannel[str]) -> None:
+async def _send_node_states(snapshot: Callable[[], Snapshot | None], send: trio.MemorySendChannel[str]) -> None:
     """Sends the process state and the network faults of all nodes whenever they change."""
-    told: dict[str, Any] = {}
+    payload: dict[str, Any] = {}
     while True:
-        now = picture()
+        now = snapshot()
         if now is not None:
             machines = {
                 f"n{node.node_id}": {
@@ -97,11 +97,11 @@ async def _see_machines(picture: Callable[[], Picture | None], send: trio.Memory
                 }
                 for node in now.nodes
             }
-            if machines != told:
-                told = machines
+            if machines != payload:
+                payload = machines
                 await send.send(json.dumps({"machines": machines, "now": now.at_ms * 1000}))
-        await trio.sleep(MACHINES_S)
+        await trio.sleep(NODE_STATE_INTERVAL_S)
 
 
-def _event(told: dict[str, Any]) -> str:
-    return f"data: {json.dumps(told)}\n\n"
+def _event(payload: dict[str, Any]) -> str:
+    return f"data: {json.dumps(payload)}\n\n"

@@ -23,15 +23,15 @@ from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, b
 from raftkafka.console.target import CLIENT_ID, Target
 
 INTERVAL_S = 0.25
-LIVELY_INTERVAL_S = 0.08
+FAST_INTERVAL_S = 0.08
 """The polling interval after a fault was injected, and while a partition is unhealthy."""
-_LIVELY_S = 10.0
+_FAST_POLLING_S = 10.0
 _PAUSE_FACTOR = 25
-_LEAST_S = 0.04
+_MIN_INTERVAL_S = 0.04
 """The minimum time between two snapshots."""
-_SETTLED_S = 1.0
+_METADATA_APPLIED_S = 1.0
 """A node is assumed to have applied a metadata change after this time."""
-_LOOK_AGAIN_S = 10.0
+_FULL_REFRESH_S = 10.0
 """Partitions are refreshed at this interval even without a metadata change, because the leaders that a node reports also depend on its own
 connections and session.
 """
@@ -41,7 +41,7 @@ _RETRY_S = 0.1
 
 
 @attrs.frozen(kw_only=True)
-class NodePicture:
+class NodeSnapshot:
     """The state of one node: its process (None for an external cluster), whether it responds, and whether it is fenced."""
 
     node_id: int
@@ -49,7 +49,7 @@ class NodePicture:
     port: int
     roles: tuple[str, ...] = ()
     process: ProcessState | None = None
-    answers: bool = False
+    is_responsive: bool = False
     fenced: bool | None = None
     cut: tuple[int, ...] = ()
     """The nodes from which an injected network partition separates it, in either direction. `late` has the nodes to which its traffic is
@@ -63,16 +63,16 @@ class NodePicture:
 
 
 @attrs.frozen(kw_only=True)
-class Picture:
+class Snapshot:
     """The state of the cluster at one point in time."""
 
     at_ms: int
-    nodes: tuple[NodePicture, ...]
+    nodes: tuple[NodeSnapshot, ...]
     quorum: QuorumView
     partitions: tuple[PartitionView, ...]
 
     @property
-    def is_whole(self) -> bool:
+    def is_fully_replicated(self) -> bool:
         """Whether every partition has a leader and is fully replicated."""
         return all(partition.healthy for partition in self.partitions)
 
@@ -80,38 +80,38 @@ class Picture:
 class Watcher:
     """Polls the cluster and passes every new snapshot to a callback."""
 
-    def __init__(self, target: Target, see: Callable[[Picture], None]) -> None:
-        self.picture: Picture | None = None
+    def __init__(self, target: Target, on_snapshot: Callable[[Snapshot], None]) -> None:
+        self.snapshot: Snapshot | None = None
         self._target = target
-        self._see = see
+        self._on_snapshot = on_snapshot
         self._views: dict[int, ClusterView | None] = {}
         self.partitions: tuple[PartitionView, ...] = ()
         """The partitions as last reported by the most up-to-date node."""
         self._followed: set[tuple[int, str, int]] = set()
-        self._foreign: list[NodePicture] = []
-        self._lively_until = 0.0
+        self._external_nodes: list[NodeSnapshot] = []
+        self._fast_polling_until = 0.0
         self._fresh = trio.Event()
 
     @property
-    def answering(self) -> list[str]:
+    def responsive_addresses(self) -> list[str]:
         """The addresses of the nodes that responded to the last poll."""
-        return [node.address for node in self.picture.nodes if node.answers] if self.picture is not None else []
+        return [node.address for node in self.snapshot.nodes if node.is_responsive] if self.snapshot is not None else []
 
-    def hurry(self) -> None:
+    def poll_faster(self) -> None:
         """Polls more often for a while. Call this before injecting a fault."""
-        self._lively_until = trio.current_time() + _LIVELY_S
+        self._fast_polling_until = trio.current_time() + _FAST_POLLING_S
 
     async def run(self) -> None:
         """Polls the cluster until it is cancelled."""
         try:
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._join, nursery)
+                nursery.start_soon(self._build_snapshots, nursery)
                 nursery.start_soon(self._discover)
         finally:
             self._views.clear()
             self._followed.clear()
 
-    async def _join(self, nursery: trio.Nursery) -> None:
+    async def _build_snapshots(self, nursery: trio.Nursery) -> None:
         """Builds snapshots from the latest responses, and starts a polling task for each new node."""
         while True:
             nodes = self._nodes()
@@ -122,37 +122,37 @@ class Watcher:
                     nursery.start_soon(self._follow, key)
             view = best_view(self._views)
             if view is not None:
-                self.picture = self._picture(nodes, view)
+                self.snapshot = self._snapshot(nodes, view)
             elif nodes:
                 away = QuorumView(leader_id=-1, leader_epoch=-1, high_watermark=-1, end_offsets={})
-                self.picture = self._picture(nodes, ClusterView(fenced={}, quorum=away))
-            if self.picture is not None:
-                self._see(self.picture)
-            await trio.sleep(_LEAST_S)
+                self.snapshot = self._snapshot(nodes, ClusterView(fenced={}, quorum=away))
+            if self.snapshot is not None:
+                self._on_snapshot(self.snapshot)
+            await trio.sleep(_MIN_INTERVAL_S)
             self._fresh = trio.Event()
             with trio.move_on_after(INTERVAL_S):
                 await self._fresh.wait()
 
-    def _picture(self, nodes: list[NodePicture], view: ClusterView) -> Picture:
-        return Picture(
+    def _snapshot(self, nodes: list[NodeSnapshot], view: ClusterView) -> Snapshot:
+        return Snapshot(
             at_ms=time.time_ns() // 1_000_000,
             nodes=tuple(
-                attrs.evolve(node, answers=self._views.get(node.node_id) is not None, fenced=view.fenced.get(node.node_id))
+                attrs.evolve(node, is_responsive=self._views.get(node.node_id) is not None, fenced=view.fenced.get(node.node_id))
                 for node in nodes
             ),
             quorum=view.quorum,
             partitions=self.partitions,
         )
 
-    def _nodes(self) -> list[NodePicture]:
+    def _nodes(self) -> list[NodeSnapshot]:
         layout = self._target.layout()
         if layout is None:
-            return self._foreign
+            return self._external_nodes
         return [self._node(node) for node in layout.nodes]
 
-    def _node(self, node: NodeLayout) -> NodePicture:
-        cut, late = _disturbances(node)
-        return NodePicture(
+    def _node(self, node: NodeLayout) -> NodeSnapshot:
+        cut, late = _network_faults(node)
+        return NodeSnapshot(
             node_id=node.node_id, host=HOST, port=node.port, roles=node.roles, process=process_state(node), cut=cut, late=late
         )
 
@@ -160,14 +160,14 @@ class Watcher:
         """Discovers the nodes of an external cluster from its metadata."""
         while self._target.name is None:
             try:
-                async with self._target.client(rather=self.answering) as cluster:
+                async with self._target.client(preferred=self.responsive_addresses) as cluster:
                     brokers = await cluster.brokers()
-                    self._foreign = [NodePicture(node_id=each.node_id, host=each.host, port=each.port) for each in brokers]
+                    self._external_nodes = [NodeSnapshot(node_id=each.node_id, host=each.host, port=each.port) for each in brokers]
             except (RequestFailed, PeerError):
                 pass
             await trio.sleep(_DISCOVERY_S)
 
-    def _knows_best(self, node_id: int) -> bool:
+    def _is_most_up_to_date(self, node_id: int) -> bool:
         """Returns whether to request the partitions from this node. The node with the highest quorum epoch is chosen, preferably the quorum
         leader.
         """
@@ -177,8 +177,8 @@ class Watcher:
         return node_id == max(answered, key=lambda each: (answered[each].leader_epoch, answered[each].leader_id == each, -each))
 
     def _pause_s(self, took_s: float) -> float:
-        lively = trio.current_time() < self._lively_until or (self.picture is not None and not self.picture.is_whole)
-        return max(LIVELY_INTERVAL_S if lively else INTERVAL_S, _PAUSE_FACTOR * took_s)
+        is_fast = trio.current_time() < self._fast_polling_until or (self.snapshot is not None and not self.snapshot.is_fully_replicated)
+        return max(FAST_INTERVAL_S if is_fast else INTERVAL_S, _PAUSE_FACTOR * took_s)
 
     async def _follow(self, key: tuple[int, str, int]) -> None:
         """Polls one node until it is removed from the cluster."""
@@ -187,10 +187,10 @@ class Watcher:
             try:
                 security = self._target.security()
                 async with connect(host, port, client_id=CLIENT_ID, timeout_s=_NODE_TIMEOUT_S, security=security) as connection:
-                    known = Known(connection)
+                    known = CachedNodeView(connection)
                     while True:
                         began = trio.current_time()
-                        with_partitions = self._knows_best(node_id)
+                        with_partitions = self._is_most_up_to_date(node_id)
                         view = await known.view(with_partitions=with_partitions)
                         self._views[node_id] = view
                         if with_partitions:
@@ -206,32 +206,32 @@ class Watcher:
         self._followed.discard(key)
 
 
-class Known:
+class CachedNodeView:
     """Caches the view of one node. The quorum state is requested in every poll, and the rest mainly while the metadata is changing."""
 
     def __init__(self, connection: BrokerConnection) -> None:
         self._connection = connection
         self._view: ClusterView | None = None
         self._has_partitions = False
-        self._asked_at = self._moved_at = 0.0
+        self._refreshed_at = self._changed_at = 0.0
 
     async def view(self, *, with_partitions: bool) -> ClusterView:
         """Returns the node's current view of the cluster."""
         now, before = trio.current_time(), self._view
-        is_settled = self._asked_at - self._moved_at > _SETTLED_S and now - self._asked_at < _LOOK_AGAIN_S
-        if before is not None and is_settled and (self._has_partitions or not with_partitions):
+        is_up_to_date = self._refreshed_at - self._changed_at > _METADATA_APPLIED_S and now - self._refreshed_at < _FULL_REFRESH_S
+        if before is not None and is_up_to_date and (self._has_partitions or not with_partitions):
             quorum = await quorum_over(self._connection)
             if quorum.high_watermark == before.quorum.high_watermark:
                 self._view = attrs.evolve(before, quorum=quorum)
                 return self._view
         view = self._view = await view_over(self._connection, with_partitions=with_partitions)
         if before is None or before.quorum.high_watermark != view.quorum.high_watermark:
-            self._moved_at = now
-        self._has_partitions, self._asked_at = with_partitions, now
+            self._changed_at = now
+        self._has_partitions, self._refreshed_at = with_partitions, now
         return view
 
 
-def _disturbances(node: NodeLayout) -> tuple[tuple[int, ...], tuple[int, ...]]:
+def _network_faults(node: NodeLayout) -> tuple[tuple[int, ...], tuple[int, ...]]:
     """Returns the nodes from which `make partition` has isolated this node, and the nodes to which it has delayed its traffic."""
     try:
         faults = read_state(node.faults_path)

@@ -11,10 +11,10 @@ from starlette.requests import Request
 from starlette.routing import Route
 
 from raftkafka.base.program import module
-from raftkafka.console.answers import Refused, answering, body_of, number_in
-from raftkafka.console.board import Board
 from raftkafka.console.console import Console
-from raftkafka.console.story import Story
+from raftkafka.console.event_log import EventLog
+from raftkafka.console.handlers import BadRequest, integer_field, json_handler, read_json_body
+from raftkafka.console.live_state import LiveState
 from raftkafka.console.target import Target
 
 TOPIC = "console-demo"
@@ -25,10 +25,10 @@ _LINE_BYTES = 64 << 10
 class Workload:
     """Supervises the process of the demo clients. That process also exits when the console does, because its stdout is then closed."""
 
-    def __init__(self, target: Target, board: Board, story: Story) -> None:
+    def __init__(self, target: Target, live_state: LiveState, event_log: EventLog) -> None:
         self._target = target
-        self._board = board
-        self._story = story
+        self._live_state = live_state
+        self._event_log = event_log
         self._rate: int | None = None
         self._scope = trio.CancelScope()
 
@@ -42,7 +42,7 @@ class Workload:
         """Runs the process at the current rate, and restarts it when it exits or the rate changes."""
         while True:
             with trio.CancelScope() as self._scope:
-                self._board.put("load", None if self._rate is None else {"rate": self._rate, "topic": TOPIC})
+                self._live_state.put("load", None if self._rate is None else {"rate": self._rate, "topic": TOPIC})
                 if self._rate is None:
                     await trio.sleep_forever()
                 else:
@@ -57,9 +57,9 @@ class Workload:
             while chunk := await process.stdout.receive_some(_LINE_BYTES):
                 *lines, received = (received + chunk).split(b"\n")
                 for line in lines:
-                    told = json.loads(line)
-                    self._story.load(TOPIC, told["gaps"])
-                    self._board.put("load", {"rate": rate, "topic": TOPIC, **told})
+                    report = json.loads(line)
+                    self._event_log.load(TOPIC, report["gaps"])
+                    self._live_state.put("load", {"rate": rate, "topic": TOPIC, **report})
             await trio.sleep(1.0)  # the process exited, for example because the cluster is down; wait before restarting it
         finally:
             process.terminate()
@@ -69,15 +69,15 @@ class Workload:
 
 def routes(console: Console) -> list[Route]:
     """Returns the routes of this module and registers the task that supervises the demo clients."""
-    workload = Workload(console.target, console.board, console.story)
-    console.works.append(workload.run)
+    workload = Workload(console.target, console.live_state, console.event_log)
+    console.background_tasks.append(workload.run)
 
     async def change(request: Request) -> dict[str, Any]:
-        body = await body_of(request)
-        rate = None if body.get("rate") is None else number_in(body, "rate")
+        body = await read_json_body(request)
+        rate = None if body.get("rate") is None else integer_field(body, "rate")
         if rate is not None and rate not in RATES:
-            raise Refused(f"From {RATES[0]} to {RATES[-1]} records a second are possible.")
+            raise BadRequest(f"From {RATES[0]} to {RATES[-1]} records a second are possible.")
         workload.set(rate)
         return {}
 
-    return [Route("/api/load", answering(change), methods=["POST"])]
+    return [Route("/api/load", json_handler(change), methods=["POST"])]

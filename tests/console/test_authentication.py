@@ -20,7 +20,7 @@ from starlette.types import Message
 from raftkafka.client.security import ClientSecurity
 from raftkafka.cluster.securing import ADMIN, FOLDER
 from raftkafka.console.console import event_stream
-from raftkafka.console.guard import Guard, Rules
+from raftkafka.console.guard import AccessPolicy, Guard
 from raftkafka.console.target import Target
 
 
@@ -62,7 +62,7 @@ class Visit:
             self.sent.append(message)
 
         scope = {"type": "http", "method": method, "path": "/", "headers": [(b"host", b"localhost"), (b"x-console-token", b"t")]}
-        await Guard(Starlette(routes=[route]), Rules(token="t", password=lambda: self.password))(scope, incoming.receive, send)
+        await Guard(Starlette(routes=[route]), AccessPolicy(token="t", password=lambda: self.password))(scope, incoming.receive, send)
 
 
 async def test_an_open_stream_ends_when_a_password_becomes_required() -> None:

@@ -12,7 +12,7 @@ from starlette.requests import Request
 from raftkafka.client.cluster import open_cluster
 from raftkafka.client.connection import RequestFailed
 from raftkafka.console.console import Console
-from raftkafka.console.exporter import Page, routes, scraped
+from raftkafka.console.exporter import Page, routes, scrape
 from raftkafka.console.target import Target
 from tests.cluster.conftest import fresh_name, shared_cluster
 from tests.cluster.real_cluster import RealCluster
@@ -42,7 +42,7 @@ async def test_metrics_have_the_names_and_labels_of_kafka_exporter(shared_cluste
     consumer.close()
 
     async with open_cluster(shared_cluster.bootstrap, client_id="test") as cluster:
-        page = await scraped(cluster)
+        page = await scrape(cluster)
     assert set(re.findall(r"(?m)^# TYPE (\S+) gauge$", page)) == NAMES
     place = f'topic="{topic}",partition="0"'
     assert f"kafka_topic_partition_current_offset{{{place}}} 5\n" in page
@@ -64,7 +64,7 @@ async def test_unreachable_cluster_returns_503_with_a_message(monkeypatch: pytes
     async def unreachable(_: object) -> object:
         raise RequestFailed("nobody listens there", definite=True)
 
-    monkeypatch.setattr(console, "ask", unreachable)
+    monkeypatch.setattr(console, "with_client", unreachable)
     (route,) = routes(console)
     answer = await route.endpoint(Request({"type": "http", "method": "GET", "path": "/metrics", "headers": []}))
     assert (answer.status_code, answer.body) == (503, b'{"error":"nobody listens there"}')

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from raftkafka.console.guard import LOOPBACK_NAMES, Rules, refusal_of
+from raftkafka.console.guard import LOOPBACK_NAMES, AccessPolicy, check_request
 
-RULES = Rules(token="secret")
+POLICY = AccessPolicy(token="secret")
 OWN = {"host": "127.0.0.1:9080", "origin": "http://127.0.0.1:9080"}
 
 
-def status(method: str, headers: dict[str, str], rules: Rules = RULES) -> int:
-    refused = refusal_of(method, [(name.encode(), value.encode()) for name, value in headers.items()], rules)
-    return 200 if refused is None else refused[0]
+def status(method: str, headers: dict[str, str], policy: AccessPolicy = POLICY) -> int:
+    rejection = check_request(method, [(name.encode(), value.encode()) for name, value in headers.items()], policy)
+    return 200 if rejection is None else rejection[0]
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1:9080", "localhost:9080", "LOCALHOST", "[::1]:9080", "[::1]"])
@@ -29,7 +29,7 @@ def test_other_hosts_are_rejected(host: str) -> None:
 
 
 def test_configured_host_is_allowed() -> None:
-    assert status("GET", {"host": "kafka.lan:9080"}, Rules(token="", hosts=LOOPBACK_NAMES | {"kafka.lan"})) == 200
+    assert status("GET", {"host": "kafka.lan:9080"}, AccessPolicy(token="", hosts=LOOPBACK_NAMES | {"kafka.lan"})) == 200
 
 
 @pytest.mark.parametrize("origin", ["http://evil.example", "null", "https://127.0.0.1:9080", "http://127.0.0.1:8000"])
@@ -46,6 +46,6 @@ def test_changes_require_post_with_csrf_token() -> None:
 
 
 def test_read_only_mode_rejects_post() -> None:
-    rules = Rules(token="secret", read_only=True)
-    assert status("GET", OWN, rules) == 200
-    assert status("POST", {**OWN, "x-console-token": "secret"}, rules) == 403
+    policy = AccessPolicy(token="secret", read_only=True)
+    assert status("GET", OWN, policy) == 200
+    assert status("POST", {**OWN, "x-console-token": "secret"}, policy) == 403

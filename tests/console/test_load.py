@@ -6,7 +6,7 @@ from raftkafka.console.load import Ledger
 
 
 def counts(ledger: Ledger) -> tuple[int, int, int, int]:
-    return ledger.acknowledged, ledger.read, ledger.lost, ledger.doubled
+    return ledger.acknowledged, ledger.read, ledger.lost, ledger.duplicated
 
 
 def test_consumed_records_are_neither_lost_nor_duplicated() -> None:
@@ -53,6 +53,6 @@ def test_longest_acknowledgement_gap_is_reported_once() -> None:
     ledger.was_acknowledged(0, 1, 1.0, 10.9)
     ledger.was_acknowledged(1, 1, 1.0, 10.9)
     ledger.was_acknowledged(0, 2, 1.0, 10.91)
-    assert ledger.told(10.92)["gaps"] == [0.9, 0.9]
-    assert ledger.told(10.93)["gaps"] == [0, 0]
-    assert ledger.told(12.9)["gaps"] == [1.99, 2.0], "nothing was acknowledged since"
+    assert ledger.report(10.92)["gaps"] == [0.9, 0.9]
+    assert ledger.report(10.93)["gaps"] == [0, 0]
+    assert ledger.report(12.9)["gaps"] == [1.99, 2.0], "nothing was acknowledged since"

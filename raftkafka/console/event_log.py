@@ -16,20 +16,20 @@ from typing import Any
 import attrs
 
 from raftkafka.cluster.processes import ProcessState
-from raftkafka.console.watcher import NodePicture, Picture
+from raftkafka.console.watcher import NodeSnapshot, Snapshot
 
 KEPT = 300
-SETTLED_MS = 1_500
+MERGE_WINDOW_MS = 1_500
 """A change is merged into the previous entry of its kind only if that entry was updated at most this long ago."""
 _CAUSE_MS = 10_000
-_CLEAR_GAP_S, _ODD_GAP_S = 0.1, 1.0
+_GAP_AFTER_FAULT_S, _GAP_OTHERWISE_S = 0.1, 1.0
 """The shortest acknowledgement gap that is logged: soon after a fault or a node state change, and at any other time."""
 
-Tell = Callable[[Sequence[Mapping[str, Any]]], None]
+Publish = Callable[[Sequence[Mapping[str, Any]]], None]
 
 
 @attrs.define(kw_only=True)
-class Sentence:
+class Entry:
     """One entry of the event log. Its `values` are updated while further changes are merged into it."""
 
     number: int
@@ -38,24 +38,24 @@ class Sentence:
     values: dict[str, Any]
     changed_ms: int
 
-    def told(self) -> dict[str, Any]:
+    def as_json(self) -> dict[str, Any]:
         return {"id": self.number, "at": self.at_ms, "key": self.key, **self.values}
 
 
-class Story:
+class EventLog:
     """Compares each snapshot with the previous one, and publishes the most recent entries whenever they change."""
 
-    def __init__(self, tell: Tell) -> None:
-        self._tell = tell
-        self._sentences: list[Sentence] = []
-        self._latest: dict[str, Sentence] = {}
+    def __init__(self, on_change: Publish) -> None:
+        self._on_change = on_change
+        self._entries: list[Entry] = []
+        self._latest: dict[str, Entry] = {}
         self._count = 0
-        self._before: Picture | None = None
+        self._before: Snapshot | None = None
         self._cause_ms = 0
-        self._trouble_ms: int | None = None
+        self._unhealthy_since_ms: int | None = None
 
     @contextmanager
-    def doing(self, what: str, **values: Any) -> Iterator[None]:
+    def user_action(self, what: str, **values: Any) -> Iterator[None]:
         """Logs a user action when the block succeeds, with the time at which the block began. A failed action is not logged."""
         at_ms = time.time_ns() // 1_000_000
         cause_before_ms, self._cause_ms = self._cause_ms, at_ms
@@ -65,62 +65,62 @@ class Story:
             if self._cause_ms == at_ms:
                 self._cause_ms = cause_before_ms
             raise
-        self._say(at_ms, f"did.{what}", {key: value for key, value in values.items() if value})
-        self._sentences.sort(key=lambda sentence: sentence.at_ms)
+        self._append(at_ms, f"did.{what}", {key: value for key, value in values.items() if value})
+        self._entries.sort(key=lambda entry: entry.at_ms)
         self._publish()
 
-    def rest(self) -> None:
+    def reset(self) -> None:
         """Forgets the last snapshot. Call this after polling was paused, so that the changes during the pause are not logged as new."""
         self._before = None
 
-    def saw(self, picture: Picture) -> None:
+    def observe(self, snapshot: Snapshot) -> None:
         """Logs the changes since the previous snapshot. The log starts with the first snapshot that has a quorum leader."""
-        if self._before is None and picture.quorum.leader_id < 0:
+        if self._before is None and snapshot.quorum.leader_id < 0:
             return
-        before, self._before = self._before, picture
+        before, self._before = self._before, snapshot
         if before is None:
             return
-        said = self._count, [dict(each.values) for each in self._latest.values()]
-        self._nodes(before, picture)
-        self._quorum(before, picture)
-        self._partitions(before, picture)
-        self._trouble(picture)
-        if said != (self._count, [dict(each.values) for each in self._latest.values()]):
+        previous = self._count, [dict(each.values) for each in self._latest.values()]
+        self._nodes(before, snapshot)
+        self._quorum(before, snapshot)
+        self._partitions(before, snapshot)
+        self._track_recovery(snapshot)
+        if previous != (self._count, [dict(each.values) for each in self._latest.values()]):
             self._publish()
 
     def load(self, topic: str, gaps: Sequence[float]) -> None:
         """Logs a long acknowledgement gap of the demo producer. `gaps` has the longest gap of each partition since the previous call."""
         longest = max(gaps, default=0.0)
         at_ms = time.time_ns() // 1_000_000
-        if longest < (_CLEAR_GAP_S if at_ms - self._cause_ms < _CAUSE_MS else _ODD_GAP_S):
+        if longest < (_GAP_AFTER_FAULT_S if at_ms - self._cause_ms < _CAUSE_MS else _GAP_OTHERWISE_S):
             return
-        found = self._going_on("gap", at_ms)
+        found = self._mergeable_entry("gap", at_ms)
         if found is None or longest > found.values["seconds"]:
-            self._grow("gap", at_ms, {"partition": f"{topic}-{gaps.index(longest)}", "seconds": round(longest, 2)})
+            self._merge_or_append("gap", at_ms, {"partition": f"{topic}-{gaps.index(longest)}", "seconds": round(longest, 2)})
             self._publish()
 
     # --- comparing snapshots
 
-    def _nodes(self, before: Picture, after: Picture) -> None:
+    def _nodes(self, before: Snapshot, after: Snapshot) -> None:
         known = {node.node_id: node for node in before.nodes}
         for node in after.nodes:
             old = known.get(node.node_id)
             if old is None:
-                self._say(after.at_ms, "node.added", {"node": node.node_id})
+                self._append(after.at_ms, "node.added", {"node": node.node_id})
             elif _condition(old) != _condition(node):
                 self._cause_ms = before.at_ms
-                self._say(after.at_ms, f"node.{_condition(node)}", {"node": node.node_id})
+                self._append(after.at_ms, f"node.{_condition(node)}", {"node": node.node_id})
         for node_id in known.keys() - {node.node_id for node in after.nodes}:
-            self._say(after.at_ms, "node.removed", {"node": node_id})
+            self._append(after.at_ms, "node.removed", {"node": node_id})
 
-    def _quorum(self, before: Picture, after: Picture) -> None:
+    def _quorum(self, before: Snapshot, after: Snapshot) -> None:
         old, new = before.quorum, after.quorum
         if new.leader_id >= 0 and (new.leader_id, new.leader_epoch) != (old.leader_id, old.leader_epoch):
-            self._say(after.at_ms, "quorum.leader", {"node": new.leader_id, "epoch": new.leader_epoch})
+            self._append(after.at_ms, "quorum.leader", {"node": new.leader_id, "epoch": new.leader_epoch})
         elif new.leader_id < 0 <= old.leader_id:
-            self._say(after.at_ms, "quorum.none", {})
+            self._append(after.at_ms, "quorum.none", {})
 
-    def _partitions(self, before: Picture, after: Picture) -> None:
+    def _partitions(self, before: Snapshot, after: Snapshot) -> None:
         if after.partitions is before.partitions:
             return
         known = {(each.topic, each.partition): each for each in before.partitions}
@@ -135,61 +135,61 @@ class Story:
             joined |= set(each.isr) - set(old.isr)
         if moved:
             since_ms = self._cause_ms if after.at_ms - self._cause_ms < _CAUSE_MS else before.at_ms
-            going_on = self._going_on("leaders.moved", after.at_ms)
-            count = moved + (going_on.values["count"] if going_on is not None else 0)
-            began_ms = going_on.values["since"] if going_on is not None else since_ms
-            self._grow(
+            mergeable = self._mergeable_entry("leaders.moved", after.at_ms)
+            count = moved + (mergeable.values["count"] if mergeable is not None else 0)
+            began_ms = mergeable.values["since"] if mergeable is not None else since_ms
+            self._merge_or_append(
                 "leaders.moved", after.at_ms, {"count": count, "since": began_ms, "seconds": round((after.at_ms - began_ms) / 1000, 2)}
             )
         if offline:
-            self._grow("partitions.offline", after.at_ms, {"count": offline}, adding="count")
+            self._merge_or_append("partitions.offline", after.at_ms, {"count": offline}, adding="count")
         for key, nodes in (("isr.left", left), ("isr.joined", joined)):
             if nodes:
-                going_on = self._going_on(key, after.at_ms)
-                all_nodes = nodes | set(going_on.values["nodes"] if going_on is not None else ())
-                self._grow(key, after.at_ms, {"nodes": sorted(all_nodes)})
+                mergeable = self._mergeable_entry(key, after.at_ms)
+                all_nodes = nodes | set(mergeable.values["nodes"] if mergeable is not None else ())
+                self._merge_or_append(key, after.at_ms, {"nodes": sorted(all_nodes)})
 
-    def _trouble(self, picture: Picture) -> None:
+    def _track_recovery(self, snapshot: Snapshot) -> None:
         """Logs the recovery time, from the first under-replicated partition until all partitions are fully replicated again."""
-        if not picture.partitions:
+        if not snapshot.partitions:
             return
-        if not picture.is_whole and self._trouble_ms is None:
-            self._trouble_ms = picture.at_ms
-        elif picture.is_whole and self._trouble_ms is not None:
-            self._say(picture.at_ms, "whole", {"seconds": round((picture.at_ms - self._trouble_ms) / 1000, 1)})
-            self._trouble_ms = None
+        if not snapshot.is_fully_replicated and self._unhealthy_since_ms is None:
+            self._unhealthy_since_ms = snapshot.at_ms
+        elif snapshot.is_fully_replicated and self._unhealthy_since_ms is not None:
+            self._append(snapshot.at_ms, "whole", {"seconds": round((snapshot.at_ms - self._unhealthy_since_ms) / 1000, 1)})
+            self._unhealthy_since_ms = None
 
     # --- writing entries
 
-    def _say(self, at_ms: int, key: str, values: dict[str, Any]) -> None:
+    def _append(self, at_ms: int, key: str, values: dict[str, Any]) -> None:
         self._count += 1
-        sentence = Sentence(number=self._count, at_ms=at_ms, key=key, values=values, changed_ms=at_ms)
-        self._sentences.append(sentence)
-        del self._sentences[:-KEPT]
-        self._latest[key] = sentence
+        entry = Entry(number=self._count, at_ms=at_ms, key=key, values=values, changed_ms=at_ms)
+        self._entries.append(entry)
+        del self._entries[:-KEPT]
+        self._latest[key] = entry
 
-    def _going_on(self, key: str, at_ms: int) -> Sentence | None:
+    def _mergeable_entry(self, key: str, at_ms: int) -> Entry | None:
         """Returns the last entry of this kind if it is recent enough to merge into."""
         last = self._latest.get(key)
-        return last if last is not None and at_ms - last.changed_ms <= SETTLED_MS else None
+        return last if last is not None and at_ms - last.changed_ms <= MERGE_WINDOW_MS else None
 
-    def _grow(self, key: str, at_ms: int, values: dict[str, Any], *, adding: str = "") -> None:
-        going_on = self._going_on(key, at_ms)
-        if going_on is None:
-            self._say(at_ms, key, values)
+    def _merge_or_append(self, key: str, at_ms: int, values: dict[str, Any], *, adding: str = "") -> None:
+        mergeable = self._mergeable_entry(key, at_ms)
+        if mergeable is None:
+            self._append(at_ms, key, values)
             return
         if adding:
-            values = {**values, adding: values[adding] + going_on.values[adding]}
-        going_on.values = values
-        going_on.changed_ms = at_ms
+            values = {**values, adding: values[adding] + mergeable.values[adding]}
+        mergeable.values = values
+        mergeable.changed_ms = at_ms
 
     def _publish(self) -> None:
-        self._tell([sentence.told() for sentence in self._sentences])
+        self._on_change([entry.as_json() for entry in self._entries])
 
 
-def _condition(node: NodePicture) -> str:
+def _condition(node: NodeSnapshot) -> str:
     """Returns up, fenced, paused or down. A node whose process the console cannot see is down if it does not respond."""
-    if node.process is ProcessState.STOPPED or (node.process is None and not node.answers):
+    if node.process is ProcessState.STOPPED or (node.process is None and not node.is_responsive):
         return "down"
     if node.process is ProcessState.PAUSED:
         return "paused"

@@ -14,7 +14,7 @@ KEEP_ALIVE_S = 10.0
 """An idle stream sends a keep-alive comment at this interval, so that each end notices when the other has disconnected."""
 
 
-class Board:
+class LiveState:
     """Holds the latest state of each subject as JSON and streams the changes."""
 
     def __init__(self) -> None:
@@ -35,12 +35,12 @@ class Board:
 
     async def stream(self) -> AsyncIterator[str]:
         """Yields server-sent events of the form `{subject: state}`: first every subject, then each subject that changes."""
-        told = 0
+        sent_version = 0
         while True:
             changed = self._changed
-            news = sorted((version, subject, text) for subject, (version, text) in self._texts.items() if version > told)
+            news = sorted((version, subject, text) for subject, (version, text) in self._texts.items() if version > sent_version)
             for version, subject, text in news:
-                told = version
+                sent_version = version
                 yield f"data: {{{json.dumps(subject)}:{text}}}\n\n"
             if news:
                 continue

@@ -21,7 +21,7 @@ BODY_LIMIT_BYTES = 2 << 20
 Handler = Callable[[Request], Awaitable[Response]]
 
 
-class Refused(Exception):
+class BadRequest(Exception):
     """The request is invalid or names something that does not exist. The page shows the message to the user."""
 
 
@@ -31,7 +31,7 @@ def as_json(state: object, status: int = 200) -> Response:
     return Response(text.encode("utf-8", "replace"), status, {"cache-control": "no-store"}, "application/json")
 
 
-def answering(work: Callable[[Request], Awaitable[object]]) -> Handler:
+def json_handler(work: Callable[[Request], Awaitable[object]]) -> Handler:
     """Wraps a function as an HTTP handler. Its result is sent as JSON unless it is already a response. A known exception becomes an error
     response.
     """
@@ -39,9 +39,9 @@ def answering(work: Callable[[Request], Awaitable[object]]) -> Handler:
     @functools.wraps(work)
     async def handle(request: Request) -> Response:
         try:
-            answer = await work(request)
-            return answer if isinstance(answer, Response) else as_json(answer)
-        except Refused as error:
+            response = await work(request)
+            return response if isinstance(response, Response) else as_json(response)
+        except BadRequest as error:
             return as_json({"error": str(error)}, 400)
         except (ToolError, UsageError, CommandFailed, ClusterError) as error:
             return as_json({"error": str(error).rpartition("Exception: ")[2]}, 409)
@@ -56,35 +56,35 @@ def answering(work: Callable[[Request], Awaitable[object]]) -> Handler:
     return handle
 
 
-async def body_of(request: Request) -> dict[str, Any]:
-    """Returns the JSON object in the body of a POST. Raises `Refused` if the body is too large or is not a JSON object."""
+async def read_json_body(request: Request) -> dict[str, Any]:
+    """Returns the JSON object in the body of a POST. Raises `BadRequest` if the body is too large or is not a JSON object."""
     received = bytearray()
     async for chunk in request.stream():
         received += chunk
         if len(received) > BODY_LIMIT_BYTES:
-            raise Refused(f"That is more than the {BODY_LIMIT_BYTES >> 20} MB that the console takes.")
+            raise BadRequest(f"That is more than the {BODY_LIMIT_BYTES >> 20} MB that the console takes.")
     try:
         body = json.loads(received or b"{}")
     except ValueError:
-        raise Refused("The request is no JSON.") from None
+        raise BadRequest("The request is no JSON.") from None
     if not isinstance(body, dict):
-        raise Refused("The request is no JSON object.")
+        raise BadRequest("The request is no JSON object.")
     return body
 
 
-def text_in(body: dict[str, Any], key: str, default: str | None = None) -> str:
-    """Returns a string field of a request body. Raises `Refused` if the field is missing and has no default, or is not a string."""
+def string_field(body: dict[str, Any], key: str, default: str | None = None) -> str:
+    """Returns a string field of a request body. Raises `BadRequest` if the field is missing and has no default, or is not a string."""
     value = body.get(key, default)
     if not isinstance(value, str):
-        raise Refused(f"`{key}` is missing.")
+        raise BadRequest(f"`{key}` is missing.")
     return value
 
 
-def number_in(body: dict[str, Any], key: str, default: int | None = None) -> int:
-    """Returns an integer field of a request body, which may be given as a string. Raises `Refused` if it is not an integer."""
+def integer_field(body: dict[str, Any], key: str, default: int | None = None) -> int:
+    """Returns an integer field of a request body, which may be given as a string. Raises `BadRequest` if it is not an integer."""
     value = body.get(key, default)
     if isinstance(value, str) and value.lstrip("-").isdecimal() and len(value) < 20:
         value = int(value)
     if not isinstance(value, int) or isinstance(value, bool):
-        raise Refused(f"`{key}` is no whole number.")
+        raise BadRequest(f"`{key}` is no whole number.")
     return value

@@ -21,7 +21,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.client.connection import RequestFailed
 from raftkafka.cluster.snapshot import PartitionView
-from raftkafka.console.board import Board
+from raftkafka.console.live_state import LiveState
 from raftkafka.console.target import Target
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from raftkafka.protocol.messages.list_offsets import ListOffsetsResponse
@@ -77,13 +77,13 @@ async def disk_sizes(cluster: ClusterClient, brokers: Sequence[int]) -> Sizes:
     return sizes
 
 
-class Volumes:
+class TopicStats:
     """Publishes the record count, size and rate of each topic as `volumes`, and the history of the total rate as `rates`."""
 
-    def __init__(self, target: Target, board: Board, known: Callable[[], Sequence[PartitionView]]) -> None:
+    def __init__(self, target: Target, live_state: LiveState, known: Callable[[], Sequence[PartitionView]]) -> None:
         """`known` returns the partitions and their leaders, which saves a Metadata request."""
         self._target = target
-        self._board = board
+        self._live_state = live_state
         self._known = known
         self._history: deque[tuple[float, float]] = deque(maxlen=HISTORY)
         self._rates: dict[str, float] = {}
@@ -108,10 +108,10 @@ class Volumes:
                 await trio.sleep(_RETRY_S)
 
     async def _measure(self, cluster: ClusterClient, partitions: Sequence[PartitionView], *, with_all: bool) -> None:
-        ends = await _of_leaders(cluster, partitions, LATEST)
+        ends = await _offsets_from_leaders(cluster, partitions, LATEST)
         now = time.time()
         if with_all or not ends.keys() <= self._starts.keys():
-            self._starts = await _of_leaders(cluster, partitions, EARLIEST)
+            self._starts = await _offsets_from_leaders(cluster, partitions, EARLIEST)
             self._sizes = await disk_sizes(cluster, sorted({node_id for each in partitions for node_id in each.replicas}))
         self._note_rates(now, ends)
         topics: dict[str, dict[str, float]] = {
@@ -122,8 +122,8 @@ class Volumes:
         for (partition, _), size_bytes in self._sizes.items():
             if partition.topic in topics:
                 topics[partition.topic]["bytes"] += size_bytes
-        self._board.put("volumes", topics)
-        self._board.put("rates", list(self._history))
+        self._live_state.put("volumes", topics)
+        self._live_state.put("rates", list(self._history))
 
     def _note_rates(self, now: float, ends: Offsets) -> None:
         at, before = self._before
@@ -137,7 +137,7 @@ class Volumes:
         self._history.append((round(now, 1), round(sum(self._rates.values()), 1)))
 
 
-async def _of_leaders(cluster: ClusterClient, partitions: Sequence[PartitionView], timestamp: int) -> Offsets:
+async def _offsets_from_leaders(cluster: ClusterClient, partitions: Sequence[PartitionView], timestamp: int) -> Offsets:
     """Requests offsets from the last known leaders, without retries. Omits partitions whose leader has changed or does not respond."""
     by_leader: dict[int, list[TopicPartition]] = {}
     for each in partitions:

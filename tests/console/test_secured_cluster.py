@@ -79,7 +79,7 @@ def test_administrator_changes_topics_messages_and_configs(page: Page) -> None:
 
 
 def test_demo_clients_authenticate_and_their_offsets_can_be_reset(page: Page) -> None:
-    def told(enough: Any) -> None:
+    def wait_for(enough: Any) -> None:
         """Waits until the live state satisfies the predicate."""
         deadline = time.monotonic() + 30
         with page.open("/api/live") as live:
@@ -89,10 +89,10 @@ def test_demo_clients_authenticate_and_their_offsets_can_be_reset(page: Page) ->
                 assert time.monotonic() < deadline, line
 
     page.post("/api/load", rate=100)
-    told(lambda board: (board.get("load") or {}).get("read", 0) > 0)
-    told(lambda board: "console-demo" in (board.get("groups") or {}))
+    wait_for(lambda live_state: (live_state.get("load") or {}).get("read", 0) > 0)
+    wait_for(lambda live_state: "console-demo" in (live_state.get("groups") or {}))
     page.post("/api/load", rate=None)
-    told(lambda board: (board.get("groups") or {}).get("console-demo", {}).get("state") == "Empty")
+    wait_for(lambda live_state: (live_state.get("groups") or {}).get("console-demo", {}).get("state") == "Empty")
     plan = page.post("/api/groups/reset", group="console-demo", to="to-earliest", execute=True)["plan"]
     assert {each["to"] for each in plan} == {0}
     page.post("/api/groups/delete", group="console-demo")

@@ -7,43 +7,43 @@ from contextlib import asynccontextmanager
 
 import trio
 
-_LEAVING_S = 3.0
+_GRACE_PERIOD_S = 3.0
 """Background tasks keep running this long after the last page closes, so that a page reload does not restart them."""
-_LOOK_ROUND_S = 0.5
+_CHECK_INTERVAL_S = 0.5
 
 
-class Audience:
+class OpenPages:
     """Counts the open pages and runs the background tasks while there are any."""
 
     def __init__(self) -> None:
         self._count = 0
-        self._somebody = trio.Event()
+        self._any_open = trio.Event()
 
     @asynccontextmanager
-    async def member(self) -> AsyncIterator[None]:
+    async def track(self) -> AsyncIterator[None]:
         """Counts one page as open until the block exits."""
         self._count += 1
-        self._somebody.set()
+        self._any_open.set()
         try:
             yield
         finally:
             self._count -= 1
             if not self._count:
-                self._somebody = trio.Event()
+                self._any_open = trio.Event()
 
-    async def entertain(self, *works: Callable[[], Awaitable[None]]) -> None:
+    async def run_while_open(self, *background_tasks: Callable[[], Awaitable[None]]) -> None:
         """Starts the given endless tasks when a page opens, cancels them after the last page closes, and repeats."""
         while True:
-            await self._somebody.wait()
+            await self._any_open.wait()
             async with trio.open_nursery() as nursery:
-                for work in works:
+                for work in background_tasks:
                     nursery.start_soon(work)
-                await self._until_all_have_left()
+                await self._wait_until_all_closed()
                 nursery.cancel_scope.cancel()
 
-    async def _until_all_have_left(self) -> None:
+    async def _wait_until_all_closed(self) -> None:
         left_at = trio.current_time()
-        while trio.current_time() - left_at < _LEAVING_S:
-            await trio.sleep(_LOOK_ROUND_S)
+        while trio.current_time() - left_at < _GRACE_PERIOD_S:
+            await trio.sleep(_CHECK_INTERVAL_S)
             if self._count:
                 left_at = trio.current_time()

@@ -1,0 +1,144 @@
+"""Tests the event log entries that are derived from consecutive cluster snapshots."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import attrs
+import pytest
+
+from raftkafka.cluster.processes import ProcessState
+from raftkafka.cluster.snapshot import PartitionView, QuorumView
+from raftkafka.console.event_log import MERGE_WINDOW_MS, EventLog
+from raftkafka.console.handlers import BadRequest
+from raftkafka.console.watcher import NodeSnapshot, Snapshot
+
+NODES = tuple(
+    NodeSnapshot(node_id=node_id, host="127.0.0.1", port=9091 + node_id, process=ProcessState.RUNNING, is_responsive=True, fenced=False)
+    for node_id in (1, 2, 3)
+)
+
+
+def partition(number: int, leader_id: int, isr: Sequence[int] = (1, 2, 3)) -> PartitionView:
+    return PartitionView(topic="orders", partition=number, leader_id=leader_id, replicas=(1, 2, 3), isr=tuple(isr))
+
+
+HEALTHY = Snapshot(
+    at_ms=1_000,
+    nodes=NODES,
+    quorum=QuorumView(leader_id=1, leader_epoch=1, high_watermark=10, end_offsets={}),
+    partitions=(partition(0, 2), partition(1, 2), partition(2, 3)),
+)
+
+
+def node(snapshot: Snapshot, node_id: int, **changes: Any) -> Snapshot:
+    return attrs.evolve(
+        snapshot, nodes=tuple(attrs.evolve(each, **changes) if each.node_id == node_id else each for each in snapshot.nodes)
+    )
+
+
+def logged(*snapshots: Snapshot) -> list[dict[str, Any]]:
+    entries: list[dict[str, Any]] = []
+
+    def on_change(event_log: Sequence[Any]) -> None:
+        entries[:] = event_log
+
+    event_log = EventLog(on_change)
+    for snapshot in snapshots:
+        event_log.observe(snapshot)
+    return [{key: value for key, value in entry.items() if key not in ("id", "since")} for entry in entries]
+
+
+def test_unchanged_cluster_logs_nothing() -> None:
+    assert logged(HEALTHY, attrs.evolve(HEALTHY, at_ms=2_000)) == []
+
+
+def test_leader_failure_and_recovery_are_logged() -> None:
+    gone = attrs.evolve(node(HEALTHY, 2, process=ProcessState.STOPPED, is_responsive=False), at_ms=2_000)
+    moved = attrs.evolve(gone, at_ms=2_100, partitions=(partition(0, 3, [1, 3]), partition(1, 2), partition(2, 3, [1, 3])))
+    moved_too = attrs.evolve(moved, at_ms=2_200, partitions=(partition(0, 3, [1, 3]), partition(1, 1, [1, 3]), partition(2, 3, [1, 3])))
+    back = attrs.evolve(HEALTHY, at_ms=9_000, partitions=moved_too.partitions)
+    whole = attrs.evolve(HEALTHY, at_ms=9_500)
+    well_still, still_away = attrs.evolve(HEALTHY, at_ms=1_900), attrs.evolve(moved_too, at_ms=8_900)
+    assert logged(HEALTHY, well_still, gone, moved, moved_too, still_away, back, whole) == [
+        {"at": 2_000, "key": "node.down", "node": 2},
+        {"at": 2_100, "key": "leaders.moved", "count": 2, "seconds": 0.3},
+        {"at": 2_100, "key": "isr.left", "nodes": [2]},
+        {"at": 9_000, "key": "node.up", "node": 2},
+        {"at": 9_500, "key": "leaders.moved", "count": 2, "seconds": 0.6},
+        {"at": 9_500, "key": "isr.joined", "nodes": [2]},
+        {"at": 9_500, "key": "whole", "seconds": 7.4},
+    ]
+
+
+def test_change_after_the_merge_window_gets_a_new_entry() -> None:
+    first = attrs.evolve(HEALTHY, at_ms=2_000, partitions=(partition(0, 1), partition(1, 2), partition(2, 3)))
+    second = attrs.evolve(HEALTHY, at_ms=2_001 + MERGE_WINDOW_MS, partitions=(partition(0, 1), partition(1, 1), partition(2, 3)))
+    assert [entry["count"] for entry in logged(HEALTHY, first, second)] == [1, 1]
+
+
+def test_leader_move_time_is_measured_from_the_previous_snapshot() -> None:
+    gone = node(HEALTHY, 2, process=ProcessState.STOPPED, is_responsive=False)
+    both = attrs.evolve(gone, at_ms=1_200, partitions=(partition(0, 3, [1, 3]), partition(1, 1, [1, 3]), partition(2, 3, [1, 3])))
+    assert logged(HEALTHY, both)[1] == {"at": 1_200, "key": "leaders.moved", "count": 2, "seconds": 0.2}
+
+
+def test_short_acknowledgement_gap_is_logged_only_after_a_fault() -> None:
+    entries: list[Any] = []
+
+    def on_change(event_log: Sequence[Any]) -> None:
+        entries[:] = event_log
+
+    event_log = EventLog(on_change)
+    event_log.load("console-demo", [0.0, 0.15])
+    assert entries == []
+    with event_log.user_action("kill", node=2):
+        pass
+    event_log.load("console-demo", [0.0, 0.15])
+    assert (entries[1]["partition"], entries[1]["seconds"]) == ("console-demo-1", 0.15)
+
+
+def test_loss_and_election_of_the_controller_are_logged() -> None:
+    nobody = attrs.evolve(HEALTHY, at_ms=2_000, quorum=attrs.evolve(HEALTHY.quorum, leader_id=-1))
+    elected = attrs.evolve(HEALTHY, at_ms=3_000, quorum=attrs.evolve(HEALTHY.quorum, leader_id=3, leader_epoch=2))
+    assert logged(HEALTHY, nobody, elected) == [
+        {"at": 2_000, "key": "quorum.none"},
+        {"at": 3_000, "key": "quorum.leader", "node": 3, "epoch": 2},
+    ]
+
+
+def test_log_does_not_start_before_a_quorum_leader_is_known() -> None:
+    silent = attrs.evolve(HEALTHY, quorum=attrs.evolve(HEALTHY.quorum, leader_id=-1), partitions=())
+    assert logged(silent, HEALTHY) == []
+
+
+def test_user_action_is_logged_on_completion_with_its_start_time() -> None:
+    entries: list[Any] = []
+
+    def on_change(event_log: Sequence[Any]) -> None:
+        entries[:] = event_log
+
+    event_log = EventLog(on_change)
+    event_log.observe(HEALTHY)
+    with event_log.user_action("kill", node=2, delay=None):
+        assert entries == []
+        event_log.observe(attrs.evolve(node(HEALTHY, 2, process=ProcessState.STOPPED, is_responsive=False), at_ms=2**62))
+    assert [(each["key"], each["node"]) for each in entries] == [("did.kill", 2), ("node.down", 2)]
+    assert "delay" not in entries[0]
+
+
+def test_failed_action_is_neither_logged_nor_treated_as_a_cause() -> None:
+    entries: list[Any] = []
+
+    def on_change(event_log: Sequence[Any]) -> None:
+        entries[:] = event_log
+
+    event_log = EventLog(on_change)
+    event_log.observe(HEALTHY)
+    with pytest.raises(BadRequest), event_log.user_action("kill", node=2):
+        raise BadRequest("Node 2 does not run.")
+    assert entries == []
+    event_log.observe(attrs.evolve(HEALTHY, at_ms=100_000))
+    event_log.observe(attrs.evolve(HEALTHY, at_ms=100_100, partitions=(partition(0, 1), *HEALTHY.partitions[1:])))
+    assert entries[0]["seconds"] == 0.1, "since the picture before, not since what was refused"

@@ -256,10 +256,10 @@ def relevant_trace_lines(rule: Rule, case: Case, seed: int) -> list[str]:
 
 def main(arguments: Sequence[str]) -> int:
     """Runs the command that the module docstring describes."""
-    parser = argparse.ArgumentParser(description="Find what breaks without a rule.")
+    parser = argparse.ArgumentParser(description="Find a run that violates an invariant when a safety rule is disabled.")
     parser.add_argument("rules", nargs="*", type=rule_named, metavar="RULE", default=None)
     parser.add_argument("--seeds", type=int, default=SEEDS)
-    parser.add_argument("--rewrite", action="store_true", help="make the counter-examples small and store them")
+    parser.add_argument("--rewrite", action="store_true", help="shrink the counter-examples and store them")
     options = parser.parse_args(arguments)
     missing = 0
     for rule in options.rules or list(Rule):

@@ -72,14 +72,14 @@ class Damage(enum.Enum):
     NOTHING = "nothing"
     LOSE = "a batch is acknowledged and not appended"
     DUPLICATE = "a batch is appended twice"
-    REORDER = "two batches are appended the other way round"
+    REORDER = "two batches are appended in reverse order"
     ROLL_BACK = "the log loses its last batches"
-    WRONG_OFFSET = "a batch is acknowledged at another offset than it has"
+    WRONG_OFFSET = "a batch is acknowledged with the wrong offset"
     FLIP_A_BIT = "a record is changed"
-    REJECT_APPENDED = "a batch is appended, and its producer is told that another leads"
-    TIME_OUT = "a batch is appended, and its producer is told that it took too long, which is no wrong"
+    REJECT_APPENDED = "a batch is appended, but rejected with NOT_LEADER_OR_FOLLOWER"
+    TIME_OUT = "a batch is appended, but the request times out, which is allowed"
     REPORT_GAP = "a batch is appended and rejected, and the next one is rejected as out of order"
-    FORGET_COMMITS = "the group's commits are answered and forgotten"
+    FORGET_COMMITS = "the group's commits are acknowledged but not stored"
 
 
 ERRORS_AFTER_APPEND = {
@@ -180,7 +180,7 @@ class FakeBroker:
             case OffsetFetchRequest():
                 return self.fetch_offsets(request)
             case _:
-                raise AssertionError(f"nobody serves {request}")
+                raise AssertionError(f"unsupported request: {request}")
 
     def metadata(self, request: MetadataRequest) -> MetadataResponse:
         topics = []

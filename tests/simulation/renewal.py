@@ -52,10 +52,10 @@ def _reproduce(example: Counterexample, seed: int) -> Failure | None:
 
 def main(arguments: Sequence[str]) -> int:
     """Runs the command that the module docstring describes."""
-    parser = argparse.ArgumentParser(description="Find the counter-examples again that no longer hold.")
+    parser = argparse.ArgumentParser(description="Find new seeds for the counter-examples that no longer reproduce.")
     parser.add_argument("rules", nargs="*", type=rule_named, metavar="RULE")
     parser.add_argument("--seeds", type=int, default=200)
-    parser.add_argument("--seconds", type=float, default=60, help="of processor time, for each")
+    parser.add_argument("--seconds", type=float, default=60, help="the CPU time limit for each rule")
     options = parser.parse_args(arguments)
     missing = 0
     for rule in options.rules or list(Rule):
@@ -66,7 +66,7 @@ def main(arguments: Sequence[str]) -> int:
         missing += found is None
         if found is not None:
             path_of(rule).write_text(str(found), encoding="utf-8")
-        print(f"{rule.value:<40} {f'seed {found.seed}: {found.invariant}: {found.text}' if found else 'not found again'}", flush=True)
+        print(f"{rule.value:<40} {f'seed {found.seed}: {found.invariant}: {found.text}' if found else 'no seed found'}", flush=True)
     return 1 if missing else 0
 
 

@@ -44,7 +44,7 @@ def test_counterexample_has_its_own_explanation(example: Counterexample) -> None
     assert len(example.explanation.split()) > 30
 
 
-@pytest.mark.skipif("SOAK" not in os.environ, reason="`make soak` looks for each anew")
+@pytest.mark.skipif("SOAK" not in os.environ, reason="only `make soak` runs this search")
 @pytest.mark.parametrize("rule", list(Rule), ids=lambda rule: rule.value)
 def test_disabled_rule_is_detected_within_two_hundred_seeds(rule: Rule) -> None:
     assert find(rule, SEEDS) is not None

@@ -37,7 +37,7 @@ def test_scheduler_tasks_take_time() -> None:
     assert work.take(1) == MIN_BUSY_US
     scheduler.add(long(1))
     scheduler.run(0)
-    assert work.take(1) == 2 * MIN_BUSY_US, "the work before is not over"
+    assert work.take(1) == 2 * MIN_BUSY_US, "the previous work has not finished"
 
 
 def test_disk_io_takes_time() -> None:

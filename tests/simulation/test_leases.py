@@ -46,7 +46,7 @@ def test_responses_buffered_during_a_pause_do_not_renew_the_session(seed):
     machine.resume()
     world.run_for(1_000)
     assert believed and not any(believed)
-    assert has_session(world, name), "once it knows what has happened"
+    assert has_session(world, name), "the session returns after the broker has caught up"
 
 
 @pytest.mark.parametrize("node_count", [3, 5])

@@ -51,4 +51,4 @@ def test_quota_that_cannot_be_removed_is_detected(monkeypatch: pytest.MonkeyPatc
 
     monkeypatch.setattr(controller, "decide_alter_client_quotas", removes_nothing)
     result = run_seed(1, profile=fault_free_profile())
-    assert any("quotas that were taken away are still there" in str(violation) for violation in result.violations)
+    assert any("quotas remain after they were removed" in str(violation) for violation in result.violations)

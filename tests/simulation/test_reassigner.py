@@ -38,7 +38,7 @@ def test_accepted_but_unapplied_reassignment_is_detected(monkeypatch: pytest.Mon
 
     monkeypatch.setattr(controller, "decide_alter_reassignments", accepts_without_applying)
     result = run_seed(2, profile=fault_free_profile())
-    assert any("and was reassigned to" in str(violation) for violation in result.violations)
+    assert any("but was reassigned to" in str(violation) for violation in result.violations)
 
 
 @pytest.mark.slow

@@ -447,47 +447,47 @@ LEADER_WITH_ANOTHER_MAJORITY = """
 """
 
 RUNS = {
-    "a killed voter keeps what was stable below a cut": (load_profile("metadata"), 436763712, VOTER_TRUNCATED_AFTER_A_KILL),
+    "a killed voter keeps its durable entries below a truncation": (load_profile("metadata"), 436763712, VOTER_TRUNCATED_AFTER_A_KILL),
     "retention of recovered segments, and of topics whose configuration is not known yet": (
         load_profile("restarts"),
         148,
         KILLED_TWICE,
     ),
-    "a core that is whole until its nodes have registered after an unclean end": (
+    "a core that appears healthy until its nodes register after an unclean shutdown": (
         CORE,
         22,
         "900 ms +60000 disk-full n2 900000 bytes\n900 ms +60000 disk-full n3 900000 bytes",
     ),
-    "a damaged log whose node is stopped when the operator comes": (
+    "a corrupt log whose node is stopped when the repair is due": (
         load_profile("power"),
         733,
         "6530 ms +300 isolate-leader all 698\n7552 ms +1500 flip-bit n1 250\n7870 ms +300 isolate-leader all 538\n9504 ms +1500 stop n1",
     ),
-    "a producer whose first batch is with a deposed leader while its successor takes the next one": (
+    "a first batch that goes to a deposed leader while its successor appends the second": (
         load_profile("groups"),
         968,
         FIRST_TO_A_DEPOSED_LEADER,
     ),
-    "a killed replica of an empty partition, which has all of it and never shows more": (
+    "a killed replica of an empty partition, which is complete although its log never grows": (
         load_profile("deposed"),
         104,
         EMPTY_PARTITION,
     ),
-    "an epoch of a batch that is damaged, with others behind it": (load_profile("swarm"), 73, "15024 ms +1500 flip-bit n2 775"),
-    "the epoch of the last batch that is damaged": (
+    "a corrupt leader epoch in the middle of a log": (load_profile("swarm"), 73, "15024 ms +1500 flip-bit n2 775"),
+    "a corrupt leader epoch in the last batch": (
         load_profile("disks"),
         20,
         "1373 ms +300 flip-bit n3 718\n9702 ms +300 flip-bit n3 78\n18391 ms +10 flip-bit n1 380",
     ),
-    "a damaged node that had asked to be registered as whole": (load_profile("power"), 671849246, LOSS_FOUND_BEFORE_A_CONTROLLER),
-    "a snapshot that takes the place of a log and is not stable yet": (load_profile("power"), 1316, SNAPSHOT_NOT_YET_DURABLE),
-    "entries that become stable under a snapshot": (load_profile("power"), 31657, ENTRIES_UNDER_A_SNAPSHOT),
-    "entries that become stable under the first snapshot of a new voter": (
+    "a node with a corrupt log that had requested a clean registration": (load_profile("power"), 671849246, LOSS_FOUND_BEFORE_A_CONTROLLER),
+    "a snapshot that replaces the log before it is durable": (load_profile("power"), 1316, SNAPSHOT_NOT_YET_DURABLE),
+    "entries that become durable after a snapshot has replaced them": (load_profile("power"), 31657, ENTRIES_UNDER_A_SNAPSHOT),
+    "entries that become durable after the first snapshot of a new voter has replaced them": (
         load_profile("wipes"),
         31961,
         "3429 ms +300 lose-disk n4\n11147 ms +1500 lose-disk n2",
     ),
-    "replicas that begin anew where the leader's log begins within a batch": (
+    "followers that restart their logs at a log start offset inside a batch": (
         attrs.evolve(load_profile("retention"), duration_ms=2_375),
         31493,
         "119 ms +780 stop n3\n1748 ms +246 wipe n2",
@@ -497,49 +497,49 @@ RUNS = {
         72010,
         LAST_LEADER_EMPTIED,
     ),
-    "a plain producer that waits for a leader that stops": (
+    "a non-idempotent producer that waits for a leader during its shutdown": (
         FSYNC_EVERY_BATCH,
         4,
         STOPPED_WHILE_A_PRODUCER_WAITS,
     ),
-    "the last broker with its records, which hears no controller while two empty ones return": (
+    "the last broker with data is isolated from the controller while two wiped brokers return": (
         load_profile("emptied"),
         793,
         TWO_WIPED_WHILE_THIRD_IS_ISOLATED,
     ),
-    "two brokers that stay hot whatever moves, for no other has replicas": (
+    "two brokers that stay overloaded because no other broker has replicas": (
         load_profile("balance-reassignment"),
         3106,
         ALL_REPLICAS_ON_TWO_BROKERS,
     ),
-    "offsets of a group whose coordinator loses power, and then has the last replica in sync": (
+    "a group coordinator that loses power and then has the last in-sync replica": (
         load_profile("default"),
         30618,
         POWER_LOST_BEFORE_THE_OTHERS_STOP,
     ),
-    "a transaction whose markers are in before its coordinator answers again": (
+    "a transaction whose markers are written before its coordinator responds again": (
         load_profile("late-batches"),
         1072,
         "25 ms +373 pause n2\n1040 ms +300 power-off n3\n1491 ms +300 pause n2",
     ),
-    "a broker that is asked before it has learned what was done last": (load_profile("wide"), 31036, STALE_METADATA_ON_SLOW_DISK),
-    "a reader whose right was taken away, at a broker that hears no controller": (
+    "a request to a broker whose metadata is stale": (load_profile("wide"), 31036, STALE_METADATA_ON_SLOW_DISK),
+    "a fetch after ACL deletion from a broker that is isolated from the controller": (
         load_profile("rights"),
         996202823,
         READ_FROM_ISOLATED_BROKER,
     ),
-    "a reader whose right was taken away, at a broker that has left and still runs": (
+    "a fetch after ACL deletion from a broker that is shutting down": (
         load_profile("rights"),
         996202902,
         READ_FROM_STOPPING_BROKER,
     ),
-    "a right that is taken away twice, since the first answer was lost": (load_profile("rights"), 466084504, ACL_DELETED_TWICE),
-    "a reader whose right was taken away, at a broker that was fenced and does not know it yet": (
+    "an ACL that is deleted twice because the first response was lost": (load_profile("rights"), 466084504, ACL_DELETED_TWICE),
+    "a fetch after ACL deletion from a broker that does not know yet that it is fenced": (
         load_profile("rights"),
         369185602,
         READ_FROM_FENCED_BROKER,
     ),
-    "a controller that goes on with another majority than that of the broker it fences": (
+    "a controller whose majority differs from that of the broker it fences": (
         load_profile("rights"),
         20342123,
         LEADER_WITH_ANOTHER_MAJORITY,
@@ -559,17 +559,17 @@ def test_regression_with_fixed_plan(name: str) -> None:
 @pytest.mark.parametrize(
     ("profile", "seed"),
     [
-        pytest.param("large+mixed", 480962958, id="busy brokers that ask to be fenced, which keeps them busy"),
-        pytest.param("limits+mixed", 480962962, id="a member whose group has become a classic one while it was away"),
-        pytest.param("elastic+mixed", 571356828, id="a share member whose first fetch goes to a broker that has left for good"),
+        pytest.param("large+mixed", 480962958, id="overloaded brokers that request fencing, which adds to their load"),
+        pytest.param("limits+mixed", 480962962, id="a member whose group was converted to the classic protocol in its absence"),
+        pytest.param("elastic+mixed", 571356828, id="a share member whose first fetch goes to a decommissioned broker"),
         pytest.param("retention+mixed", 849648163, id="a retry of a batch that retention deleted before the next leader fetched it"),
         pytest.param("moves+mixed", 784874732, id="a removed replica whose last fetch arrives after it was added again"),
         pytest.param("rights+mixed", 103751744, id="an ACL that is deleted just as the leader begins its graceful shutdown"),
         pytest.param("failing-disks+mixed", 103753096, id="a restart that cannot resume a log move because the disk is full"),
         pytest.param("failing-disks+mixed", 908092216, id="a log directory that fails during startup, after the broker has registered"),
-        pytest.param("disks", 748131158, id="a damaged epoch in the first batch behind a landmark"),
-        pytest.param("consumer-groups", 454429000, id="an offset of the next leader, asked of one that is cut off"),
-        pytest.param("restarts", 748130902, id="a change of the ISR that is committed with the deletion of its topic"),
+        pytest.param("disks", 748131158, id="a corrupt leader epoch in the first batch after a recovery checkpoint"),
+        pytest.param("consumer-groups", 454429000, id="an offset from the new leader that is requested from the isolated old leader"),
+        pytest.param("restarts", 748130902, id="an ISR change that is committed together with the deletion of its topic"),
     ],
 )
 def test_regression_with_generated_plan(profile: str, seed: int) -> None:

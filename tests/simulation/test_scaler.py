@@ -27,11 +27,11 @@ def test_hosts_are_added_and_removed_under_load() -> None:
     text = "\n".join(lines)
     for expected in (
         "scale out: n4 starts",
-        "gets a vote",
-        "gets its share",
+        "becomes a voter",
+        "receives replicas",
         "is drained",
-        "loses its vote",
-        "is gone",
+        "is removed from the voters",
+        "is decommissioned",
         "has an empty disk",
     ):
         assert expected in text

@@ -48,4 +48,4 @@ def test_late_group_must_consume_from_the_lowest_acquired_offset() -> None:
     assert not deliveries.unread(log, {})
     deliveries.given(given(records=[(5, 8)]), 0)
     assert deliveries.unread(log, {}) == ["jobs-0 from offset 5"]
-    assert not deliveries.unread(log, {"jobs-0": 6}), "retention has taken it"
+    assert not deliveries.unread(log, {"jobs-0": 6}), "retention has deleted the record"

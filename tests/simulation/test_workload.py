@@ -66,8 +66,8 @@ def test_wrong_timestamp_lookups_are_detected() -> None:
         3, profile=profile, plan=FaultPlan(), broken_rules=(), sink=None, detailed=False, make_node=partial(FakeBroker, Damage.NOTHING)
     )
     messages = [violation.text for violation in run.run().violations]
-    assert any("the greatest time is" in text for text in messages)
-    assert any("the first record of" in text for text in messages)
+    assert any("the max timestamp is" in text for text in messages)
+    assert any("the first record at or after" in text for text in messages)
 
 
 @pytest.mark.slow

@@ -2,7 +2,7 @@
 
 Read the modules in this order:
 1. `settings` says which clients a run has, and `clients` starts and stops them.
-2. `recording` collects the history that the consistency checker reads, and `known_cluster` is a client's metadata cache.
+2. `recording` collects the history that the consistency checker reads, and `metadata_cache` is a client's metadata cache.
 3. `producer`, `partition_queue` and `batch` produce records; `consumer` and `fetcher` consume them.
 4. `group_member` (classic protocol), `consumer_member` (KIP-848) and `share_member` (KIP-932) are group members.
 5. `transactional_client` and `ledger` cover transactions; `table` and `changelog` cover compacted topics.

@@ -23,23 +23,23 @@ MAX_WAIT_MS = 200
 
 
 class AclClient:
-    """Creates the ACL, fetches, deletes the ACL and fetches again, until `running` is false. `host` is the admin client, which also fetches
+    """Creates the ACL, fetches, deletes the ACL and fetches again, until `running` is false. `admin` changes the ACL, and also fetches
     the metadata.
     """
 
     def __init__(
-        self, *, client: SimClient, host: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int
+        self, *, client: SimClient, admin: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int
     ) -> None:
         self.running = True
         self.finished = False
         self._client = client
-        self._admin = host
+        self._admin = admin
         self._recording = recording
         self._topic_partitions = topic_partitions
         self._interval_ms = interval_ms
         self._possibly_allowed: set[str] = set()
         """Topics for which a CreateAcls request got no response. Such a request may take effect at any later time."""
-        self._metadata = MetadataCache(host, dict.fromkeys(topic for topic, _ in topic_partitions))
+        self._metadata = MetadataCache(admin, dict.fromkeys(topic for topic, _ in topic_partitions))
 
     async def run(self) -> None:
         rng = self._admin.rng
@@ -62,7 +62,7 @@ class AclClient:
             and later is not None
             and any(result.records_size for result in later.partitions)
         ):
-            self._recording.problem(f"{GUEST} has read {partition_name(topic_partition)} after the right to it was taken away")
+            self._recording.problem(f"{GUEST} has read {partition_name(topic_partition)} after its READ ACL was deleted")
 
     async def _fetch(
         self, topic_partition: TopicAndPartition, leader: Leader, *, session_id: int, session_epoch: int
@@ -94,7 +94,7 @@ class AclClient:
             operation=Operation.READ,
             permission_type=Permission.ALLOW,
         )
-        return await self._request(f"{GUEST} may read {topic}", ApiKey.CREATE_ACLS, CreateAclsRequest(creations=[acl]))
+        return await self._request(f"create READ ACL for {GUEST} on {topic}", ApiKey.CREATE_ACLS, CreateAclsRequest(creations=[acl]))
 
     async def _forbid(self, topic: str) -> bool:
         wanted = DeleteAclsFilter(
@@ -105,7 +105,7 @@ class AclClient:
             operation=Operation.ANY,
             permission_type=Permission.ANY,
         )
-        return await self._request(f"{GUEST} may read {topic} no more", ApiKey.DELETE_ACLS, DeleteAclsRequest(filters=[wanted]))
+        return await self._request(f"delete READ ACL of {GUEST} on {topic}", ApiKey.DELETE_ACLS, DeleteAclsRequest(filters=[wanted]))
 
     async def _request(self, text: str, api_key: int, request: object) -> bool:
         """Sends an ACL change, and returns whether it definitely succeeded."""

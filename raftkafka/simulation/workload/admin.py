@@ -201,7 +201,9 @@ class Admin:
         )
         if outcome is OpType.OK:
             if not after:
-                self._recording.problem(f"{self._client.name}: {f} {value} succeeded, and {topic} could only be one of {before}")
+                self._recording.problem(
+                    f"{self._client.name}: {f} {value} succeeded, which is impossible in every expected state of {topic}: {before}"
+                )
             self.possible[topic] = after or before
         elif outcome is OpType.INFO:
             self._late[topic].append(change)
@@ -236,7 +238,7 @@ class Admin:
         try:
             code = code_of(await self._client.call_any_broker(api_key, request))
         except RequestLost as lost:
-            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no answer"
+            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no response"
         else:
             outcome = OpType.OK if code == ErrorCode.NONE else OpType.INFO if code in unsure else OpType.FAIL
             error = error_name(code) if code else None
@@ -253,7 +255,7 @@ class Admin:
         for topic in SCRATCH_TOPICS:
             state = await self._state_of(topic)
             if state not in self.possible[topic]:
-                self._recording.problem(f"{topic} is {state}, and could only be one of {self.possible[topic]}")
+                self._recording.problem(f"{topic} is {state}, but should be one of {self.possible[topic]}")
 
     async def _state_of(self, topic: str) -> TopicState:
         request = MetadataRequest(topics=[MetadataRequestTopic(name=topic)], allow_auto_topic_creation=False)

@@ -209,10 +209,10 @@ class Clients:
             self.upgrader = Upgrader(client=client, recording=self.recording, interval_ms=self.settings.upgrade_interval_ms)
             heap.spawn(self.upgrader.run())
         if self.settings.guest_interval_ms:
-            client, host = self._world.add_client(GUEST), self._world.add_client()
+            client, admin = self._world.add_client(GUEST), self._world.add_client()
             interval_ms = self.settings.guest_interval_ms
             self.acl_client = AclClient(
-                client=client, host=host, recording=self.recording, topic_partitions=self.topic_partitions, interval_ms=interval_ms
+                client=client, admin=admin, recording=self.recording, topic_partitions=self.topic_partitions, interval_ms=interval_ms
             )
             heap.spawn(self.acl_client.run())
         if self.settings.scale_interval_ms:
@@ -346,9 +346,9 @@ class Clients:
         ]
         if not self.group_is_stable():
             held = [sorted(map(partition_name, member.assigned)) for member in self.members]
-            found.append(f"the group's partitions are not each with one member: {held}")
+            found.append(f"the group's partitions do not each have exactly one owner: {held}")
         if self.scaler is not None and not self.scaler.finished:
-            found.append(f"the operator is not done: {self.scaler.current_step}")
+            found.append(f"a scaling step has not finished: {self.scaler.current_step}")
         return found
 
     def writing_finished(self) -> bool:

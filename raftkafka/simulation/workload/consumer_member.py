@@ -141,9 +141,8 @@ class ConsumerMember:
         self._sends_all_fields = True
 
     async def _apply_assignment(self, topic_partitions: Sequence[TopicAndPartition]) -> bool:
-        """Revokes the partitions that are not in `topic_partitions`, and starts the new ones at their committed offsets. Returns whether that
-        succeeded.
-        """
+        """Revokes the partitions that are not in `topic_partitions`, and starts the new ones at their committed offsets. Returns whether
+        that succeeded."""
         if self._reader.has_partitions_to_revoke(topic_partitions):
             await self._commit()
             self._reader.keep_only(topic_partitions)

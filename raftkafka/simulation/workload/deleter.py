@@ -88,7 +88,7 @@ class Deleter:
             )
         except RequestLost as lost:
             self._metadata.invalidate(topic_partition)
-            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no answer"
+            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no response"
         else:
             code = response.topics[0].partitions[0].error_code
             outcome = OpType.OK if code == ErrorCode.NONE else OpType.INFO if code in UNKNOWN_OUTCOME_ERRORS else OpType.FAIL
@@ -96,7 +96,7 @@ class Deleter:
             if code != ErrorCode.NONE:
                 self._metadata.invalidate(topic_partition)
             if outcome is OpType.FAIL and code not in EXPECTED_ERRORS:
-                recording.problem(f"{self._client.name}: deleting {partition_name(topic_partition)} before {offset} ended in {error}")
+                recording.problem(f"{self._client.name}: deleting {partition_name(topic_partition)} before {offset} failed with {error}")
         recording.complete(
             index, outcome, value, who=self._client.name, text=f"{partition_name(topic_partition)} before {offset}", error=error
         )

@@ -34,7 +34,7 @@ class DirectoryMover:
                 try:
                     await self._move_one()
                 except RequestLost as error:
-                    self._recording.note(self._client.name, f"a move: {error}")
+                    self._recording.note(self._client.name, f"log directory move failed: {error}")
         self.finished = True
 
     async def _move_one(self) -> None:
@@ -58,4 +58,4 @@ class DirectoryMover:
         code = ErrorCode(response.results[0].partitions[0].error_code)
         self._recording.note(self._client.name, f"moves {name}-{index} on {address.host} from {source} to {target}: {code.name}")
         if code not in (ErrorCode.NONE, *EXPECTED_ERRORS):
-            self._recording.problems.append(f"a move of {name}-{index} to {target} was answered with {code.name}")
+            self._recording.problems.append(f"a move of {name}-{index} to {target} failed with {code.name}")

@@ -251,10 +251,12 @@ class Fetcher:
     def _error(self, position: Position, code: int) -> None:
         if code == ErrorCode.OFFSET_OUT_OF_RANGE:
             if position.offset >= self._recording.deleted.get(position.topic_partition, 0):
-                self._problem(f"{partition_name(position.topic_partition)} no longer has offset {position.offset}, up to which it was read")
+                self._problem(
+                    f"{partition_name(position.topic_partition)} no longer has offset {position.offset}, although it was read up to there"
+                )
             position.offset, position.epoch = EARLIEST, NO_EPOCH
         elif code not in RETRIABLE:
-            self._problem(f"a fetch of {partition_name(position.topic_partition)} ended in {error_name(code)}")
+            self._problem(f"a fetch of {partition_name(position.topic_partition)} failed with {error_name(code)}")
         self._back_off(position)
 
     def _buffer_records(self, position: Position, result: FetchPartitionResult) -> None:
@@ -266,12 +268,14 @@ class Fetcher:
             if sent is not None:
                 values, max_timestamp = sent
                 if header.max_timestamp != max_timestamp:
-                    what = f"says {header.max_timestamp} where the greatest time of its records is {max_timestamp}"
+                    what = f"has max timestamp {header.max_timestamp}, but its records have {max_timestamp}"
                     self._problem(f"{partition_name(position.topic_partition)}: the batch at offset {header.base_offset} {what}")
             else:
                 values = values_in(data, at)
                 if values is None:
-                    self._problem(f"{partition_name(position.topic_partition)} has a batch at offset {header.base_offset} that nobody sent")
+                    self._problem(
+                        f"{partition_name(position.topic_partition)} has a batch at offset {header.base_offset} that no producer sent"
+                    )
                     values = ()  # a real consumer would stop here; this one continues in order to find more problems
             if header.base_offset > position.offset:
                 self._problem(f"{partition_name(position.topic_partition)}: offset {header.base_offset} follows {position.offset - 1}")
@@ -349,6 +353,7 @@ class Fetcher:
     def _truncated(self, position: Position, end_offset: int) -> None:
         """Reports that records that the consumer had read were truncated, and rewinds the position."""
         self._problem(
-            f"{partition_name(position.topic_partition)} was read up to {position.offset} and ends at {end_offset} for epoch {position.epoch}"
+            f"{partition_name(position.topic_partition)} was read up to {position.offset} "
+            f"but ends at {end_offset} for epoch {position.epoch}"
         )
         position.offset = max(0, end_offset)

@@ -168,9 +168,8 @@ class GroupMember:
         self._rejoin = True
 
     async def _apply_assignment(self, topic_partitions: list[TopicAndPartition]) -> bool:
-        """Revokes the partitions that are not in `topic_partitions`, or starts the new ones at their committed offsets. Returns False if the member
-        must rejoin.
-        """
+        """Revokes the partitions that are not in `topic_partitions`, or starts the new ones at their committed offsets. Returns False if
+        the member must rejoin."""
         self._rejoin = False
         if self._reader.has_partitions_to_revoke(topic_partitions):
             await self._commit()

@@ -71,7 +71,7 @@ class GroupOffsets:
         try:
             response = await self._coordinator.call(ApiKey.OFFSET_COMMIT, self._commit_request(offsets, member))
         except RequestLost as lost:
-            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no answer"
+            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no response"
         else:
             codes = [partition.error_code for topic in response.topics for partition in topic.partitions]
             code = next(filter(None, codes), 0)
@@ -98,7 +98,7 @@ class GroupOffsets:
         try:
             response = await self._coordinator.call(ApiKey.OFFSET_FETCH, self._fetch_request(topic_partitions))
         except RequestLost:
-            error = "no answer"
+            error = "no response"
         else:
             group = response.groups[0]
             codes = [group.error_code, *(partition.error_code for topic in group.topics for partition in topic.partitions)]
@@ -116,7 +116,7 @@ class GroupOffsets:
         for topic_partition in topic_partitions if not error else ():
             if topic_partition in known and topic_partition not in found:
                 self._recording.problem(
-                    f"{self._client.name}: {partition_name(topic_partition)} has no committed offset, after {known[topic_partition]} was committed"
+                    f"{self._client.name}: {partition_name(topic_partition)} lost its committed offset {known[topic_partition]}"
                 )
         value = {partition_name(topic_partition): offset for topic_partition, offset in found.items()}
         outcome = OpType.FAIL if error else OpType.OK

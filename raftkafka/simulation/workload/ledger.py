@@ -71,8 +71,8 @@ class Ledger:
                 value for topic_partition, values in written.values.items() for value in values if value not in counts[topic_partition]
             ]
             if written.outcome in (Outcome.ABORTED, Outcome.OPEN) and visible:
-                yield f"{written} was not committed, and {visible} can be read"
+                yield f"{written} was not committed, but {visible} can be read"
             elif written.outcome is Outcome.COMMITTED and missing:
-                yield f"{written} was committed, and {missing} cannot be read"
+                yield f"{written} was committed, but {missing} cannot be read"
             elif written.outcome is Outcome.UNKNOWN and visible and missing:
                 yield f"{written} is torn: {visible} can be read, {missing} cannot"

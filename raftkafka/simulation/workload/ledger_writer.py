@@ -80,10 +80,10 @@ class LedgerWriter:
                     is_replaced = True
                     self.start()
                     if rng.random() < 0.5:
-                        self._note(client.name, written, "its process dies")
+                        self._note(client.name, written, "its process crashes")
                         client.crash()
                         break
-                    self._note(client.name, written, "its process is replaced, and sleeps")
+                    self._note(client.name, written, "its process is paused and replaced")
                     await heap.sleep(rng.randrange(3_000))
                 await self._end(producer, written, commits=rng.random() >= self.settings.transaction_abort_share)
             except TransactionFailed as failure:

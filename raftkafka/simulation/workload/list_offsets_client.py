@@ -65,13 +65,14 @@ class ListOffsetsClient:
             latest = max(known)
             found = await self._request_until_success(topic_partition, MAX_TIMESTAMP)
             if found[0] != latest or found not in times:
-                self._problem(f"{partition_name(topic_partition)}: the greatest time is {latest}, and the answer {found}")
+                self._problem(f"{partition_name(topic_partition)}: the max timestamp is {latest}, but ListOffsets returned {found}")
             for time in [latest, latest + 1, *(rng.choice(known) + rng.randrange(2) for _ in range(FINAL_LOOKUP_COUNT))]:
                 right = next((each for each in times if each[0] >= time), NOT_FOUND)
                 found = await self._request_until_success(topic_partition, time)
                 if found != right:
                     self._problem(
-                        f"{partition_name(topic_partition)}: the first record of {time} or later is {right}, and the answer {found}"
+                        f"{partition_name(topic_partition)}: the first record at or after {time} is {right}, "
+                        f"but ListOffsets returned {found}"
                     )
 
     async def _request_until_success(self, topic_partition: TopicAndPartition, timestamp: int) -> tuple[int, int]:
@@ -104,7 +105,7 @@ class ListOffsetsClient:
         self._metadata.invalidate(topic_partition)
         if code not in RETRIABLE and code != ErrorCode.UNSUPPORTED_VERSION:
             self._problem(
-                f"{partition_name(topic_partition)}: version {version} asked for {timestamp} was answered with {error_name(code)}"
+                f"{partition_name(topic_partition)}: ListOffsets v{version} for timestamp {timestamp} failed with {error_name(code)}"
             )
         return None
 

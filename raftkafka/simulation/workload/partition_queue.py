@@ -251,7 +251,7 @@ class PartitionQueue:
             batch.unsure |= lost.sent
             batch.is_outcome_unknown = lost.sent
             self._metadata.invalidate(self._topic_partition)
-            self._retry_or_fail(batch, "no answer")
+            self._retry_or_fail(batch, "no response")
             return
         outcome = response.responses[0].partition_responses[0]
         code = outcome.error_code
@@ -303,7 +303,7 @@ class PartitionQueue:
         is_of_sequence = error in ("OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID")
         if is_final and batch.sequence >= 0 and is_of_sequence and not is_overtaken:
             who, key = self._client.name, partition_name(self._topic_partition)
-            self._recording.problem(f"{who}: {key} refused sequence {batch.sequence}, the next one in order, with {error}")
+            self._recording.problem(f"{who}: {key} rejected sequence {batch.sequence}, the next one in order, with {error}")
         self._in_flight.remove(batch)
         if self._style.idempotent:
             self._on_broken()  # must come first: finishing a batch may send the next one, which must not leave a gap

@@ -140,7 +140,7 @@ class Producer:
             identity=self._identity,
             style=self._style,
             delivery_timeout_ms=self._settings.delivery_timeout_ms,
-            on_broken=lambda: self._restart("the producer began anew", new_id=False),
+            on_broken=lambda: self._restart("the producer bumped its epoch", new_id=False),
             on_gap=self._drain,
             on_response=self._bump_epoch_if_drained,
             payload=self._payload,

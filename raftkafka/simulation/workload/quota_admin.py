@@ -102,7 +102,7 @@ class QuotaAdmin:
                 continue
             left = [str(entry) for entry in response.entries or ()]
             if left:
-                self._recording.problem(f"quotas that were taken away are still there: {left}")
+                self._recording.problem(f"quotas remain after they were removed: {left}")
             return
 
     async def _alter(self, quotas: Sequence[Quota], value: float | None) -> bool:
@@ -117,11 +117,11 @@ class QuotaAdmin:
             return False
         codes = [entry.error_code for entry in response.entries]
         text = ", ".join(f"{key} of each {entity}" for entity, key in quotas)
-        self._note(f"{text}: {'no more' if value is None else value}", *codes)
+        self._note(f"{text}: {'removed' if value is None else value}", *codes)
         return not any(codes)
 
     def _note(self, text: str, *codes: int) -> None:
         self._recording.note(self._client.name, f"limit {text}: {' '.join(map(error_name, codes))}")
         for code in codes:
             if code not in (ErrorCode.NONE, ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_CONTROLLER):
-                self._recording.problem(f"{self._client.name}: {text} was refused with {error_name(code)}")
+                self._recording.problem(f"{self._client.name}: {text} was rejected with {error_name(code)}")

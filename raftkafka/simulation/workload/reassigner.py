@@ -165,7 +165,7 @@ class Reassigner:
         try:
             response = await self._client.call_any_broker(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)
         except RequestLost as lost:
-            self._recording.note(self._client.name, f"{what} {text}: no answer")
+            self._recording.note(self._client.name, f"{what} {text}: no response")
             if lost.sent:
                 self._unsure(targets)
             return
@@ -201,7 +201,7 @@ class Reassigner:
     def _handle_response(self, topic_partition: TopicAndPartition, replicas: list[int] | None, code: int, begun_us: int) -> None:
         if code and code not in EXPECTED_ERRORS:
             self._recording.problem(
-                f"{self._client.name}: reassignment of {partition_name(topic_partition)} was refused with {error_name(code)}"
+                f"{self._client.name}: reassignment of {partition_name(topic_partition)} was rejected with {error_name(code)}"
             )
         if replicas is None and code in (ErrorCode.NONE, ErrorCode.NO_REASSIGNMENT_IN_PROGRESS):
             # A broker forwards a cancellation again after a controller change, and the second attempt fails if the first one succeeded.
@@ -231,7 +231,7 @@ class Reassigner:
                 if found.get(topic_partition) not in possible:
                     wanted = " or ".join(str(sorted(each)) for each in possible)
                     self._recording.problem(
-                        f"{partition_name(topic_partition)} is on {sorted(found.get(topic_partition, ()))}, and was reassigned to {wanted}"
+                        f"{partition_name(topic_partition)} is on {sorted(found.get(topic_partition, ()))}, but was reassigned to {wanted}"
                     )
             return
 

@@ -79,9 +79,8 @@ class Recording:
         """Called when a batch is acknowledged, with its partition, the broker, and the time at which the request was sent."""
         self.on_latest_offset: Callable[[TopicAndPartition, int, int, Mapping[int, int]], None] | None = None
         self.ends_known: Callable[[TopicAndPartition], Mapping[int, int]] | None = None
-        """`on_latest_offset` is called when a leader returns a partition's latest offset, with the partition, the leader epoch, the offset, and the
-        result that `ends_known` returned when the request was sent.
-        """
+        """`on_latest_offset` is called when a leader returns a partition's latest offset, with the partition, the leader epoch, the offset,
+        and the result that `ends_known` returned when the request was sent."""
         self.on_offset_commit: Callable[[int, int, str], None] | None = None
         """Called after a successful offset commit, with its generation, the newest generation when it was sent, and a description."""
         self.on_commit_request: Callable[[str, str, Iterable[TopicAndPartition]], Callable[[str], None]] | None = None

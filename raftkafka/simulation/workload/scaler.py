@@ -81,9 +81,9 @@ class Scaler:
         while node_id not in (await self._mover.placement()).live:
             await self._client.heap.sleep(POLL_INTERVAL_MS)
         if self._client.rng.random() < VOTER_SHARE:
-            self._begin(f"scale out: {name} gets a vote")
+            self._begin(f"scale out: {name} becomes a voter")
             await self._add_voter(node_id)
-        self._begin(f"scale out: {name} gets its share")
+        self._begin(f"scale out: {name} receives replicas")
         await self._mover.share(node_id)
 
     async def _add_voter(self, node_id: NodeId) -> None:
@@ -101,7 +101,7 @@ class Scaler:
                     voter_directory_id=seen.replica_directory_id,
                     listeners=[Listener(name=CONTROLLER_LISTENER, host=f"n{node_id}", port=CONTROLLER_PORT)],
                 )
-                await self._change_voters(f"give n{node_id} a vote", ApiKey.ADD_RAFT_VOTER, request)
+                await self._change_voters(f"add voter n{node_id}", ApiKey.ADD_RAFT_VOTER, request)
             await self._client.heap.sleep(POLL_INTERVAL_MS)
 
     # Scale in
@@ -115,14 +115,14 @@ class Scaler:
         may_die = can_lose_records(self._world, name) and can_lose_disk(self._world, name)
         has_died = may_die and self._client.rng.random() < self._death_share
         if has_died:
-            self._begin(f"scale in: {name} has died, and is drained")
+            self._begin(f"scale in: {name} has failed permanently and is drained")
             self._world.take_out_of_service(name)
             machine.kill()
             machine.erase()
         else:
             self._begin(f"scale in: {name} is drained")
         await self._mover.drain(node_id)
-        self._begin(f"scale in: {name} loses its vote")
+        self._begin(f"scale in: {name} is removed from the voters")
         self._world.take_out_of_service(name)
         await self._remove_voter(node_id)
         self._begin(f"scale in: {name} stops")
@@ -132,7 +132,7 @@ class Scaler:
         await self._remove_voter(node_id)  # with auto-join, it may have become a voter again
         if not has_died:
             machine.erase()
-        self._begin(f"scale in: {name} is drained of what came late")
+        self._begin(f"scale in: {name} is drained again")
         await self._mover.drain(node_id)
         self._begin(f"scale in: {name} is unregistered")
         decided = (ErrorCode.NONE, ErrorCode.BROKER_ID_NOT_REGISTERED)
@@ -140,7 +140,7 @@ class Scaler:
         await self._mover.call(ApiKey.UNREGISTER_BROKER, request, done=lambda response: response.error_code in decided)
         await self._mover.drain(node_id)
         self.retired[node_id] = None
-        self._recording.note(self._client.name, f"{name} is gone")
+        self._recording.note(self._client.name, f"{name} is decommissioned")
 
     async def _remove_voter(self, node_id: NodeId) -> None:
         """Removes the node from the voters, and retries until it is not one. The request is sent only while all other voters are caught up,
@@ -158,7 +158,7 @@ class Scaler:
             healthy = [each for each in others if each.last_caught_up_timestamp >= newest_ms - MAX_VOTER_LAG_MS]
             if others and healthy == others:
                 request = RemoveRaftVoterRequest(cluster_id=None, voter_id=node_id, voter_directory_id=voter.replica_directory_id)
-                await self._change_voters(f"take the vote of n{node_id}", ApiKey.REMOVE_RAFT_VOTER, request)
+                await self._change_voters(f"remove voter n{node_id}", ApiKey.REMOVE_RAFT_VOTER, request)
             await self._client.heap.sleep(POLL_INTERVAL_MS)
 
     # The quorum
@@ -167,7 +167,7 @@ class Scaler:
         try:
             response = await self._client.call_any_broker(api_key, request)
         except RequestLost:
-            self._recording.note(self._client.name, f"{what}: no answer")
+            self._recording.note(self._client.name, f"{what}: no response")
             return
         self._recording.note(self._client.name, f"{what}: {error_name(response.error_code)} {response.error_message or ''}".rstrip())
 

@@ -48,7 +48,7 @@ class WorkloadSettings:
     """The longest time for which such a producer reads no response."""
 
     odd_share: float = 0.3
-    """The fraction of producers that write valid but unusual batches (`odd_batch`)."""
+    """The fraction of producers that write valid but unusual batches (`unusual_batches`)."""
     question_interval_ms: int = 0
     """The mean interval between the requests of the ListOffsets client. 0 disables this client."""
 

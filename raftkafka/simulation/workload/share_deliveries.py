@@ -111,5 +111,5 @@ class ShareDeliveries:
             if position < len(log):
                 found.append(f"{partition_name(topic_partition)} from offset {log[position][0]}")
             elif log and self.listener is not None and not self.listener.is_done_up_to(topic_partition, log[-1][0] + 1):
-                found.append(f"{partition_name(topic_partition)}, as its durable state has it")
+                found.append(f"{partition_name(topic_partition)}, according to its durable state")
         return found

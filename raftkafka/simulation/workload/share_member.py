@@ -114,7 +114,7 @@ class ShareMember:
             await self._client.heap.sleep(1 + self._client.rng.randrange(2 * self._settings.poll_pause_ms))
             roll = self._client.rng.random()
             if roll < self._settings.crash_share:
-                self._recording.note(self._client.name, f"share member {self._member_id} dies")
+                self._recording.note(self._client.name, f"share member {self._member_id} crashes")
                 self._client.crash()
                 self._coordinator.forget()
                 self._reset()
@@ -262,14 +262,14 @@ class ShareMember:
     ) -> None:
         """Records the acquired records of one partition in a response."""
         side = self._client.side_to(session.address)
-        assert side is not None, "the answer came on this connection"
+        assert side is not None, "the response arrived on this connection"
         values = self._values(topic_partition, result)
         for acquired in result.acquired_records:
             offsets = range(acquired.first_offset, acquired.last_offset + 1)
             missing = [offset for offset in offsets if offset not in values]
             if missing:
                 self._recording.problem(
-                    f"{self._client.name}: was given offset {missing[0]} of {partition_name(topic_partition)} without its record"
+                    f"{self._client.name}: acquired offset {missing[0]} of {partition_name(topic_partition)} without its record"
                 )
                 continue
             given = AcquiredRecords(
@@ -286,7 +286,8 @@ class ShareMember:
             session.given.append(given)
             self._recording.note(
                 self._client.name,
-                f"share gets {partition_name(topic_partition)} {offsets[0]}..{offsets[-1]} of n{node_id}, delivery {acquired.delivery_count}",
+                f"share acquires {partition_name(topic_partition)} {offsets[0]}..{offsets[-1]} from n{node_id}, "
+                f"delivery {acquired.delivery_count}",
             )
             self._deliveries.given(given, self._client.heap.now_us)
 
@@ -297,7 +298,8 @@ class ShareMember:
             values = values_in(data, at)
             if values is None:
                 self._recording.problem(
-                    f"{self._client.name}: {partition_name(topic_partition)} has a batch at offset {header.base_offset} that nobody sent"
+                    f"{self._client.name}: {partition_name(topic_partition)} has a batch "
+                    f"at offset {header.base_offset} that no producer sent"
                 )
             found.update(enumerate(values or (), header.base_offset))
         return found
@@ -374,7 +376,7 @@ class ShareMember:
             code = errors.get((bytes(self._metadata.topic_id(topic)), partition))
             if code is None:
                 self._recording.problem(
-                    f"{self._client.name}: n{node_id} did not answer what was said of {partition_name(each.given.topic_partition)}"
+                    f"{self._client.name}: n{node_id} ignored the acknowledgement of {partition_name(each.given.topic_partition)}"
                 )
             elif code == ErrorCode.NONE:
                 confirmed.append(each)

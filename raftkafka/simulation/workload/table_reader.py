@@ -74,7 +74,7 @@ class TableReader:
             if result is None:
                 continue
             if result.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
-                self._problem(f"{partition_name(topic_partition)} has no offset {position}, and ended at {end_offset} when it was asked")
+                self._problem(f"{partition_name(topic_partition)} has no offset {position}, although it ended at {end_offset}")
                 return
             position = self._apply_response(topic_partition, position, result, found)
         who = self._client.name

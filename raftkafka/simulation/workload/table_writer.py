@@ -107,7 +107,7 @@ class TableWriter:
         self._broken = True
         for queue in self._queues.values():
             queue.held = True
-            queue.restart("the writer began anew")
+            queue.restart("the producer restarted")
 
     async def _get_id(self) -> None:
         request = InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=60_000)

@@ -257,7 +257,7 @@ class TransactionalClient:
             if code in WRONG_COORDINATOR:
                 self._coordinator.forget()
             await self.client.retry_pause()
-        raise EndUnknown("no answer")
+        raise EndUnknown("no response")
 
     @property
     def needs_new_epoch(self) -> bool:
@@ -278,7 +278,7 @@ class TransactionalClient:
                 elif code not in RETRIABLE_ERRORS:
                     raise TransactionFailed(error_name(code), is_fenced=code in FENCED)
             await self.client.retry_pause()
-        raise TransactionFailed("no coordinator has agreed in time", is_fenced=False)
+        raise TransactionFailed("the coordinator did not accept the request in time", is_fenced=False)
 
     async def _request_once(self, api_key: int, request: object, link: CoordinatorLink | None = None) -> Any:
         try:

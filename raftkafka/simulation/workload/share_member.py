@@ -264,8 +264,8 @@ class ShareMember:
         side = self._client.side_to(session.address)
         assert side is not None, "the response arrived on this connection"
         values = self._values(topic_partition, result)
-        for acquired in result.acquired_records:
-            offsets = range(acquired.first_offset, acquired.last_offset + 1)
+        for offset_range in result.acquired_records:
+            offsets = range(offset_range.first_offset, offset_range.last_offset + 1)
             missing = [offset for offset in offsets if offset not in values]
             if missing:
                 self._recording.problem(
@@ -276,7 +276,7 @@ class ShareMember:
                 who=self._client.name,
                 topic_partition=topic_partition,
                 records=[(offset, values[offset]) for offset in offsets],
-                delivery_count=acquired.delivery_count,
+                delivery_count=offset_range.delivery_count,
                 node_id=node_id,
                 leadership=leadership,
                 requested_us=requested_us,
@@ -287,7 +287,7 @@ class ShareMember:
             self._recording.note(
                 self._client.name,
                 f"share acquires {partition_name(topic_partition)} {offsets[0]}..{offsets[-1]} from n{node_id}, "
-                f"delivery {acquired.delivery_count}",
+                f"delivery {offset_range.delivery_count}",
             )
             self._deliveries.given(given, self._client.heap.now_us)
 

@@ -17,7 +17,7 @@ PARTITION = ("jobs", 0)
 KEY = ShareKey("workers", PartitionKey(TopicId(bytes(16)), 0))
 
 
-def given(**changes: object) -> AcquiredRecords:
+def acquired(**changes: object) -> AcquiredRecords:
     here, there = (Side(machine="c1", peer_machine="n1", number=1, arrival="") for _ in range(2))
     here._peer, there._peer = there, here
     held = AcquiredRecords(
@@ -38,17 +38,17 @@ STATE = ShareState(state_epoch=1, start_offset=4)
 
 SHARE_CASES: dict[str, tuple[Callable[[], object], Callable[[], object]]] = {
     "S1": (
-        lambda: shares.one_holder_of_a_record(5, given(is_held=False), given(who="c2"), 3, 20_000),
-        lambda: shares.one_holder_of_a_record(5, given(), given(who="c2"), 3, 20_000),
+        lambda: shares.one_holder_of_a_record(5, acquired(is_held=False), acquired(who="c2"), 3, 20_000),
+        lambda: shares.one_holder_of_a_record(5, acquired(), acquired(who="c2"), 3, 20_000),
     ),
     "S2": (
-        lambda: shares.no_redelivery_after_ack(5, 1_000, given(requested_us=1_000)),
-        lambda: shares.no_redelivery_after_ack(5, 999, given(requested_us=1_000)),
+        lambda: shares.no_redelivery_after_ack(5, 1_000, acquired(requested_us=1_000)),
+        lambda: shares.no_redelivery_after_ack(5, 999, acquired(requested_us=1_000)),
     ),
     "S3": (lambda: shares.everything_is_read([]), lambda: shares.everything_is_read(["jobs-0 from offset 1"])),
     "S4": (
-        lambda: shares.every_delivery_counts(5, given(), given(leadership=4), 4),
-        lambda: shares.every_delivery_counts(5, given(is_held=False), given(who="c2"), 3),
+        lambda: shares.every_delivery_counts(5, acquired(), acquired(leadership=4), 4),
+        lambda: shares.every_delivery_counts(5, acquired(is_held=False), acquired(who="c2"), 3),
     ),
     "T11d": (
         lambda: shares.share_state_matches_log(0, 1, {KEY: STATE}, {KEY: STATE}),

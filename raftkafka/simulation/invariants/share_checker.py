@@ -55,7 +55,7 @@ class ShareMemberChecker:
     def __init__(self, clients: ClientChecker, states: ShareStateChecker) -> None:
         self._clients = clients
         self._states = states
-        self._given: dict[TopicAndPartition, dict[int, AcquiredRecords]] = {}
+        self._acquired: dict[TopicAndPartition, dict[int, AcquiredRecords]] = {}
         self._deliveries: dict[TopicAndPartition, dict[tuple[int, int], AcquiredRecords]] = {}
         """The deliveries in each partition, by (offset, delivery count)."""
         self._done_us: dict[TopicAndPartition, dict[int, int]] = {}
@@ -66,24 +66,24 @@ class ShareMemberChecker:
         view = None if partition is None else partition.views.get(node_id)  # type: ignore[call-overload]
         return view.leader_epoch if view is not None and view.leads else NO_LEADERSHIP
 
-    def given(self, given: AcquiredRecords, now_us: int) -> None:
+    def acquired(self, acquired: AcquiredRecords, now_us: int) -> None:
         """See `ShareListener`."""
-        self._clients.delivered(partition_name(given.topic_partition), [[offset, value] for offset, value in given.records])
-        leadership = self.leadership(given.topic_partition, given.node_id)
-        before = self._given.setdefault(given.topic_partition, {})
-        deliveries = self._deliveries.setdefault(given.topic_partition, {})
-        done = self._done_us.get(given.topic_partition, {})
-        partition = self._clients.partition(partition_name(given.topic_partition))
+        self._clients.delivered(partition_name(acquired.topic_partition), [[offset, value] for offset, value in acquired.records])
+        leadership = self.leadership(acquired.topic_partition, acquired.node_id)
+        before = self._acquired.setdefault(acquired.topic_partition, {})
+        deliveries = self._deliveries.setdefault(acquired.topic_partition, {})
+        done = self._done_us.get(acquired.topic_partition, {})
+        partition = self._clients.partition(partition_name(acquired.topic_partition))
         keeps_states = not self._states.is_lost and partition is not None and partition.unclean_epoch < 0
-        for offset, _ in given.records:
+        for offset, _ in acquired.records:
             if offset in before:
-                shares.one_holder_of_a_record(offset, before[offset], given, leadership, now_us)
+                shares.one_holder_of_a_record(offset, before[offset], acquired, leadership, now_us)
             if offset in done and keeps_states:
-                shares.no_redelivery_after_ack(offset, done[offset], given)
-            delivery = (offset, given.delivery_count)
+                shares.no_redelivery_after_ack(offset, done[offset], acquired)
+            delivery = (offset, acquired.delivery_count)
             if delivery in deliveries and keeps_states:
-                shares.every_delivery_counts(offset, deliveries[delivery], given, leadership)
-            before[offset] = deliveries[delivery] = given
+                shares.every_delivery_counts(offset, deliveries[delivery], acquired, leadership)
+            before[offset] = deliveries[delivery] = acquired
 
     def on_finished(self, topic_partition: TopicAndPartition, offsets: Sequence[int], now_us: int) -> None:
         """See `ShareListener`."""

@@ -13,7 +13,7 @@ from raftkafka.simulation.workload.share_deliveries import NO_LEADERSHIP, Acquir
 
 
 @invariant("S1", "one-holder-of-a-record")
-def one_holder_of_a_record(offset: int, before: AcquiredRecords, given: AcquiredRecords, leadership: int, now_us: int) -> Breach | None:
+def one_holder_of_a_record(offset: int, before: AcquiredRecords, acquired: AcquiredRecords, leadership: int, now_us: int) -> Breach | None:
     """A record is not delivered again while a member holds its acquisition lock.
 
     A lock lasts until it expires, the leader changes, the member acknowledges the record, or the member's connection closes. `leadership`
@@ -22,25 +22,25 @@ def one_holder_of_a_record(offset: int, before: AcquiredRecords, given: Acquired
     Hazard: two consumers process the same record at the same time.
     Source: KIP-932 (acquisition locks).
     """
-    same_leader = given.node_id == before.node_id and before.leadership == given.leadership == leadership != NO_LEADERSHIP
+    same_leader = acquired.node_id == before.node_id and before.leadership == acquired.leadership == leadership != NO_LEADERSHIP
     if not same_leader or not before.is_surely_locked(now_us):
         return None
-    text = f"{partition_name(given.topic_partition)}: offset {offset} was delivered to {given.who} while {before.who} held its lock"
+    text = f"{partition_name(acquired.topic_partition)}: offset {offset} was delivered to {acquired.who} while {before.who} held its lock"
     left_ms = (before.locked_until_us - now_us) // US_PER_MS
-    return Breach(text, f"{before.who} holds the lock for {left_ms} more ms", f"{given.who} got delivery {given.delivery_count}")
+    return Breach(text, f"{before.who} holds the lock for {left_ms} more ms", f"{acquired.who} got delivery {acquired.delivery_count}")
 
 
 @invariant("S2", "done-is-done")
-def no_redelivery_after_ack(offset: int, done_us: int, given: AcquiredRecords) -> Breach | None:
+def no_redelivery_after_ack(offset: int, done_us: int, acquired: AcquiredRecords) -> Breach | None:
     """Once a broker has confirmed that a record was accepted or rejected, that record is never delivered again.
 
     Hazard: a record is processed twice although its acknowledgement was confirmed.
     Source: KIP-932 (the share coordinator's durable state).
     """
-    if given.requested_us <= done_us:
+    if acquired.requested_us <= done_us:
         return None
-    text = f"{partition_name(given.topic_partition)}: offset {offset} was delivered to {given.who} after it had been acknowledged"
-    return Breach(text, f"acknowledged at {done_us} us", f"fetched at {given.requested_us} us, delivery {given.delivery_count}")
+    text = f"{partition_name(acquired.topic_partition)}: offset {offset} was delivered to {acquired.who} after it had been acknowledged"
+    return Breach(text, f"acknowledged at {done_us} us", f"fetched at {acquired.requested_us} us, delivery {acquired.delivery_count}")
 
 
 @invariant("S3", "everything-is-read")
@@ -56,7 +56,7 @@ def everything_is_read(unread: Sequence[str]) -> Breach | None:
 
 
 @invariant("S4", "every-delivery-counts")
-def every_delivery_counts(offset: int, before: AcquiredRecords, given: AcquiredRecords, leadership: int) -> Breach | None:
+def every_delivery_counts(offset: int, before: AcquiredRecords, acquired: AcquiredRecords, leadership: int) -> Breach | None:
     """Within one leader epoch, each delivery of a record has a different delivery count.
 
     `before` is the earlier delivery with the same count. The check cannot require consecutive counts, because responses may be lost or
@@ -67,11 +67,13 @@ def every_delivery_counts(offset: int, before: AcquiredRecords, given: AcquiredR
     Hazard: a poison message is redelivered forever.
     Source: KIP-932 (group.share.delivery.count.limit).
     """
-    same_leader = given.node_id == before.node_id and before.leadership == given.leadership == leadership != NO_LEADERSHIP
+    same_leader = acquired.node_id == before.node_id and before.leadership == acquired.leadership == leadership != NO_LEADERSHIP
     if not same_leader or not before.is_connected:
         return None
-    text = f"{partition_name(given.topic_partition)}: offset {offset} was delivered twice with delivery count {given.delivery_count}"
-    return Breach(text, f"to {before.who}, fetched at {before.requested_us} us", f"to {given.who}, fetched at {given.requested_us} us")
+    text = f"{partition_name(acquired.topic_partition)}: offset {offset} was delivered twice with delivery count {acquired.delivery_count}"
+    return Breach(
+        text, f"to {before.who}, fetched at {before.requested_us} us", f"to {acquired.who}, fetched at {acquired.requested_us} us"
+    )
 
 
 @invariant("T11d", "share-state-matches-log")

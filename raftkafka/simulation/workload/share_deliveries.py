@@ -47,7 +47,7 @@ class ShareListener(Protocol):
     def leadership(self, topic_partition: TopicAndPartition, node_id: int) -> int:
         """Returns the broker's current leader epoch for the partition, or `NO_LEADERSHIP` if it is not the leader."""
 
-    def given(self, given: AcquiredRecords, now_us: int) -> None:
+    def acquired(self, acquired: AcquiredRecords, now_us: int) -> None:
         """Called when a member acquires records."""
 
     def on_finished(self, topic_partition: TopicAndPartition, offsets: Sequence[int], now_us: int) -> None:
@@ -75,14 +75,14 @@ class ShareDeliveries:
     def leadership(self, topic_partition: TopicAndPartition, node_id: int) -> int:
         return NO_LEADERSHIP if self.listener is None else self.listener.leadership(topic_partition, node_id)
 
-    def given(self, given: AcquiredRecords, now_us: int) -> None:
+    def acquired(self, acquired: AcquiredRecords, now_us: int) -> None:
         """Records that a member has acquired records."""
-        first_offset = given.records[0][0]
-        if first_offset < self._first_acquired.get(given.topic_partition, first_offset + 1):
-            self._first_acquired[given.topic_partition] = first_offset
-            self._read_up_to.pop(given.topic_partition, None)
+        first_offset = acquired.records[0][0]
+        if first_offset < self._first_acquired.get(acquired.topic_partition, first_offset + 1):
+            self._first_acquired[acquired.topic_partition] = first_offset
+            self._read_up_to.pop(acquired.topic_partition, None)
         if self.listener is not None:
-            self.listener.given(given, now_us)
+            self.listener.acquired(acquired, now_us)
 
     def on_finished(self, topic_partition: TopicAndPartition, offsets: Sequence[int], now_us: int, *, is_certain: bool) -> None:
         """Records that a member has accepted or rejected these offsets. If `is_certain` is false, the outcome is unknown and they may be

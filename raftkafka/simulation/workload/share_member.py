@@ -45,30 +45,30 @@ SILENT_SHARE, RENEW_SHARE, RELEASE_SHARE, REJECT_SHARE = 0.03, 0.05, 0.05, 0.02
 
 @attrs.define(eq=False, kw_only=True)
 class _Session:
-    """A share session with one broker. The records in `given` await an acknowledgement, and those in `ignored` will never get one."""
+    """A share session with one broker. The records in `acquired` await an acknowledgement, and those in `ignored` will never get one."""
 
     address: Address
     epoch: int = OPEN_SESSION
     topic_partitions: Sequence[TopicAndPartition] = ()
-    given: list[AcquiredRecords] = attrs.field(factory=list)
+    acquired: list[AcquiredRecords] = attrs.field(factory=list)
     ignored: list[AcquiredRecords] = attrs.field(factory=list)
 
     def ends(self) -> None:
         """Marks all records of the session as no longer held, so that other members may acquire them."""
-        for given in (*self.given, *self.ignored):
-            given.is_held = False
+        for acquired in (*self.acquired, *self.ignored):
+            acquired.is_held = False
 
 
 @attrs.frozen
 class _Acknowledgement:
     """An acknowledgement of acquired records, with one acknowledge type per record."""
 
-    given: AcquiredRecords
+    acquired: AcquiredRecords
     types: tuple[int, ...]
 
     @property
     def final_offsets(self) -> list[int]:
-        return [offset for (offset, _), each in zip(self.given.records, self.types, strict=True) if each in FINAL]
+        return [offset for (offset, _), each in zip(self.acquired.records, self.types, strict=True) if each in FINAL]
 
 
 class ShareMember:
@@ -177,9 +177,9 @@ class ShareMember:
                 wanted.setdefault(leader.node_id, []).append(topic_partition)
                 self._sessions.setdefault(leader.node_id, _Session(address=leader.address))
         for node_id, session in list(self._sessions.items()):
-            if session.given and self._client.rng.random() < RENEW_SHARE:
+            if session.acquired and self._client.rng.random() < RENEW_SHARE:
                 await self._acknowledge(
-                    node_id, session, [_Acknowledgement(given, (RENEW,) * len(given.records)) for given in session.given]
+                    node_id, session, [_Acknowledgement(acquired, (RENEW,) * len(acquired.records)) for acquired in session.acquired]
                 )
                 continue
             acks = self._decide_all(session)
@@ -191,16 +191,16 @@ class ShareMember:
 
     def _decide_all(self, session: _Session) -> list[_Acknowledgement]:
         """Returns random acknowledgements for the session's acquired records. Some records are deliberately left unacknowledged."""
-        given, session.given = session.given, []
-        ignored = [each for each in given if self._client.rng.random() < SILENT_SHARE]
+        acquired, session.acquired = session.acquired, []
+        ignored = [each for each in acquired if self._client.rng.random() < SILENT_SHARE]
         session.ignored += ignored
-        return [self._decide(each) for each in given if each not in ignored]
+        return [self._decide(each) for each in acquired if each not in ignored]
 
-    def _decide(self, given: AcquiredRecords) -> _Acknowledgement:
-        rng, count = self._client.rng, len(given.records)
+    def _decide(self, acquired: AcquiredRecords) -> _Acknowledgement:
+        rng, count = self._client.rng, len(acquired.records)
         weights = (1 - RELEASE_SHARE - REJECT_SHARE, RELEASE_SHARE, REJECT_SHARE)
         types = rng.choices((ACCEPT, RELEASE, REJECT), weights, k=count if rng.random() < 0.3 else 1)
-        return _Acknowledgement(given, tuple(types * count if len(types) == 1 else types))
+        return _Acknowledgement(acquired, tuple(types * count if len(types) == 1 else types))
 
     async def _fetch(
         self, node_id: int, session: _Session, topic_partitions: Sequence[TopicAndPartition], acks: Sequence[_Acknowledgement]
@@ -272,7 +272,7 @@ class ShareMember:
                     f"{self._client.name}: acquired offset {missing[0]} of {partition_name(topic_partition)} without its record"
                 )
                 continue
-            given = AcquiredRecords(
+            acquired = AcquiredRecords(
                 who=self._client.name,
                 topic_partition=topic_partition,
                 records=[(offset, values[offset]) for offset in offsets],
@@ -283,13 +283,13 @@ class ShareMember:
                 locked_until_us=requested_us + int(US_PER_MS * lock_ms * CERTAIN_SHARE / self._deliveries.fastest_clock),
                 side=side,
             )
-            session.given.append(given)
+            session.acquired.append(acquired)
             self._recording.note(
                 self._client.name,
                 f"share acquires {partition_name(topic_partition)} {offsets[0]}..{offsets[-1]} from n{node_id}, "
                 f"delivery {offset_range.delivery_count}",
             )
-            self._deliveries.given(given, self._client.heap.now_us)
+            self._deliveries.acquired(acquired, self._client.heap.now_us)
 
     def _values(self, topic_partition: TopicAndPartition, result: share_fetch.PartitionData) -> dict[int, int]:
         found: dict[int, int] = {}
@@ -326,7 +326,7 @@ class ShareMember:
         )
         acks_by_partition: dict[TopicAndPartition, list[_Acknowledgement]] = {topic_partition: [] for topic_partition in topic_partitions}
         for each in acks:
-            acks_by_partition.setdefault(each.given.topic_partition, []).append(each)
+            acks_by_partition.setdefault(each.acquired.topic_partition, []).append(each)
         return [
             topic_type(
                 topic_id=self._metadata.topic_id(topic),
@@ -335,11 +335,11 @@ class ShareMember:
                         partition_index=partition,
                         acknowledgement_batches=[
                             schema.AcknowledgementBatch(
-                                first_offset=each.given.records[0][0],
-                                last_offset=each.given.records[-1][0],
+                                first_offset=each.acquired.records[0][0],
+                                last_offset=each.acquired.records[-1][0],
                                 acknowledge_types=list(each.types[:1] if len(set(each.types)) == 1 else each.types),
                             )
-                            for each in sorted(batch, key=lambda each: each.given.records[0][0])
+                            for each in sorted(batch, key=lambda each: each.acquired.records[0][0])
                         ],
                     )
                 ],
@@ -352,7 +352,7 @@ class ShareMember:
         drops the session and returns None.
         """
         for each in acks:
-            each.given.is_held = each.types[0] == RENEW
+            each.acquired.is_held = each.types[0] == RENEW
         try:
             response = await self._client.call(session.address, api_key, request)
         except RequestLost as lost:
@@ -372,19 +372,19 @@ class ShareMember:
         }
         confirmed, unsure = [], []
         for each in acks:
-            topic, partition = each.given.topic_partition
+            topic, partition = each.acquired.topic_partition
             code = errors.get((bytes(self._metadata.topic_id(topic)), partition))
             if code is None:
                 self._recording.problem(
-                    f"{self._client.name}: n{node_id} ignored the acknowledgement of {partition_name(each.given.topic_partition)}"
+                    f"{self._client.name}: n{node_id} ignored the acknowledgement of {partition_name(each.acquired.topic_partition)}"
                 )
             elif code == ErrorCode.NONE:
                 confirmed.append(each)
             else:
-                each.given.is_held = False
+                each.acquired.is_held = False
                 unsure += [each] if code not in NO_EFFECT_ERRORS else []
                 self._recording.note(
-                    self._client.name, f"share acknowledgement of {partition_name(each.given.topic_partition)}: {error_name(code)}"
+                    self._client.name, f"share acknowledgement of {partition_name(each.acquired.topic_partition)}: {error_name(code)}"
                 )
         self._record_finished(confirmed, is_certain=True)
         self._record_finished(unsure, is_certain=False)
@@ -394,7 +394,7 @@ class ShareMember:
 
     def _record_finished(self, acks: Sequence[_Acknowledgement], *, is_certain: bool) -> None:
         for each in acks:
-            self._deliveries.on_finished(each.given.topic_partition, each.final_offsets, self._client.heap.now_us, is_certain=is_certain)
+            self._deliveries.on_finished(each.acquired.topic_partition, each.final_offsets, self._client.heap.now_us, is_certain=is_certain)
 
     def _drop(self, node_id: int, session: _Session) -> None:
         """Discards a failed session and the records that were acquired in it."""

@@ -8,7 +8,7 @@ from typing import TypeVar
 
 import pytest
 
-from raftkafka.base import scheduler as scheduler
+from raftkafka.base import scheduler
 from raftkafka.base.ids import NodeId, TopicId
 from raftkafka.base.scheduler import STEP_US, run_to_completion
 from raftkafka.broker.quorum.metadata_replay import load_snapshot, replay_entries, write_snapshot

@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from raftkafka.client import http_fetch
 from raftkafka.client.http_fetch import FetchError, fetch
 from raftkafka.security.oauth import TokenKeys
-from raftkafka.server import jwks
+from raftkafka.server import jwks as jwks_module
 from raftkafka.server.jwks import COOLDOWN_SECONDS, refresh_jwks
 from raftkafka.server.log import ServerLog
 
@@ -123,7 +123,7 @@ BAD_RESPONSES = [
 
 @pytest.mark.slow
 async def test_a_bad_response_keeps_the_keys_and_is_retried(issuer: Issuer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(jwks, "POLL_SECONDS", 0.001)
+    monkeypatch.setattr(jwks_module, "POLL_SECONDS", 0.001)
     async with fetching(issuer, refresh_ms=1) as keys:
         await until(lambda: keys.by_id)
         for bad in BAD_RESPONSES:

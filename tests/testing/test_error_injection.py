@@ -100,5 +100,6 @@ def test_errors_can_be_injected_into_any_api(kafka: Kafka) -> None:
 
 
 def test_normal_node_does_not_import_error_injection() -> None:
-    code = "import sys, raftkafka.server.main; sys.exit('raftkafka.server.fault_injection' in sys.modules or 'raftkafka.server.control_socket' in sys.modules)"
+    modules = ("raftkafka.server.fault_injection", "raftkafka.server.control_socket")
+    code = f"import sys, raftkafka.server.main; sys.exit(any(name in sys.modules for name in {modules}))"
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0

@@ -1,3 +1,3 @@
-"""A Kafka-protocol-compatible broker cluster with an embedded Raft quorum. ARCHITECTURE.md is the map."""
+"""A Kafka-compatible broker cluster with an embedded Raft quorum. Start with ARCHITECTURE.md for a map of the packages."""
 
 __version__ = "0.3.0.dev0"

@@ -1,6 +1,6 @@
-"""What a message tells a person to type next: `make start NODE=2` in a checkout, `raftkafka cluster start --node 2` anywhere else.
+"""Builds the commands that messages suggest: `make start NODE=2` in a checkout, and `raftkafka cluster start --node 2` anywhere else.
 
-Targets and variables are those of the Makefile; `COMMANDS` says what each of them calls, and a test compares it with the Makefile.
+Callers name a Makefile target and its variables. `COMMANDS` has the equivalent commands, and a test compares it with the Makefile.
 """
 
 from __future__ import annotations
@@ -44,14 +44,14 @@ COMMANDS: Mapping[str, tuple[str, Mapping[str, str]]] = {
         {"TIME": "--time", "FAULTS": "--faults", "SUT": "--system", "NODES": "--nodes", "SEED": "--seed", "BREAK": "--break"},
     ),
 }
-"""For each target the command, and the option that a variable stands for."""
+"""Maps each Makefile target to its `raftkafka` command, and each of the target's variables to an option."""
 
 FLAGS = frozenset({"--kill", "--force", "--only"})
-"""Options without a value, whose variables are 1."""
+"""The options that take no value. Their Makefile variables are set to 1."""
 
 
 def suggested_command(target: str, **variables: object) -> str:
-    """The command that does what `make target VARIABLE=value` does, as it can be typed where this process was started."""
+    """Returns the equivalent of `make target VARIABLE=value`, in a form that works in the current directory."""
     if in_checkout():
         return " ".join(["make", target, *(f"{variable}={value}" for variable, value in variables.items())])
     command, options = COMMANDS[target]
@@ -63,21 +63,21 @@ def suggested_command(target: str, **variables: object) -> str:
 
 
 def in_checkout() -> bool:
-    """Whether the current folder is the one of this program's Makefile."""
+    """Returns whether the current directory is the root of this program's checkout, where `make` works."""
     try:
         return Path.cwd() == _ROOT and (_ROOT / "Makefile").exists()
-    except OSError:  # the folder is gone
+    except OSError:  # the current directory was deleted
         return False
 
 
 def examples() -> str:
-    """Where the examples of configurations are."""
+    """Returns the path of the directory with the example configs."""
     folder = CONFIGS.resolve()
     return str(folder.relative_to(_ROOT)) if in_checkout() else str(folder)
 
 
 def own_name() -> str:
-    """How a shell finds this program: by its name when the PATH leads to it."""
+    """Returns the shell command for this program: `raftkafka` if the PATH leads to it, and otherwise its full path."""
     script = Path(sys.executable).with_name("raftkafka")
     found = shutil.which("raftkafka")
     if not script.exists() or (found is not None and Path(found).resolve() == script.resolve()):

@@ -1,8 +1,9 @@
-"""Files that people and tools read, replaced as a whole: afterwards there is the new content, or an `OSError` and what was there before.
+"""Replaces files atomically. Afterwards the file has its new content, or an `OSError` was raised and the file has its old content.
 
-A file that is opened for writing is empty at once, and on a full disk it stays empty or cut off. So the new content is written beside it,
-made stable, and then takes its name. What is no regular file (a pipe, a terminal) is written to as it is. A broker's own files go through
-`base.disk`.
+Opening a file for writing empties it, and on a full disk it would stay empty or truncated. So the new content is written to a temporary
+file, fsynced, and renamed. A path that is not a regular file, such as a pipe or a terminal, is written directly.
+
+This module is for files that users and tools read. A broker writes its own files through `base.disk`.
 """
 
 from __future__ import annotations
@@ -18,14 +19,14 @@ from raftkafka.operating_system import sync_file
 
 
 def write_atomically(path: Path, content: str | bytes) -> None:
-    """Replaces the file, or creates it; text becomes UTF-8."""
+    """Creates or atomically replaces a file. Text is encoded as UTF-8."""
     with atomic_writer(path) as file:
         file.write(content.encode() if isinstance(content, str) else content)
 
 
 @contextlib.contextmanager
 def atomic_writer(path: Path) -> Iterator[BinaryIO]:
-    """A file to write the new content to; it takes the place of the old one when the block ends without an error."""
+    """Yields a temporary file that replaces `path` when the block ends without an exception."""
     if path.exists() and not path.is_file():
         with path.open("wb") as file:
             yield file

@@ -1,11 +1,11 @@
-"""The disk port that a node is given: reads and buffered appends are synchronous, stability (fsync) is an effect.
+"""The disk interface of a node. Reads and buffered appends are synchronous calls, and fsync is an effect (`Persist`).
 
 Invariants
-- What `append`, `truncate`, `rename` and `delete` do is visible to every later read at once, and is stable only after a `Persist`
-  that names the path has completed. A process kill loses nothing of it; a power failure may.
-- Paths are relative to the node's data root, with `/` between parts.
+- The result of `append`, `truncate`, `rename` and `delete` is visible to later reads immediately. It is durable only after a `Persist`
+  that names the path has completed. Until then it survives a process crash, but a power failure may lose it.
+- Paths are relative to the node's data root, and use `/` as the separator.
 
-Implementations: `server.disk` (the machine's file system) and `simulation.disk` (with loss of unsynced bytes).
+Implementations: `server.disk` (the real file system) and `simulation.disk` (which can lose unsynced bytes).
 """
 
 from __future__ import annotations
@@ -20,19 +20,19 @@ Buffer = bytes | bytearray | memoryview
 
 @attrs.frozen
 class FileWrite:
-    """A whole small file replaced atomically: after a crash its content is the old or the new one, never a mixture and never nothing."""
+    """An atomic replacement of a small file. After a crash, the file has either its complete old content or its complete new content."""
 
     path: str
     data: bytes
     skip_if_directory_missing: bool = False
-    """Whether its directory may be deleted or renamed meanwhile: then there is nothing to write, and that is no error."""
+    """If true, the write is skipped without an error when its directory has been deleted or renamed in the meantime."""
 
 
 @attrs.frozen
 class Persist:
-    """Effect: make these writes and everything so far appended to these paths stable, then report the token back to the machine.
+    """An effect that tells the runtime to perform `writes`, fsync the paths in `syncs`, and then report the token to the state machine.
 
-    The next effect of the same machine starts only after that: this is the whole "persist before send" rule.
+    The next effect of the same state machine starts only after that. This is all it takes to implement "persist before send".
     """
 
     token: int
@@ -41,7 +41,7 @@ class Persist:
 
 
 class DiskFile(Protocol):
-    """An open file. Every method raises `DiskError`; after one the file's state is unknown and its owner goes offline."""
+    """An open file. Every method may raise `DiskError`, after which the state of the file is unknown and its owner goes offline."""
 
     @property
     def path(self) -> str: ...
@@ -50,10 +50,10 @@ class DiskFile(Protocol):
     def size_bytes(self) -> int: ...
 
     def append(self, buffers: Sequence[Buffer]) -> None:
-        """Writes the buffers one after the other at the end; the buffers may be reused by the caller when it returns."""
+        """Appends the buffers in order. The caller may reuse them after the call returns."""
 
     def read(self, position: int, length: int) -> bytes:
-        """Up to `length` bytes from `position`; shorter only at the end of the file."""
+        """Returns `length` bytes from `position`, or fewer at the end of the file."""
 
     def truncate(self, size_bytes: int) -> None: ...
 
@@ -61,44 +61,49 @@ class DiskFile(Protocol):
 
 
 class Disk(Protocol):
-    """A node's file system. Every method raises `DiskError`."""
+    """A node's file system. Every method may raise `DiskError`."""
 
     @property
     def boot_id(self) -> str:
-        """Another text whenever the machine has started anew, and so may have lost what was not stable; empty when that is not known."""
+        """An id that changes whenever the host reboots and may therefore have lost unsynced data. It is empty if unknown."""
 
     def open(self, path: str, *, create: bool = False) -> DiskFile: ...
 
     def exists(self, path: str) -> bool: ...
 
     def list_dir(self, path: str) -> list[str]:
-        """The names in a directory, sorted; empty when there is no such directory."""
+        """Returns the sorted names in a directory, or an empty list if the directory does not exist."""
 
     def make_dir(self, path: str) -> None:
-        """Creates a directory and its parents; no error when it exists."""
+        """Creates a directory and its parents, unless they already exist."""
 
     def read_file(self, path: str) -> bytes: ...
 
     def replace_file(self, path: str, data: bytes) -> None:
-        """Atomically replaces a small file, and returns when it is stable: for what is rare, since a node that calls this waits for the
-        disk. `Persist.writes` does the same while the node goes on."""
+        """Atomically replaces a small file, and returns when the new content is durable.
+
+        This blocks the whole node, so it is only for rare writes. `Persist.writes` does the same without blocking.
+        """
 
     def rename(self, path: str, new_path: str) -> None:
-        """Files that are open follow it, also those that lie directly in a directory that is renamed."""
+        """Renames a file or directory. Open files stay usable, including those directly inside a renamed directory."""
 
     def delete(self, path: str) -> None:
-        """Deletes a file, or a directory with all it holds; no error when there is none."""
+        """Deletes a file, or a directory with all its contents. A missing path is not an error."""
 
     def space(self, path: str) -> tuple[int, int]:
-        """How many bytes the file system of this path has in all, and how many can still be used; -1 for what is not known."""
+        """Returns the total and the usable bytes of the file system that contains the path. An unknown value is -1."""
 
     def persist(self, persist: Persist) -> None:
-        """Carries out a `Persist`; called by the shell (in a thread on a real machine), never by a machine."""
+        """Executes a `Persist`. Only the runtime calls this (the server does so in a worker thread), never a state machine."""
 
 
 def write_new_file(disk: Disk, path: str, data: bytes) -> None:
-    """Writes a small file that replaces nothing of worth. It is there at once, and stable when a `Persist` has named it: until then a power
-    failure may leave it out, empty or cut off, and whoever reads it takes that for the same."""
+    """Writes a small file non-atomically. Use this only when the old content is worthless.
+
+    The file is visible immediately, and durable after a `Persist` has named it. Until then a power failure may leave it missing, empty or
+    truncated, and the reader must treat these three cases alike.
+    """
     disk.delete(path)
     file = disk.open(path, create=True)
     try:

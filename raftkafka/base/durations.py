@@ -1,4 +1,4 @@
-"""Durations as Java reads and writes them in settings and options: ISO 8601, of days or less (`P1DT2H`, `PT-5M`, `PT0.5S`).
+"""Parses durations in configs and options as Java does: ISO 8601, with days as the largest unit (`P1DT2H`, `PT-5M`, `PT0.5S`).
 
 Source: java.time.Duration.parse.
 """
@@ -13,7 +13,7 @@ _DURATION = re.compile(
 
 
 def duration_ms(text: str) -> int:
-    """Its milliseconds, which may be negative; `ValueError` when it is none."""
+    """Returns the duration in milliseconds, which may be negative. Raises `ValueError` if the text is not a duration."""
     match = _DURATION.fullmatch(text)
     if match is None or (match[2] is None and match[3] is None):
         raise ValueError(f"{text!r} is no duration")

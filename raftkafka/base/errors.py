@@ -1,9 +1,9 @@
-"""Kafka's error codes and the three kinds of error of this project.
+"""Kafka's error codes, and the three kinds of error in this project.
 
-- A *refusal* is an expected answer: `ApiError`, raised by deciders and turned into a code in one place.
-- *The outside is wrong*: `DecodeError`, `CorruptRecord`, `DiskError`, `PeerError`, caught where the outside is touched.
-- *A bug* is every other exception. What belongs to one request, partition or group costs that one alone (`base.failures`): it is refused
-  with UNKNOWN_SERVER_ERROR, told and counted. In what all of them rest on, Raft and the replay of metadata, it stops the node.
+- A *rejected request* is an expected outcome. The code that decides raises `ApiError`, which is converted to an error code in one place.
+- *Bad input or I/O* raises `DecodeError`, `CorruptRecord`, `DiskError` or `PeerError`. The code at the network or disk boundary catches it.
+- Every other exception is a *bug*. A bug in handling one request, partition or group affects only that one (`base.failures`): it is logged
+  and counted, and the client gets UNKNOWN_SERVER_ERROR. A bug in Raft or in metadata replay stops the node.
 
 Sources: the error table of the Kafka protocol (Apache Kafka 4.4).
 """
@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 
 class ErrorCode(enum.IntEnum):
-    """Every error code of Kafka's protocol, by its protocol name; the value is the int16 on the wire."""
+    """The error codes of the Kafka protocol. The value is the int16 on the wire."""
 
     UNKNOWN_SERVER_ERROR = -1
     NONE = 0
@@ -194,31 +194,31 @@ RETRIABLE: frozenset[ErrorCode] = frozenset(
         ErrorCode.SHARE_SESSION_LIMIT_REACHED,
     }
 )
-"""The codes after which a client may send the same request again."""
+"""The errors after which a client may retry the same request."""
 
 
 class RecordError(NamedTuple):
-    """Why a record is refused, and its place in its batch."""
+    """The index of a rejected record in its batch, and the reason for rejecting it."""
 
     batch_index: int
     message: str
 
 
 class BatchDefect(enum.Enum):
-    """What is wrong with a producer's batch, where monitoring tells them apart: several share an error code."""
+    """The reason that a produced batch is invalid. Metrics count these separately, although several share an error code."""
 
     CHECKSUM = "checksum"
     MAGIC = "magic"
     NO_KEY = "no-key"
     NUMBERS = "numbers"
-    """Its offsets, or sequence numbers."""
+    """The offsets or sequence numbers are invalid."""
     SIZE = "size"
 
 
 class ApiError(Exception):
-    """A refusal: the request was understood and the answer is no. `code` goes on the wire, `message` to the person.
+    """The request was understood and is rejected. `code` is the error code of the response, and `message` explains it to the user.
 
-    `record_errors`: what is wrong with which records of a refused batch (KIP-467).
+    `record_errors` lists the invalid records of a rejected batch (KIP-467).
     """
 
     def __init__(
@@ -232,7 +232,7 @@ class ApiError(Exception):
 
 
 class DecodeError(Exception):
-    """Bytes from outside are not what they claim to be (truncated, oversized, unknown, out of range)."""
+    """Input bytes cannot be decoded, because they are truncated, oversized, of an unknown type or out of range."""
 
 
 class CorruptRecord(Exception):
@@ -240,7 +240,7 @@ class CorruptRecord(Exception):
 
 
 class DiskError(Exception):
-    """The disk port could not do what was asked; `path` names the file."""
+    """A disk operation failed. `path` names the file."""
 
     def __init__(self, path: str, message: str) -> None:
         super().__init__(f"{path}: {message}")
@@ -248,4 +248,4 @@ class DiskError(Exception):
 
 
 class PeerError(Exception):
-    """Another node said something that a correct node does not say."""
+    """A peer sent a message that violates the protocol."""

@@ -1,14 +1,15 @@
-"""What failed for a reason that nobody foresaw, and cost no more than what it belongs to: a request, a partition, a group.
+"""Limits the damage of an unexpected exception to one request, partition or group.
 
-Such a failure is a fault of this program, but one odd request, or one odd record, must not end the node for everybody else. Whoever works
-on one such thing catches it there, gives that thing up, and makes of the exception what its client is told (`Failures.refusal`).
+Such an exception is a bug, but one unusual request or record must not stop the node for all other clients. The code that handles a request,
+partition or group catches the exception, abandons that work, and calls `Failures.contain` to get the error for the client.
 
 Invariants
-- Nothing goes on with what a failure left half-changed: a request that only read, or had changed nothing yet, is refused; a log that was
-  being written goes offline; a coordinator's partition is loaded again from its log.
-- What all else rests on (Raft, the replay of the metadata, moving outputs between the parts) is not contained: there the process stops.
-- Each failure is counted, and told with its traceback: the first `ALWAYS_LOGGED_COUNT` of one line of code, then each time that their number has
-  doubled, so that a client that repeats its request does not fill the disk. The counts are there for who asks (DescribeFailures).
+- The node never continues with state that a failure left half-changed. A request that has changed nothing yet is rejected, a log that was
+  being written goes offline, and a coordinator reloads its partition from the log.
+- Failures in Raft, in metadata replay and in passing outputs between components are not contained. They stop the process.
+- Every failure is counted, and DescribeFailures returns the counts. The first `ALWAYS_LOGGED_COUNT` failures of each line of code are
+  logged
+  with a traceback. After that a failure is logged only when the count doubles, so that a client that retries cannot fill the disk.
 """
 
 from __future__ import annotations
@@ -23,18 +24,18 @@ from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.observed import ObservedEvent, observed
 
 UNEXPECTED_FAILURE = "unforeseen-failure"
-"""The kind of `ObservedEvent` that tells of one."""
+"""The kind of the `ObservedEvent` that reports a contained failure."""
 
 Argument = TypeVar("Argument")
 
 ALWAYS_LOGGED_COUNT = 10
 MAX_ERROR_CHARS = 500
-"""An error may quote the request that it is about."""
+"""Error texts are truncated to this length, because they may quote a large request."""
 
 
 @attrs.define
 class FailureSite:
-    """A line of code that has failed: how often, and how the last time."""
+    """A line of code that has raised an unexpected exception, with the number of failures and the latest error."""
 
     place: str
     count: int = 0
@@ -42,7 +43,7 @@ class FailureSite:
 
 
 class Failures:
-    """The failures of one node. Without `report` nothing is contained: `refusal` raises what it is given, as a test of one part wants it."""
+    """The contained failures of one node. Without `report`, `contain` re-raises the exception, which is useful in unit tests."""
 
     def __init__(self, report: Callable[[ObservedEvent], None] | None = None) -> None:
         self._report = report
@@ -50,15 +51,15 @@ class Failures:
 
     @property
     def count(self) -> int:
-        """How many there were since the node started."""
+        """The number of failures since the node started."""
         return sum(site.count for site in self._by_place.values())
 
     def by_frequency(self) -> list[FailureSite]:
-        """Where they were, the most frequent first."""
+        """Returns the failure sites, most frequent first."""
         return sorted(self._by_place.values(), key=lambda site: (-site.count, site.place))
 
     def contain(self, error: Exception, /, **where: object) -> ApiError:
-        """Counts and tells a failure; returns what its client is told."""
+        """Counts and logs a failure, and returns the error to send to the client."""
         if self._report is None:
             raise error
         place = _place(error)
@@ -69,13 +70,16 @@ class Failures:
             trace = "".join(traceback.format_exception(error)).rstrip()
             self._report(observed(UNEXPECTED_FAILURE, **where, error=site.last_error, count=self.count, traceback=trace))
         if isinstance(error, ApiError):
-            return error  # from where nobody could take it
+            return error  # raised at a point where no caller was prepared to handle it
         if isinstance(error, DiskError | CorruptRecord):
             return ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error))
         return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, "the broker failed at this for a reason of its own, which its log tells")
 
     def call(self, action: Callable[[Argument], None], argument: Argument, *, part: str) -> None:
-        """Lets a request go on that has waited for another part, or another node. If that fails it stays unanswered, and is sent again."""
+        """Runs the callback that resumes a request after it has waited for another component or node.
+
+        If the callback fails, the request gets no response and the client retries it.
+        """
         try:
             action(argument)
         except Exception as error:
@@ -83,7 +87,7 @@ class Failures:
 
 
 def _place(error: Exception) -> str:
-    """The line of code that raised it, as `module:line`."""
+    """Returns the line of code that raised the exception, as `module:line`."""
     trace = error.__traceback__
     if trace is None:
         return "?"

@@ -1,7 +1,9 @@
-"""Files of our own say of which format they are. One that only a newer version can read is refused by name, and stays as it is: half
-understood, it would be taken for a damaged one, and cut or replaced.
+"""Checks the format version of raftkafka's own files.
 
-In a JSON file the key `version` says it; a file without it is of format 1.
+A file in a newer format is rejected with a clear error and left unchanged. If it were parsed anyway, it could be mistaken for a corrupt
+file and be truncated or replaced.
+
+In a JSON file, the key `version` holds the format version. A file without that key has version 1.
 """
 
 from __future__ import annotations
@@ -13,14 +15,14 @@ from raftkafka.base.text_files import parse_json, read_text_file
 
 
 class NewerFormat(Exception):
-    """A newer version of raftkafka has written this file. `unit` is what the numbers count."""
+    """A newer version of raftkafka wrote this file. `unit` is the word that the message uses for the version number."""
 
     def __init__(self, file: object, *, found: int, newest: int, unit: str = "format") -> None:
         super().__init__(f"{file} was written by a newer version of raftkafka ({unit} {found}; this one reads up to {newest})")
 
 
 def require_known_format(file: object, found: Any, *, newest: int) -> None:
-    """Raises `NewerFormat` when a file is of a later format than the newest that is known here; `ValueError` when it names no number."""
+    """Raises `NewerFormat` if the version `found` is greater than `newest`, and `ValueError` if it is not a number."""
     try:
         number = int(found)
     except (TypeError, ValueError, OverflowError):
@@ -30,9 +32,9 @@ def require_known_format(file: object, found: Any, *, newest: int) -> None:
 
 
 def read_own_json(path: Path | str, *, newest: int = 1) -> dict[str, Any]:
-    """The object in a JSON file of our own, which people may have edited.
+    """Returns the object in one of raftkafka's JSON files, which a user may have edited.
 
-    Raises `OSError`, `ValueError` when it is damaged, and `NewerFormat`.
+    Raises `OSError`, `NewerFormat`, or `ValueError` if the file is corrupt.
     """
     stored = parse_json(read_text_file(path))
     if not isinstance(stored, dict):

@@ -1,6 +1,6 @@
-"""Identities: nodes, topics, directories, partitions; and Kafka's text form of a 16-byte id.
+"""The ids of nodes, topics, log directories and partitions.
 
-A 16-byte id is `bytes` everywhere inside and on the wire; its text form is the 22-character unpadded base64url of Kafka.
+A 16-byte id is always `bytes`, in memory and on the wire. Its text form is Kafka's: 22 characters of unpadded base64url.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ DirectoryId = NewType("DirectoryId", bytes)
 ZERO_ID = bytes(16)
 NO_TOPIC_ID = TopicId(ZERO_ID)
 NO_DIRECTORY_ID = DirectoryId(ZERO_ID)
-"""Of a replica whose log directory is not known (yet)."""
+"""The directory id of a replica whose log directory is not known yet."""
 LOST_DIRECTORY_ID = DirectoryId(bytes(15) + b"\x01")
-"""Of a replica whose log is on none of the directories that its broker can use: a directory that has failed may hold it."""
+"""The directory id of a replica whose log is in none of the broker's usable directories. It may be in a failed one."""
 NO_NODE = NodeId(-1)
 
 
 class TopicPartition(NamedTuple):
-    """A partition by topic name, as people and old protocol versions say it."""
+    """A partition identified by topic name, as users and older protocol versions identify it."""
 
     topic: str
     partition: int
@@ -37,7 +37,7 @@ class TopicPartition(NamedTuple):
 
 
 class PartitionKey(NamedTuple):
-    """A partition by topic id: the identity that a deleted and recreated topic does not share with its predecessor."""
+    """A partition identified by topic id. A topic that is deleted and recreated with the same name gets different keys."""
 
     topic_id: TopicId
     partition: int
@@ -47,12 +47,14 @@ _make_key = partial(tuple.__new__, PartitionKey)
 
 
 def partition_keys(topic_id: TopicId, partitions: Iterable[int]) -> Iterator[PartitionKey]:
-    """These partitions of a topic, at a fraction of what it costs to make the keys one by one: a consumer may have thousands."""
+    """Returns the keys of these partitions of a topic. This is much faster than calling the constructor, and a consumer may
+    have thousands.
+    """
     return map(_make_key, zip(repeat(topic_id), partitions))
 
 
 def random_id(rng: random.Random) -> bytes:
-    """A random 16-byte id whose text form does not begin with a dash (it would read as an option) and which is not reserved."""
+    """Returns a random 16-byte id that is not reserved. Its text never begins with a dash, which would look like a command-line option."""
     while True:
         value = bytearray(rng.randbytes(16))
         value[6] = (value[6] & 0x0F) | 0x40
@@ -63,12 +65,12 @@ def random_id(rng: random.Random) -> bytes:
 
 
 def id_to_text(value: bytes) -> str:
-    """The 22-character base64url text of a 16-byte id."""
+    """Returns the 22-character base64url text of a 16-byte id."""
     return base64.urlsafe_b64encode(value).rstrip(b"=").decode()
 
 
 def id_from_text(text: str) -> bytes:
-    """The 16 bytes of a 22-character base64url text; `ValueError` when it is not one."""
+    """Parses the 22-character base64url text of a 16-byte id. Raises `ValueError` for any other text."""
     try:
         value = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     except (binascii.Error, ValueError):

@@ -1,6 +1,6 @@
-"""The levels of the loggers of one broker: which lines are written. They are changed while it runs (KIP-412), and not remembered.
+"""The log levels of one broker's loggers. They can be changed at runtime (KIP-412), and changes are lost on restart.
 
-`root` is the logger of whatever has no level of its own. The names of levels are Kafka's.
+A logger without a level of its own uses the level of `root`. The level names are Kafka's.
 """
 
 from __future__ import annotations
@@ -10,39 +10,39 @@ from types import MappingProxyType
 
 ROOT = "root"
 NODE = "raftkafka.node"
-"""What the node observes: elections, replicas, settings."""
+"""The logger for the node's events, such as elections, replica changes and config changes."""
 SERVER = "raftkafka.server"
-"""What the process itself says: listening, stopping, trouble that ends it."""
+"""The logger for the process itself: listeners, shutdown and fatal errors."""
 PEERS = "raftkafka.peers"
-"""Trouble with clients and other nodes: connections that were refused or closed."""
+"""The logger for rejected and closed connections of clients and other nodes."""
 LOGGERS = (ROOT, NODE, PEERS, SERVER)
 
 LEVELS: Mapping[str, int] = MappingProxyType({"DEBUG": 10, "ERROR": 40, "FATAL": 50, "INFO": 20, "TRACE": 5, "WARN": 30})
-"""By name, as Kafka lists them, with what makes one pass another."""
+"""The severity of each level, in the order in which Kafka lists the levels."""
 
 DEFAULT_LEVEL = "INFO"
 
 
 class LogLevels:
-    """Which level each logger has."""
+    """The current level of each logger."""
 
     def __init__(self) -> None:
         self._own: dict[str, str] = {ROOT: DEFAULT_LEVEL}
 
     def level_of(self, logger: str) -> str:
-        """The level in effect for a logger: its own, or that of the root."""
+        """Returns the logger's own level, or the root level if it has none."""
         return self._own.get(logger, self._own[ROOT])
 
     def set(self, logger: str, level: str) -> None:
-        """Gives a logger a level of its own."""
+        """Sets the level of a logger."""
         assert logger in LOGGERS and level in LEVELS
         self._own[logger] = level
 
     def reset(self, logger: str) -> None:
-        """Takes a logger's own level away; the root keeps its own."""
+        """Makes a logger inherit the root level again. The root logger cannot be reset."""
         assert logger != ROOT
         self._own.pop(logger, None)
 
     def passes(self, logger: str, level: str) -> bool:
-        """Whether a line of this level is written."""
+        """Returns whether the logger writes lines of this level."""
         return LEVELS[level] >= LEVELS[self.level_of(logger)]

@@ -1,4 +1,4 @@
-"""What a person may want to know, as a value: log line, metric, trace line and golden test come from this one stream."""
+"""The events that a node reports. Log lines, metrics, traces and golden tests are all derived from this one stream."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import attrs
 
 @attrs.frozen
 class ObservedEvent:
-    """One thing that happened inside a machine. `kind` is kebab-case (`became-leader`, `isr-shrunk`, `vote-refused`)."""
+    """An event inside a state machine. `kind` is in kebab case (`became-leader`, `isr-shrunk`, `vote-refused`)."""
 
     kind: str
     fields: Mapping[str, Any] = attrs.field(factory=dict)
@@ -20,5 +20,5 @@ class ObservedEvent:
 
 
 def observed(kind: str, /, **fields: Any) -> ObservedEvent:
-    """`ObservedEvent` with keyword fields, in the order given."""
+    """Returns an `ObservedEvent` with the keyword arguments as its fields, in the given order."""
     return ObservedEvent(kind, fields)

@@ -1,4 +1,4 @@
-"""Regular expressions that clients send. RE2 matches in time that grows with the text alone, whatever they are: one thread serves all."""
+"""Compiles regular expressions that clients send. RE2 matches in linear time, so no expression can stall the node's only thread."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from raftkafka.base.errors import ApiError, ErrorCode
 
 
 def compiled_pattern(pattern: str | bytes, *, named: str) -> Any:
-    """INVALID_REGULAR_EXPRESSION when it is none of RE2's; `named` is what the refusal calls it."""
-    import re2  # only who asks for a pattern loads it
+    """Compiles an RE2 expression, or raises INVALID_REGULAR_EXPRESSION. The error message refers to the expression as `named`."""
+    import re2  # imported on first use, to keep startup fast
 
     options = re2.Options()
-    options.log_errors = False  # or it writes a client's text to the node's log, as often as the client likes
+    options.log_errors = False  # otherwise a client could flood the node's log with text of its choice
     try:
         return re2.compile(pattern, options)
     except re2.error as error:

@@ -1,4 +1,4 @@
-"""How this program starts itself anew, as another process."""
+"""Builds the command lines with which raftkafka starts itself as a subprocess."""
 
 from __future__ import annotations
 
@@ -7,15 +7,16 @@ from pathlib import Path
 
 
 def program(*arguments: str) -> list[str]:
-    """The command that runs `raftkafka` with these arguments."""
+    """Returns the command that runs `raftkafka` with these arguments."""
     return module("raftkafka.cli.main", *arguments)
 
 
 def module(name: str, *arguments: str) -> list[str]:
-    """The command that runs a module of this program.
+    """Returns the command that runs one of raftkafka's modules.
 
-    What lies in the current folder is no part of the program, though it may be called `queue.py`: `-P` leaves that folder out. Only a
-    checkout that was never installed is found by it.
+    `-P` keeps the current directory off `sys.path`, so that a user's file such as `queue.py` cannot shadow a module. The option is omitted
+    only
+    for a checkout that was never installed, because Python finds such a checkout through the current directory.
     """
     root = str(Path(__file__).parents[2])
     installed = sys.flags.safe_path or root in sys.path[1:]

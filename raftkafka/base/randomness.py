@@ -1,4 +1,4 @@
-"""Gives each part of a node its own source of random numbers."""
+"""Gives each component of a node its own random number generator."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ import random
 
 
 def child_rng(parent: random.Random) -> random.Random:
-    """Returns a generator for one part of a node.
+    """Returns a random number generator for one component.
 
-    A real node keeps the operating system's source: clients see nonces and ids, and could predict a seeded generator from them. In the
-    simulator each part gets a seeded generator, so that a change in one part does not change the numbers of the others.
+    A real node keeps the operating system's source, because clients see nonces and ids and could predict a seeded generator from them. In
+    the
+    simulator each component gets a seeded generator, so that a change in one component does not change the numbers of the others.
     """
     return parent if isinstance(parent, random.SystemRandom) else random.Random(parent.getrandbits(64))

@@ -1,4 +1,4 @@
-"""What a list names more than once."""
+"""Finds duplicates in a list."""
 
 from __future__ import annotations
 
@@ -10,5 +10,5 @@ Value = TypeVar("Value", bound=Hashable)
 
 
 def repeated(values: Iterable[Value]) -> list[Value]:
-    """The values that come more than once, each once, in the order in which they first come."""
+    """Returns each value that occurs more than once, in order of first occurrence."""
     return [value for value, count in Counter(values).items() if count > 1]

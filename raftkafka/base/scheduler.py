@@ -1,6 +1,7 @@
-"""Work that is too long for one step, done in bits between all else that a node does: loading, replaying, recovering, opening, closing.
+"""A cooperative scheduler for long tasks, such as loading, replaying, recovering, opening and closing logs.
 
-A work is a generator that does a small bit, yields about how many microseconds it took, and so on to its end:
+A node has one thread, so a long task runs in short steps between the node's other work. A task is a generator that does one step and then
+yields the estimated duration of that step in microseconds:
 
     def load(log: PartitionLog) -> Iterator[int]:
         for batch in log.batches():
@@ -8,15 +9,14 @@ A work is a generator that does a small bit, yields about how many microseconds 
             yield len(batch) // REPLAYED_BYTES_PER_US
         finished()
 
-    slices.add(load(log))
+    scheduler.add(load(log))
 
 Invariants
-- One run ends when `BUDGET_US` are used up, whoever used them: there is one `CooperativeScheduler` for the whole node. A bit should stay below
-  `STEP_US`; then no run takes longer than 5 ms.
-- The time is an estimate, made from bytes read, records replayed or files opened, and never from a clock: a run repeats exactly.
-- Works take turns, bit by bit, in the order in which they were added, so that a long one holds up no short one. What must come one after
-  the other is one work.
-- A work says by itself what it has done, and handles its own errors: one that leaves it is a bug, and ends the process.
+- A node has one scheduler, and each call of `run` ends when all tasks together have used `BUDGET_US`. If every step stays below `STEP_US`,
+  no call takes longer than 5 ms.
+- Durations are estimated from bytes read, records replayed or files opened. They never come from a clock, so execution is deterministic.
+- Tasks take steps in round-robin order, so a long task does not block a short one. Operations that must run in sequence belong in one task.
+- A task reports its own results and handles its own errors. An exception that escapes from a task is a bug, and stops the process.
 - A task may be paused or cancelled at any `yield`, and must lose nothing then: input that it has not processed stays with its owner, not in
   a local variable, and it reads the time again in each step. tests/coordinator/test_interrupted_tasks.py checks this at every step.
 """
@@ -32,9 +32,11 @@ from raftkafka.base.never import NEVER_MS
 BUDGET_US = 4_000
 STEP_US = 1_000
 INLINE_BUDGET_US = 2_000
-"""So much may be done in the step that brings a work: who asks for little finds it done."""
+"""How long `begin` may run a task synchronously. Most tasks are small and finish within this budget."""
 LONG_STEP_NEXT = -1
-"""What a work yields before a bit of some milliseconds that cannot be cut, such as a large answer: it gets most of a run for itself."""
+"""A task yields this before an indivisible step of several milliseconds, such as building a large response. That step starts
+a new `run`.
+"""
 
 CooperativeTask = Iterator[int]
 
@@ -43,7 +45,7 @@ Result = TypeVar("Result")
 
 
 def run_to_completion(task: Generator[int, None, Result]) -> Result:
-    """Does all of a work at once, for whoever serves nobody meanwhile; returns what it returns."""
+    """Runs a task to its end without pausing, and returns its result. This is for callers that serve no requests in the meantime."""
     while True:
         try:
             next(task)
@@ -53,7 +55,7 @@ def run_to_completion(task: Generator[int, None, Result]) -> Result:
 
 
 def for_each(items: Iterable[Item], do: Callable[[Item], None], *, us_each: int) -> CooperativeTask:
-    """Does the same to many, as many in one bit of work as half a bit allows. It takes about `us_each` for one."""
+    """Returns a task that calls `do` for each item. One item takes about `us_each`, and each step takes about half of `STEP_US`."""
     rest = iter(items)
     while chunk := list(islice(rest, max(1, STEP_US // 2 // us_each))):
         for item in chunk:
@@ -62,15 +64,15 @@ def for_each(items: Iterable[Item], do: Callable[[Item], None], *, us_each: int)
 
 
 class CooperativeScheduler:
-    """The works of one node that are under way."""
+    """Runs the unfinished tasks of one node."""
 
     def __init__(self) -> None:
         self.now_ms = 0
-        """When the run under way began, for works that need the time."""
+        """The time at which the current `run` began. Tasks read the time from here."""
         self.spent_us = 0
-        """What all runs have taken so far, by the estimates: who simulates a node lets so much time pass for it."""
+        """The estimated duration of all runs so far. The simulator advances the node's virtual time by this amount."""
         self.longest_step_us = 0
-        """The longest bit so far; a test holds it below `STEP_US`."""
+        """The longest step so far. Tests check that it stays below `STEP_US`."""
         self._tasks: dict[CooperativeTask, None] = {}
         self._long_step_task: CooperativeTask | None = None
 
@@ -78,16 +80,16 @@ class CooperativeScheduler:
         return len(self._tasks)
 
     def __contains__(self, task: CooperativeTask) -> bool:
-        """Whether it was added and has neither ended nor been cancelled."""
+        """Returns whether the task was added and has neither finished nor been cancelled."""
         return task in self._tasks
 
     def add(self, task: CooperativeTask) -> CooperativeTask:
-        """Begins a work, with the next run; returns it, for `cancel`."""
+        """Schedules a task to start in the next `run`, and returns it so that the caller can cancel it."""
         self._tasks[task] = None
         return task
 
     def begin(self, task: CooperativeTask) -> bool:
-        """Does what `INLINE_BUDGET_US` allow before it returns, which is all of most works, and the rest with the next runs, if it says so."""
+        """Runs a task immediately for up to `INLINE_BUDGET_US`. If it has not finished by then, schedules the rest and returns True."""
         spent_us = 0
         for step_us in task:
             if step_us == LONG_STEP_NEXT:
@@ -100,18 +102,18 @@ class CooperativeScheduler:
         return False
 
     def cancel(self, task: CooperativeTask) -> None:
-        """Goes no further with a work; nothing when it has ended. A work that cancels itself still finishes its bit.
+        """Removes a task, unless it has already finished. A task that cancels itself still completes its current step.
 
-        Passing it to `add` again resumes it.
+        Passing the task to `add` again resumes it.
         """
         self._tasks.pop(task, None)
 
     def next_deadline_ms(self) -> int:
-        """When `run` has something to do: now, or never."""
+        """Returns 0 (immediately) if a task is scheduled, and otherwise `NEVER_MS`."""
         return 0 if self._tasks else NEVER_MS
 
     def run(self, now_ms: int) -> None:
-        """Goes on with the works until the budget of one step is used up, or nothing is left."""
+        """Runs steps until `BUDGET_US` is used up or no task is left."""
         self.now_ms = now_ms
         left_us = BUDGET_US
         while left_us > 0 and self._tasks:
@@ -121,7 +123,7 @@ class CooperativeScheduler:
             if task in self._tasks:
                 del self._tasks[task]
                 if step_us is not None:
-                    self._tasks[task] = None  # at the end: the others have their turn first
+                    self._tasks[task] = None  # move it to the end of the queue, so that the other tasks run first
             if step_us == LONG_STEP_NEXT:
                 self._long_step_task = task
                 return

@@ -1,8 +1,8 @@
-"""Text files as people save them, read in one place: settings, plans, offsets, profiles.
+"""Reads text files that users write, such as plans, offset lists and profiles.
 
-Taken for what they mean: a byte-order mark (Notepad, PowerShell 5), UTF-16 with its mark (`>` in PowerShell 5), the line ends of any
-system, and comments in any encoding, where the format has comments. Everything else that is not UTF-8 is refused with the number of its
-line: a code page cannot be told from the bytes, and a guess would be a wrong setting.
+The reader accepts a byte-order mark (Notepad, PowerShell 5), UTF-16 with a byte-order mark (`>` in PowerShell 5), any line endings, and
+comments in any encoding. Any other text that is not UTF-8 is rejected with its line number, because the code page cannot be detected from
+the bytes and a wrong guess would silently change a value.
 """
 
 from __future__ import annotations
@@ -14,19 +14,19 @@ from typing import Any
 
 
 class UnreadableText(ValueError):
-    """The bytes are no text that can be read; the message names the line."""
+    """The bytes cannot be decoded as text. The message names the line where possible."""
 
 
 def read_text_file(path: Path | str, *, comment_marks: str = "") -> str:
-    """The text of a file, with `\\n` for every line end. Raises `OSError` or `UnreadableText`.
+    r"""Returns the text of a file, with every line ending converted to `\\n`. Raises `OSError` or `UnreadableText`.
 
-    A line that begins with one of `comment_marks` may have any bytes.
+    A line that begins with one of `comment_marks` may contain any bytes.
     """
     return decode_text(Path(path).read_bytes(), comment_marks=comment_marks)
 
 
 def decode_text(data: bytes, *, comment_marks: str = "") -> str:
-    """As `read_text_file`, for bytes that were read already."""
+    """Decodes bytes in the same way as `read_text_file`."""
     data = without_bom(data)
     try:
         text = data.decode()
@@ -36,7 +36,7 @@ def decode_text(data: bytes, *, comment_marks: str = "") -> str:
 
 
 def without_bom(data: bytes) -> bytes:
-    """The text without its byte-order mark, in UTF-8 where that says that it is in UTF-16; else the bytes stay as they are."""
+    """Removes a byte-order mark. If the mark indicates UTF-16, also converts the text to UTF-8."""
     if not data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return data.removeprefix(codecs.BOM_UTF8)
     try:
@@ -46,7 +46,7 @@ def without_bom(data: bytes) -> bytes:
 
 
 def parse_json(text: str) -> Any:
-    """The value of a JSON text; `ValueError` also when it is nested too deeply to be read."""
+    """Parses JSON. Raises `ValueError` if it is invalid or nested too deeply."""
     try:
         return json.loads(text)
     except RecursionError:

@@ -1,4 +1,4 @@
-"""The node's clock: milliseconds that never go back and start near the wall clock."""
+"""The node's clock: monotonic milliseconds that start at the wall-clock time."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ _NS_PER_MS = 1_000_000
 
 
 class NodeClock:
-    """`now_ms` follows CLOCK_MONOTONIC; `wall_offset_ms` is what the wall clock has come to differ since the start."""
+    """`now_ms` follows CLOCK_MONOTONIC. `wall_offset_ms` is how far the wall clock has moved away from it since startup."""
 
     __slots__ = ("_base_ns",)
 
@@ -19,5 +19,5 @@ class NodeClock:
         return (time.monotonic_ns() + self._base_ns) // _NS_PER_MS
 
     def wall_offset_ms(self) -> int:
-        """Wall time minus `now_ms`: not zero once somebody has set the machine's clock."""
+        """Returns the wall-clock time minus `now_ms`. This is non-zero after the system clock has been set."""
         return time.time_ns() // _NS_PER_MS - self.now_ms()

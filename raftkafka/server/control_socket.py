@@ -1,14 +1,13 @@
-"""The leash of a node that was started for a test: a socket that it was born with. Whoever holds the other end gives orders, and by
-letting go ends the node.
+"""The control socket of a node that a test has started. The parent process sends commands on it, and closes it to stop the node.
 
-    {"order": 1, "api_key": 0, "times": 3, "error": 6, "tally": "..."}     answers on purpose (`rules`)
-    {"withdraw": 1}
-    {"reload": true}                                                       the cuts of the network, read again now
+    {"order": 1, "api_key": 0, "times": 3, "error": 6, "tally": "..."}     add fault rule 1 (`fault_injection`)
+    {"withdraw": 1}                                                        remove fault rule 1
+    {"reload": true}                                                       read the faults file again (`faults`)
 
-A line for each, answered by one: `{}`, or `{"refused": why}`.
+Each command is one line. The response is also one line: `{}`, or `{"refused": reason}`.
 
-Invariant: a node has no leash but by `--leash`, which names a descriptor that only its parent can give it. No file, setting or port opens
-one.
+Invariant: only the option `--leash`, which names a descriptor inherited from the parent, creates a control socket. No file, config or port
+can enable one.
 """
 
 from __future__ import annotations
@@ -29,15 +28,15 @@ _LINE_BYTES = 64 * 1024
 
 
 class ControlSocket:
-    """The node's end."""
+    """The node's end of the control socket."""
 
     def __init__(self, descriptor: int, node: NodePort) -> None:
         self.node = FaultInjectingNode(node)
-        """What the shell is to run instead of the node."""
+        """The wrapper that the server must run in place of the node."""
         self._socket = socket.socket(fileno=descriptor)
 
     async def serve_commands(self, reload_faults: Callable[[], None]) -> None:
-        """Carries out what is said; raises `NodeHalted` when nobody holds the other end any more."""
+        """Executes commands until the other end is closed, and then raises `NodeHalted`."""
         stream = trio.SocketStream(trio.socket.from_stdlib_socket(self._socket))
         received = bytearray()
         while True:

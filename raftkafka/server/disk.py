@@ -1,17 +1,16 @@
-"""The machine's file system as the `Disk` port: `pwritev` appends, `pread` reads, and `persist` calls fsync.
+"""Implements `Disk` on the real file system: `pwritev` appends, `pread` reads, and `persist` calls fsync.
 
 Invariants
-- Everything but `persist` is called from the one thread that runs the node; `persist` runs in worker threads, several at once,
-  and opens descriptors of its own.
-- A file counts as stable only when its directory entry is: `persist` also syncs every directory on the way to the path in which
-  an entry was made, renamed or deleted since that directory was last synced.
-- After a failed fsync the page cache may have dropped the data: it is never tried again, the caller gets `DiskError`.
-- The kernel may write less than it was given, as on a disk that is nearly full. The rest is written, or the caller gets `DiskError`: then
-  an appended file ends where it ended before, and a replaced one has its old content.
-- A path has at most one file object that appends to it (its size is kept here, not asked of the kernel each time).
+- `persist` runs in worker threads, several at a time, and opens its own descriptors. Every other method runs in the node's thread.
+- A file is durable only when its directory entry is. So `persist` also syncs each ancestor directory in which an entry was created,
+  renamed or deleted since that directory was last synced.
+- A failed fsync is never retried, because the page cache may have dropped the data. The caller gets `DiskError`.
+- The kernel may do a short write, for example on a nearly full disk. The rest is then written, or the caller gets `DiskError`. After the
+  error, an appended file has its previous size and a replaced file has its old content.
+- At most one file object appends to a path, because the object caches the file's size.
 
-Descriptors are opened when first used and closed again above `max_open_files` (with a second chance for what was used lately), so that
-thousands of idle segments cost none. Sources: fsync(2), open(2); "Can Applications Recover from fsync Failures?" (ATC 2020).
+Descriptors are opened on first use. Above `max_open_files` they are closed with the second-chance algorithm, so thousands of idle segments
+need no descriptors. Sources: fsync(2), open(2); "Can Applications Recover from fsync Failures?" (ATC 2020).
 """
 
 from __future__ import annotations
@@ -31,13 +30,13 @@ from raftkafka.operating_system import boot_id, sync_batch, sync_file, write_buf
 MAX_OPEN_FILES = 2048
 
 REPLACING_SUFFIX = ".replacing"
-"""Of the temporary file that becomes the new content; left behind by a crash, and never listed."""
+"""The suffix of the temporary file of an atomic replacement. A crash may leave such a file behind, and `list_dir` hides it."""
 
 _CLOSED = -1
 
 
 class PosixFile:
-    """A `DiskFile`. It survives a rename of its path or directory, and the loss of its descriptor to another file."""
+    """A `DiskFile`. It stays usable when its path or directory is renamed, and when the disk closes its descriptor to make room."""
 
     __slots__ = ("_descriptor", "_disk", "_has_partial_append", "_path", "_size_bytes", "recently_used")
 
@@ -47,7 +46,7 @@ class PosixFile:
         self._descriptor = _CLOSED
         self._size_bytes = 0
         self._has_partial_append = False
-        """Whether a failed append has left something behind the end that could not be cut off yet."""
+        """Whether a failed append left bytes after the logical end of the file, and they could not be truncated yet."""
         self.recently_used = False
 
     @property
@@ -103,7 +102,7 @@ class PosixFile:
         self._disk.forget(self)
 
     def attach(self, *, create: bool) -> None:
-        """Opens the descriptor for the first time and learns the size."""
+        """Opens the descriptor for the first time, and reads the file's size."""
         flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0)
         try:
             self._descriptor = os.open(self._disk.absolute(self._path), flags, 0o644)
@@ -112,13 +111,13 @@ class PosixFile:
             raise _disk_error(self._path, error) from error
 
     def release_descriptor(self) -> None:
-        """Closes the descriptor; the next use opens it again."""
+        """Closes the descriptor. The next use reopens it."""
         if self._descriptor >= 0:
             os.close(self._descriptor)
             self._descriptor = _CLOSED
 
     def renamed(self, new_path: str) -> None:
-        """The path is another now; an open descriptor stays valid."""
+        """Records the new path after a rename. An open descriptor stays valid."""
         self._path = new_path
 
     def _reopen(self) -> int:
@@ -132,7 +131,7 @@ class PosixFile:
 
 
 class PosixDisk:
-    """The `Disk` under one root directory. An absolute path names what lies outside of the root (a second `log.dirs` entry)."""
+    """A `Disk` under one root directory. An absolute path refers to a location outside the root, such as a second `log.dirs` entry."""
 
     def __init__(self, root: str, *, max_open_files: int = MAX_OPEN_FILES) -> None:
         self.root = os.path.abspath(root)
@@ -150,14 +149,14 @@ class PosixDisk:
         return boot_id()
 
     def fail(self, directories: Sequence[str]) -> None:
-        """Nothing in these directories can be read or written from now on, as on a device that has died: a fault on purpose."""
+        """Injects a disk failure: from now on every read and write in these directories fails. The list replaces the previous one."""
         self._failing = tuple(os.path.abspath(self.absolute(directory)) for directory in directories)
         for file in [file for file in self._open if self._fails(file.path)]:
             file.release_descriptor()
             del self._open[file]
 
     def raise_if_failed(self, path: str) -> None:
-        """Raises `DiskError` for a path in a directory that was made to fail."""
+        """Raises `DiskError` if the path is in a directory with an injected failure."""
         if self._failing and self._fails(path):
             raise DiskError(path, "input/output error, on purpose")
 
@@ -275,11 +274,11 @@ class PosixDisk:
                 raise
 
     def absolute(self, path: str) -> str:
-        """The path as the kernel is told it."""
+        """Returns the absolute path."""
         return os.path.join(self.root, path)
 
     def opened(self, file: PosixFile) -> None:
-        """A file took a descriptor: others give theirs back when there are too many."""
+        """Records that a file has opened a descriptor, and closes those of other files if too many are open."""
         self._open[file] = None
         while len(self._open) > self._max_open_files:
             oldest = next(iter(self._open))
@@ -291,7 +290,7 @@ class PosixDisk:
                 oldest.release_descriptor()
 
     def forget(self, file: PosixFile) -> None:
-        """A file was closed by its owner."""
+        """Stops tracking a file that its owner has closed."""
         self._open.pop(file, None)
         directory = os.path.dirname(file.path)
         siblings = self._files.get(directory)
@@ -301,7 +300,7 @@ class PosixDisk:
                 del self._files[directory]
 
     def _entry_changed(self, path: str) -> None:
-        # Only after the change itself: a sync under way then either sees the change or leaves the directory marked.
+        # Call this only after the change. A concurrent sync then either includes the change or leaves the directory marked as unsynced.
         self._unsynced_directories.add(os.path.dirname(self.absolute(path)))
 
     def _rename_open_files(self, path: str, new_path: str) -> None:
@@ -317,7 +316,7 @@ class PosixDisk:
             self._files.setdefault(new_path, {}).update(moved)
 
     def _replace(self, path: str, data: bytes) -> None:
-        """The new content is stable before it takes the place of the old one: a rename alone promises nothing of the data."""
+        """Replaces a file atomically. The new content is fsynced before the rename, because a rename alone does not make data durable."""
         absolute = self.absolute(path)
         temporary = self._take_temporary(absolute)
         try:
@@ -328,14 +327,14 @@ class PosixDisk:
                 os.replace(temporary, absolute)
             except OSError:
                 with contextlib.suppress(OSError):
-                    os.unlink(temporary)  # it takes up space that somebody may need
+                    os.unlink(temporary)  # free its space, because the disk may be full
                 raise
         finally:
             self._temporary.discard(temporary)
         self._entry_changed(path)
 
     def _take_temporary(self, absolute: str) -> str:
-        """A name that no other thread uses; those that a crash has left behind are used again."""
+        """Returns a temporary file name that no other thread is using. Names of files that a crash left behind are reused."""
         for number in itertools.count():
             temporary = f"{absolute}.{number}{REPLACING_SUFFIX}"
             with self._temporary_lock:
@@ -345,7 +344,7 @@ class PosixDisk:
         raise AssertionError("there is always another number")
 
     def _sync_directories(self, path: str, sync: Callable[[str], None]) -> None:
-        # The lock makes a second persist wait for the sync that the first one took upon itself.
+        # The lock makes a second `persist` wait until the first has finished a directory sync that both need.
         with self._directory_lock:
             for directory in self._directories_above(path):
                 if directory in self._unsynced_directories:
@@ -367,7 +366,7 @@ class PosixDisk:
 
 
 def _write_fully(descriptor: int, data: memoryview, position: int) -> None:
-    """Writes all of the data, however often the kernel has to be asked; raises `OSError` when it takes no more."""
+    """Writes all of the data, and continues after short writes. Raises `OSError` if the kernel accepts no more."""
     while data:
         written = os.pwrite(descriptor, data, position)
         if written == 0:

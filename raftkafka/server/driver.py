@@ -1,10 +1,10 @@
-"""Runs a node: carries out its effects, gives it time, and makes stable what it wants stable.
+"""Runs a node: executes its effects, calls it at its deadlines, and runs its fsyncs in worker threads.
 
 Invariants
-- The node is called from the Trio thread only, and never from within one of its own calls: what an effect causes (a link that closes, a
-  connection that breaks) reaches the node from another task.
-- Effects are carried out in the order given. After `Halt`, or an exception out of the node, none is carried out any more.
-- The timer sleeps until `next_deadline_ms` and is moved, not woken, when a settle brings the deadline forward.
+- The node is called only from the Trio thread, and never reentrantly. A consequence of an effect, such as a closed link or a broken
+  connection, reaches the node from another task.
+- Effects are executed in order. None is executed after a `Halt` or after the node has raised an exception.
+- The timer sleeps until `next_deadline_ms`. When `process_pending` finds an earlier deadline, it moves the timer without waking it.
 """
 
 from __future__ import annotations
@@ -25,19 +25,19 @@ from raftkafka.server.clock import NodeClock
 from raftkafka.server.stream import FrameStream
 
 PERSIST_THREADS = 16
-"""How many `Persist`s run at once; more wait for a thread."""
+"""The number of `Persist` effects that run concurrently. Further ones wait for a thread."""
 
 STALL_MS = 50
 CATCH_UP_SECONDS = 0.01
 LOGGED_STALL_MS = 500
-"""Who is held up so long is taken for silent by others; the log says so, and what to look for."""
+"""A stall longer than this may make other nodes suspect this one, so it is logged with figures that hint at the cause."""
 
 LONGEST_SLEEP_MS = 1_000
-"""The timer looks at the wall clock this often, whatever the node asks for."""
+"""The timer reads the wall clock at least this often, even if the node has no deadline."""
 
 
 class LinkPort(Protocol):
-    """The outbound links, as the driver needs them (`server.links`)."""
+    """The interface of the outbound links that the driver uses (`server.links`)."""
 
     def open(self, effect: OpenLink) -> None: ...
 
@@ -47,11 +47,11 @@ class LinkPort(Protocol):
 
 
 class NodeHalted(Exception):
-    """The node asked for the end of the process (`Halt`)."""
+    """The process must exit, because the node emitted `Halt` or its control socket was closed."""
 
 
 class Usage:
-    """What the process has used since this was made."""
+    """Measures the CPU time and major page faults of the process since this object was created."""
 
     __slots__ = ("_cpu_s", "_page_faults")
 
@@ -60,7 +60,11 @@ class Usage:
         self._page_faults = resource.getrusage(resource.RUSAGE_SELF).ru_majflt
 
     def stall_event(self, late_ms: int) -> ObservedEvent:
-        """Little CPU says that the process was stopped, had no core, or waited for the disk (page faults: for its own memory)."""
+        """Returns the event that reports a stall.
+
+        Low CPU time means that the process was paused, was not scheduled, or waited for the disk. Page faults mean that it waited for its
+        own memory.
+        """
         return observed(
             "held-up",
             late_ms=late_ms,
@@ -70,7 +74,7 @@ class Usage:
 
 
 class NodeDriver:
-    """Holds the node; everything that happens to it goes through here or is followed by `process_pending`."""
+    """Owns the node. Every input to the node goes through `deliver`, or is followed by a call of `process_pending`."""
 
     def __init__(
         self, *, node: NodePort, disk: Disk, clock: NodeClock, nursery: trio.Nursery, observe: Callable[[ObservedEvent], None]
@@ -83,7 +87,7 @@ class NodeDriver:
         self.stopped = trio.Event()
         self.links: LinkPort | None = None
         self.persisted_count = 0
-        """How many `Persist`s are done: by this a stop that takes long shows that it goes on."""
+        """The number of completed `Persist` effects. A slow shutdown uses it as a sign of progress."""
         self._disk = disk
         self._nursery = nursery
         self._observe = observe
@@ -92,21 +96,23 @@ class NodeDriver:
         self._wakes_ms = 0
 
     def start(self) -> None:
-        """Starts the node; raises what it raises (`DiskError`, `CorruptRecord`)."""
+        """Starts the node. Raises `DiskError` or `CorruptRecord` if the node does."""
         now_ms = self.now_ms()
         self.node.wall_offset_ms = self.clock.wall_offset_ms()
         self.node.start(now_ms, now_ms + self.node.wall_offset_ms)
         self.process_pending(now_ms)
 
     def begin_shutdown(self) -> None:
-        """Asks the node to hand over and stop; `stopped` is set when it has."""
+        """Starts a graceful shutdown. `stopped` is set when it is complete."""
         now_ms = self.now_ms()
         self.node.begin_shutdown(now_ms)
         self.stopping.set()
         self.process_pending(now_ms)
 
     def process_pending(self, now_ms: int) -> None:
-        """Carries out what the node wants done by now, and moves the timer when its next deadline is nearer than before."""
+        """Lets the node process its pending work and executes the resulting effects. Moves the timer if the node's next deadline is now
+        earlier.
+        """
         if self.failed:
             return
         node = self.node
@@ -135,10 +141,10 @@ class NodeDriver:
             self.stopped.set()
 
     async def run_timer(self) -> None:
-        """Ticks the node at its deadlines."""
+        """Calls the node's `tick` at each of its deadlines."""
         while True:
             now_ms = self.now_ms()
-            # A deadline that stays in the past must not keep everybody else from running: at least 1 ms of sleep.
+            # Sleep for at least 1 ms, so that a deadline that stays in the past cannot starve the other tasks.
             self._wakes_ms = min(max(self.node.next_deadline_ms(), now_ms + 1), now_ms + LONGEST_SLEEP_MS)
             usage = Usage()
             with trio.CancelScope(deadline=trio.current_time() + (self._wakes_ms - now_ms) / 1000) as self._sleep:
@@ -148,14 +154,14 @@ class NodeDriver:
             if now_ms - self._wakes_ms > STALL_MS:
                 if now_ms - self._wakes_ms > LOGGED_STALL_MS:
                     self._observe(usage.stall_event(now_ms - self._wakes_ms))
-                # The loop was held up. What others sent meanwhile is read before anybody is found silent.
+                # The event loop was stalled. Read the messages that arrived in the meantime before the node checks its peers for timeouts.
                 await trio.sleep(CATCH_UP_SECONDS)
                 now_ms = self.now_ms()
             if self.node.next_deadline_ms() <= now_ms:
                 self.deliver(self.node.tick)
 
     def deliver(self, event: Callable[[int], None]) -> None:
-        """Gives the node one event and settles. The event gets `now_ms`; an exception out of it is a bug and stops the server."""
+        """Calls `event` with the current time, and then `process_pending`. An exception from `event` is a bug, and stops the server."""
         if self.failed:
             return
         now_ms = self.now_ms()
@@ -181,7 +187,7 @@ class NodeDriver:
             case CloseConnection():
                 stream = effect.connection.handle
                 assert type(stream) is FrameStream
-                stream.send(effect.connection.out)  # what is owed for the requests before
+                stream.send(effect.connection.out)  # the responses to earlier requests
                 effect.connection.out.clear()
                 stream.close(effect.reason)
             case Halt():

@@ -1,17 +1,18 @@
-"""Answers on purpose, for authors of clients: a node that refuses, is late, or loses the connection, when it is told to.
+"""Error injection for testing clients. On command, a node returns errors, delays responses or drops the connection.
 
-    Order(api_key=0, client_id="billing", times=3, error=ErrorCode.NOT_LEADER_OR_FOLLOWER, tally="/tmp/.../order-1")
+    FaultRule(api_key=0, client_id="billing", times=3, error=ErrorCode.NOT_LEADER_OR_FOLLOWER, tally="/tmp/.../order-1")
 
-`FaultInjectingNode` stands before the node and carries orders out; everything else reaches the node as it came. Only a process that was started on a
-leash (`server.leash`) has one: any other node pays nothing for this, and nobody can give it an order.
+`FaultInjectingNode` wraps the node and applies the rules. Everything else reaches the node unchanged. Only a process that was started with
+a
+control socket (`server.control_socket`) has this wrapper, so other nodes pay nothing for it and cannot be given rules.
 
 Invariants
-- A consumer names in a fetch session only what is new (KIP-227). It is told that its session is gone, names all partitions, and gets the
-  error for each of them.
-- Answers keep their order on a connection: an answer that is held back has a slot of its own before it, which ends when its time has come.
-- Other nodes are never answered on purpose: what they ask is the cluster's own life.
-- All orders that fit a request hold: their delays add up, the first error counts.
-- "The next three" are three in the cluster, whichever nodes they come to.
+- An incremental fetch (KIP-227) lists only the partitions that changed. So the consumer first gets FETCH_SESSION_ID_NOT_FOUND, then sends a
+  full fetch, and gets the injected error for every partition.
+- Responses on a connection keep their order. A delayed response waits behind an empty slot, the gate, which completes when the delay ends.
+- Rules never apply to requests from other nodes.
+- All rules that match a request apply. Their delays add up, and the first error wins.
+- `skip` and `times` count requests across the whole cluster, whichever nodes receive them.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
 from raftkafka.protocol.registry import APIS
 
-if TYPE_CHECKING:  # loaded when there is something to refuse
+if TYPE_CHECKING:  # imported at runtime only when an error is injected
     from raftkafka.protocol.messages import fetch, produce
 
 LOST = "the answer is lost on purpose"
@@ -40,34 +41,34 @@ LOST = "the answer is lost on purpose"
 
 @attrs.frozen(kw_only=True)
 class FaultRule:
-    """What is to become of the next requests that fit."""
+    """Describes which requests to affect, and which fault to inject."""
 
     api_key: int
     client_id: str | None = None
-    """Of whom; None for all clients."""
+    """The client id to match, or None for all clients."""
     skip: int = 0
-    """So many that fit are answered as usual first."""
+    """The number of matching requests to handle normally first."""
     times: int | None = None
-    """How often; None until it is withdrawn."""
+    """The number of requests to affect, or None for all of them until the rule is removed."""
     error: ErrorCode | None = None
     late_ms: int = 0
     lost: bool = False
-    """Whether the connection drops in place of the answer."""
+    """Whether the connection is closed instead of sending the response."""
     carried_out: bool = False
-    """Whether the node does what it was asked before the client is told the error, or nothing."""
+    """Whether the node executes the request even though the client gets an error or no response."""
     tally: str
-    """A file that all nodes have in common, with a byte for each request that fitted."""
+    """The path of a counter file that all nodes share. Each matching request appends one byte."""
 
     def matches(self, header: RequestHeader) -> bool:
-        """Whether it speaks of such a request."""
+        """Returns whether the rule matches a request with this header."""
         return header.api_key == self.api_key and self.client_id in (None, header.client_id)
 
     def count_match(self) -> bool:
-        """Whether the request that has come now is one of its `times`, whichever node the others have come to."""
+        """Counts a matching request in the shared counter file, and returns whether `skip` and `times` select it."""
         descriptor = os.open(self.tally, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
             os.write(descriptor, b".")
-            number = os.lseek(descriptor, 0, os.SEEK_CUR)  # where this byte ends, though others write too
+            number = os.lseek(descriptor, 0, os.SEEK_CUR)  # the position after this byte, even if other nodes append concurrently
         finally:
             os.close(descriptor)
         return number > self.skip and (self.times is None or number <= self.skip + self.times)
@@ -75,7 +76,7 @@ class FaultRule:
 
 @attrs.define(kw_only=True, eq=False)
 class _HeldResponse:
-    """An answer that does not leave yet: the slot that holds it back, its own, and what is to become of it."""
+    """A response that is held back. `gate` is the slot that blocks it, and `replacement` is the error response to send instead."""
 
     connection: Connection
     gate: ResponseSlot
@@ -84,11 +85,11 @@ class _HeldResponse:
     lost: bool
     replacement: bytes | None
     due_ms: int | None = None
-    """Known when the node has answered."""
+    """The time at which to release the response. It is set when the node has completed the response."""
 
 
 class FaultInjectingNode:
-    """The node, with orders before it. `rules` are by their numbers."""
+    """Wraps a node and applies fault rules to its clients' requests. `rules` maps each rule's number to the rule."""
 
     def __init__(self, node: NodePort) -> None:
         self.node = node
@@ -96,7 +97,7 @@ class FaultInjectingNode:
         self._held: list[_HeldResponse] = []
         self._effects: list[NodeEffect] = []
 
-    # What concerns answers.
+    # Fault injection.
 
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
         matching = self._matching_rules(conn, frame) if self.rules else []
@@ -125,7 +126,7 @@ class FaultInjectingNode:
         elif header.api_key != PRODUCE_KEY or request.acks != 0:
             conn.reserve(api_key=header.api_key, now_ms=now_ms, changes=False).complete([])
         response = conn.slots[-1]
-        if response is gate:  # the client wants no answer; of an error it is told by the end of its connection, as by any node
+        if response is gate:  # acks=0 has no response, so the client learns of an error by a closed connection, as usual
             _open(gate)
             if lost or error is not None:
                 self._effects.append(CloseConnection(conn, LOST))
@@ -160,7 +161,7 @@ class FaultInjectingNode:
         return min([self.node.next_deadline_ms(), *(held.due_ms for held in self._held if held.due_ms is not None)])
 
     def _matching_rules(self, conn: Connection, frame: memoryview) -> list[FaultRule]:
-        """The orders for such a request. What cannot be read is for the node to refuse."""
+        """Returns the rules that match a request. A malformed request matches none, and the node rejects it."""
         if conn.node_id >= 0:
             return []
         try:
@@ -173,7 +174,7 @@ class FaultInjectingNode:
             return []
         return [rule for rule in self.rules.values() if rule.matches(header)]
 
-    # Everything else is the node's.
+    # All other calls are passed to the node.
 
     @property
     def wall_offset_ms(self) -> int:
@@ -219,14 +220,14 @@ class FaultInjectingNode:
 
 
 def _open(gate: ResponseSlot) -> None:
-    """What was held back moves on. The gate itself answers no request, and is counted as none."""
+    """Releases the response behind a gate. The gate is not a real response, so it is excluded from the request metrics."""
     gate.complete([])
     if gate in gate.connection.completed:
         gate.connection.completed.remove(gate)
 
 
 def error_response_frame(header: RequestHeader, request: Any, code: ErrorCode) -> bytes:
-    """The answer that refuses a whole request with this code, as its API says it."""
+    """Returns the encoded response that rejects a whole request with this error code, in the format of its API."""
     if header.api_key == PRODUCE_KEY:
         return encode_response(header, _produce_error(request, code))
     if header.api_key == FETCH_KEY:

@@ -1,13 +1,13 @@
-"""Faults on purpose and without root: `make partition` writes a file and sends SIGUSR1, the broker obeys.
+"""Injects network and disk faults without root privileges. `make partition` writes a JSON file and sends SIGUSR1, and the broker reads it.
 
-The file holds `{"cut_to": [node ids], "cut_from": [node ids]}`: frames to those nodes are dropped, frames from those nodes are dropped.
-It may also hold `"delay_to_ms": {"node id": milliseconds}`: frames to those nodes leave so much later, in order; nothing of them is lost.
-As when packets are lost, connections stay open and go silent, and new ones time out; a connection that was cut is closed when the cut
-ends, since bytes of it are missing. Clients are never cut.
+The file may contain these keys:
+- `"cut_to": [node ids]` drops frames to those nodes, and `"cut_from": [node ids]` drops frames from them. As with real packet loss, open
+  connections go silent and new ones time out. A connection is closed when the network partition ends, because it has lost bytes.
+- `"delay_to_ms": {"node id": milliseconds}` delays frames to those nodes. They keep their order, and none is lost.
+- `"failing_directories": ["/path"]` makes every read and write in these log directories fail.
 
-And it may hold `"failing_directories": ["/path"]`: nothing in these log directories can be read or written any more.
-
-An inbound connection belongs to a node once its first request has identified that node (`broker.network.peer_identity`).
+Network faults never affect clients. An inbound connection belongs to a node once a request has identified that node
+(`broker.network.peer_identity`).
 """
 
 from __future__ import annotations
@@ -24,8 +24,7 @@ from raftkafka.server.stream import FrameStream
 
 @attrs.frozen(kw_only=True)
 class InjectedFaults:
-    """The nodes that this one does not reach (`cut_to`), those that do not reach this one (`cut_from`), and those it reaches late; the
-    directories that fail."""
+    """The content of the faults file."""
 
     cut_to: frozenset[int] = frozenset()
     cut_from: frozenset[int] = frozenset()
@@ -37,7 +36,7 @@ class InjectedFaults:
 
 
 class Faults:
-    """The cuts in force, as the file said when it was last read."""
+    """Holds the faults from the last successful read of the file, and applies them."""
 
     def __init__(self, *, path: str | None, log: ServerLog, fail_directories: Callable[[Sequence[str]], None]) -> None:
         self.injected = InjectedFaults()
@@ -47,7 +46,7 @@ class Faults:
         self._log = log
 
     def load(self) -> None:
-        """Reads the file. One that is missing cuts nothing; one that is damaged changes nothing."""
+        """Reads the file. A missing file means no faults. A corrupt file is logged and changes nothing."""
         if self._path is None:
             return
         try:
@@ -66,12 +65,12 @@ class Faults:
             self._fail_directories(injected.failing_directories)
 
     async def reachable(self, node_id: int) -> None:
-        """Waits until no cut touches this node."""
+        """Waits until no network partition separates this node from the given one, in either direction."""
         while self.injected.is_partitioned_from(node_id):
             await self._changed.wait()
 
     def apply(self, streams: Iterable[tuple[FrameStream, int]]) -> None:
-        """Cuts and restores these streams; with each comes the node at its other end."""
+        """Applies the current network faults to the streams. Each stream comes with the id of the node at its other end."""
         for stream, node_id in list(streams):
             was_cut = stream.drop_outbound or stream.drop_inbound
             stream.drop_outbound = node_id in self.injected.cut_to
@@ -81,7 +80,7 @@ class Faults:
                 stream.close("the network cut ended")
 
     def delay(self, stream: FrameStream, node_id: int) -> None:
-        """What is sent on this stream, which leads to that node, leaves as late as the file says."""
+        """Applies the configured delay to a stream that leads to the given node."""
         stream.delay_s = self.injected.delay_to_ms.get(node_id, 0) / 1000
 
 

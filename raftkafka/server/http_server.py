@@ -1,13 +1,14 @@
-"""The HTTP door of a node (`http.listener`): where programs and people look into it without speaking Kafka's protocol.
+"""The HTTP server of a node (`http.listener`), which exposes metrics and traces to clients that do not speak the Kafka protocol.
 
 Invariants
-- It only shows: GET and HEAD, and no route changes the node.
-- What goes wrong here costs a request or a connection, never the node. An address that is taken is tried again and again.
-- `Host` must be an address or a name of this machine: a web page cannot make a browser that runs here read the door through a name of its
-  own (DNS rebinding).
-- With a password nothing is shown to who does not know it, not even what there is.
-- A request has a head only. One that announces a body is answered, and its connection ends: nothing of a body is taken for a request.
-- A route runs in its own task: a client that does not read holds up nobody else, and is let go after `SEND_SECONDS`.
+- The server is read-only. It accepts only GET and HEAD, and no route changes the node.
+- An error here affects one request or connection, and never the node. If the address is in use, the server keeps retrying.
+- The `Host` header must be an IP address or a name of this host. This stops a web page from reading the endpoint through a local browser
+  (DNS rebinding).
+- If a password is set, an unauthenticated client learns nothing, not even which routes exist.
+- Request bodies are never read. A request with a body gets its response and then the connection closes, so a body cannot be parsed as a
+  request.
+- Each connection has its own task. A client that does not read blocks no other client, and is disconnected after `SEND_SECONDS`.
 
 h11 parses requests and frames responses (RFC 9112).
 """
@@ -33,13 +34,13 @@ LISTEN_AGAIN_SECONDS = 5.0
 MAX_CONNECTIONS = 64
 MAX_HEAD_BYTES = 16 * 1024
 REQUEST_SECONDS = 10.0
-"""A request that has begun must have arrived by then."""
+"""The time allowed for a request to arrive completely after its first byte."""
 IDLE_SECONDS = 180.0
-"""So long a connection waits for its next request; who scrapes comes every minute at least."""
+"""How long a connection may wait for its next request. Metrics scrapers usually poll at least once a minute."""
 SEND_SECONDS = 30.0
-"""Who takes nothing of an answer for so long is let go."""
+"""A client is disconnected if one write to it takes this long."""
 DISCONNECT_ERRORS = (trio.BrokenResourceError, trio.TooSlowError)
-"""What is raised when the other side has gone, or does not take its answer."""
+"""The exceptions that are raised when the client has disconnected or does not read its response."""
 TEXT = "text/plain; charset=utf-8"
 
 _END_OF_HEAD = re.compile(rb"\n\r?\n")
@@ -47,7 +48,7 @@ _LONG_WHITESPACE = re.compile(rb"[ \t]{4,}")
 
 
 class BadRequest(Exception):
-    """What came is no request that can be answered; the status says why."""
+    """The request cannot be parsed or is too large. `status` is the HTTP status to respond with."""
 
     def __init__(self, status: HTTPStatus, reason: str) -> None:
         super().__init__(reason)
@@ -56,12 +57,12 @@ class BadRequest(Exception):
 
 @attrs.frozen(kw_only=True)
 class Request:
-    """The head of a request, as far as it matters here."""
+    """The parts of a request head that this server uses."""
 
     method: str
     path: str
     query: str = ""
-    """What stands behind the `?`, as it came."""
+    """The raw query string after the `?`."""
     host: str | None
     authorization: str | None = None
     keeps_open: bool
@@ -69,7 +70,7 @@ class Request:
 
 
 class Exchange:
-    """One request and its answer. A route answers whole (`respond`), or begins and sends piece by piece (`begin`, `send`)."""
+    """One request and its response. A route either sends a complete response (`respond`) or streams one (`begin`, `send`)."""
 
     def __init__(self, stream: trio.SocketStream, connection: h11.Connection, request: Request) -> None:
         self.path = request.path
@@ -119,14 +120,14 @@ Route = Callable[[Exchange], Awaitable[None]]
 
 
 class HttpServer:
-    """Listens, and gives each request to the route of its path. `/` lists the routes."""
+    """Listens for connections, and passes each request to the route for its path. `/` lists the routes."""
 
     def __init__(
         self, *, address: HostPort, routes: Mapping[str, Route], log: ServerLog, names: Iterable[str] = (), password: str | None = None
     ) -> None:
-        """`names` are those under which clients know this machine, beside its own."""
+        """`names` are additional host names under which clients reach this node."""
         self.port = 0
-        """Where it listens; 0 while it does not."""
+        """The port that the server listens on, or 0 while it is not listening."""
         self.open_count = 0
         self._address = address
         self._names = frozenset(name.lower() for name in ("localhost", socket.gethostname(), address.host, *names) if name)
@@ -210,7 +211,7 @@ class HttpServer:
         except Exception as error:
             self._log.error("http-failed", path=exchange.path, reason=repr(error), traceback=traceback.format_exc())
             if exchange.begun:
-                raise trio.BrokenResourceError from None  # an answer that ends early must not look whole
+                raise trio.BrokenResourceError from None  # break the connection, so that the partial response does not look complete
             await exchange.respond("The node could not answer; its log says why.\n", status=HTTPStatus.INTERNAL_SERVER_ERROR)
 
     async def _list_routes(self, exchange: Exchange) -> None:
@@ -265,7 +266,7 @@ def read_head(connection: h11.Connection, head: bytes) -> Request:
 
 
 def _is_own_name(host: str, names: Container[str]) -> bool:
-    """Whether a `Host` header, with any port, is an address or one of these names."""
+    """Returns whether a `Host` header, ignoring its port, is an IP address or one of these names."""
     name = host.strip().lower()
     name = name[1:].partition("]")[0] if name.startswith("[") else name.partition(":")[0]
     if name in names:

@@ -1,4 +1,4 @@
-"""How a node logs in at another one, where the listener there has SASL: before the node hears of the link."""
+"""SASL authentication of an outbound link to another node. It completes before the node is told that the link is open."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ from raftkafka.server.stream import LENGTH_BYTES, StreamSocket
 MAX_RESPONSE_BYTES = 64 * 1024
 
 ExchangeOf = Callable[[LinkId], tuple[str, ClientExchange] | None]
-"""The mechanism, and a login that begins; None where the link leads to a listener without SASL."""
+"""Returns the SASL mechanism and a new client exchange for a link, or None if the link's listener does not use SASL."""
 
 
 async def authenticate_link(sock: StreamSocket, link_id: LinkId, exchange_of: ExchangeOf) -> None:
-    """Logs in where that is asked for; raises `LoginRefused`, and `OSError` of the socket."""
+    """Authenticates if the listener requires it. Raises `LoginRefused`, or `OSError` from the socket."""
     wanted = exchange_of(link_id)
     if wanted is None:
         return

@@ -1,8 +1,10 @@
-"""Outbound links: connections to other nodes that the node opens by name (`control/2`, `fetch/2`).
+"""Outbound links: the named connections (`control/2`, `fetch/2`) that a node opens to other nodes.
 
 Invariants
-- Each `OpenLink` is answered once: by `link_opened`, and at its end `link_closed`; or by `link_closed` alone. After `CloseLink` by neither.
-- A link that does not read is closed once `max_unsent_bytes_per_link` wait for it.
+- Each `OpenLink` results in either `link_opened` followed later by `link_closed`, or `link_closed` alone. After a `CloseLink`, the node
+  gets
+  neither callback.
+- A link is closed when more than `max_unsent_bytes_per_link` is queued because the peer does not read.
 """
 
 from __future__ import annotations
@@ -26,17 +28,18 @@ from raftkafka.server.log import ServerLog
 from raftkafka.server.settings import ServerSettings
 from raftkafka.server.stream import BufferPool, FrameStream, StreamSocket
 
-if TYPE_CHECKING:  # loaded where it is configured
+if TYPE_CHECKING:  # imported at runtime only if configured
     from raftkafka.server.link_authentication import ExchangeOf
     from raftkafka.server.tls import ListenerTls
 
 UNACKNOWLEDGED_TIMEOUT_MS = 5_000
-"""A link whose bytes the other machine does not acknowledge for so long is given up and dialed anew. After a failure of the network of one
-minute TCP by itself would wait up to another minute with its next attempt."""
+"""A link is closed and reopened if the peer's TCP stack acknowledges nothing for this long. Without this limit, TCP's retransmission
+backoff could add up to a minute to a network outage of one minute.
+"""
 
 
 class Link:
-    """One link, from `OpenLink` on; the `FrameSink` that gives its frames to the node."""
+    """One outbound link, created by `OpenLink`. It is the `FrameSink` that passes received frames to the node."""
 
     def __init__(self, *, driver: NodeDriver, link_id: LinkId) -> None:
         self.link_id = link_id
@@ -44,12 +47,12 @@ class Link:
         self.stream: FrameStream | None = None
         self.opening = trio.CancelScope()
         self.abandoned = False
-        """The node has asked for `CloseLink`."""
+        """Whether the node has emitted `CloseLink` for this link."""
         self._driver = driver
 
     @property
     def peer_id(self) -> int:
-        """The node at the other end, by the link's name; -1 when the name has none."""
+        """The id of the node at the other end, taken from the link's name, or -1 if the name contains none."""
         _, _, number = self.link_id.partition("/")
         return int(number) if number.isdecimal() else -1
 
@@ -119,7 +122,7 @@ class Links:
                 link.stream.close("no longer needed")
 
     def streams(self) -> Iterator[tuple[FrameStream, int]]:
-        """The open streams, each with the node at its other end."""
+        """Yields each open stream with the id of the node at its other end."""
         for link in self.links.values():
             if link.stream is not None:
                 yield link.stream, link.peer_id
@@ -137,7 +140,7 @@ class Links:
             self._driver.deliver(lambda now_ms: self._driver.node.link_closed(link.link_id, refused=refused, now_ms=now_ms))
 
     async def _connect(self, link: Link, host: str, port: int) -> bool:
-        """Connects and sets `link.stream`; or leaves it None and returns whether nobody listens there."""
+        """Connects and sets `link.stream`, which stays None on failure. Returns whether the connection was refused."""
         sock: StreamSocket | None = None
         try:
             with link.opening, trio.move_on_after(self._settings.connect_timeout_ms / 1000):
@@ -165,7 +168,7 @@ class Links:
         return False
 
     async def _authenticate(self, plain: socket.socket, link: Link, host: str) -> StreamSocket | None:
-        """The connection with TLS and a login, as the listener wants it that it leads to; None when this node is not let in there."""
+        """Performs the TLS handshake and SASL authentication that the remote listener requires. Returns None if either fails."""
         from raftkafka.server.link_authentication import authenticate_link
 
         secured = None if self._tls is None else self._tls.connected(plain, link.link_id, host)
@@ -187,7 +190,7 @@ class Links:
 
 
 async def _connect(host: str, port: int) -> socket.socket:
-    """A connected socket, to the first address of the host that takes it. Raises `OSError` of the last one tried."""
+    """Returns a socket connected to the first address of the host that accepts. If none does, raises the last `OSError`."""
     found = await trio.socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
     for family, kind, protocol, _, target in found[:-1]:
         with contextlib.suppress(OSError):

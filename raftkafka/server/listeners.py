@@ -1,12 +1,12 @@
-"""Inbound connections: accepting them within limits, and one task for each that reads it.
+"""Accepts inbound connections within the connection limits, and runs one reader task for each.
 
 Invariants
-- A connection is counted from the moment it is accepted until its task ends.
-- The node learns of a connection only once it is let in, and learns of its end exactly once.
-- Clients never keep other nodes out: beyond a limit a connection is let in on trial, and stays when its first request shows that it is
-  another node's. Of those that have not shown it the oldest gives way.
-- Another node is known by its requests, not by its address. Its connections do not count towards the limit of their address.
-- No peer can make this module allocate for a claim: memory follows the bytes that arrived and the answers that are owed.
+- A connection counts towards the limits from the moment it is accepted until its task ends.
+- The node learns of a connection only after it is admitted, and learns of its end exactly once.
+- Clients can never lock other nodes out. A connection above a limit is admitted provisionally, and stays open only if its first request
+  identifies a node. When there is no more room, the oldest provisional connection is closed.
+- A node is identified by its requests, not by its address. Its connections do not count towards the per-address limit.
+- A length that a peer merely claims allocates nothing. Memory use follows the bytes received and the responses that are pending.
 """
 
 from __future__ import annotations
@@ -33,37 +33,37 @@ from raftkafka.server.log import ServerLog
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.stream import BufferPool, FrameStream, SlowStreamQueue, Unsent
 
-if TYPE_CHECKING:  # loaded where it is configured
+if TYPE_CHECKING:  # imported at runtime only if configured
     from raftkafka.server.tls import ListenerTls, TlsSocket
 
 SWEEP_SECONDS = 1.0
 ACCEPTS_PER_TURN = 32
 MAX_OUTPUT_PER_TURN = 64 * 1024
-"""In bytes. Who has been answered so much lets others have a turn: large answers take long to make."""
+"""A connection yields to the others after generating this many response bytes, because large responses take long to build."""
 MAX_CLOSING_LATER = 100
-"""So many refused connections are kept open for a while; more are closed at once."""
+"""The maximum number of rejected connections whose closing is delayed. Above this, the oldest is closed immediately."""
 OUT_OF_DESCRIPTORS_PAUSE_SECONDS = 0.1
 RESPONSES_IN_FREE_MEMORY = 16
-"""An answer takes at most this part of what may still wait unsent."""
+"""One response may use at most the free send memory divided by this number."""
 SMALL_RESPONSE_BYTES = 64 * 1024
 HANDSHAKE_SECONDS = 10
 
 Identify = Callable[[Connection, memoryview], NodeId | NotAPeer]
-"""Tells from a request whether another node sent it (`broker.network.peer_identity`)."""
+"""Determines from a request whether another node sent it (`broker.network.peer_identity`)."""
 
 
 class AdmissionControl(Protocol):
-    """Who is let in, as the node says (`broker.quota.connection_limits`)."""
+    """The node's decision on whether to admit a connection (`broker.network.connection_limits`)."""
 
     def admit(self, address: str, *, listener: str, open_count: int, open_from_address: int, now_ms: int) -> Admission: ...
 
 
 class ListenError(Exception):
-    """A listener cannot be opened; the message says which, why, and what to do."""
+    """A listener cannot be opened. The message names the listener, the reason and the remedy."""
 
 
 class InboundConnection:
-    """A connection and its stream; the `FrameSink` that gives frames to the node."""
+    """An accepted connection and its stream. It is the `FrameSink` that passes received frames to the node."""
 
     __slots__ = (
         "_counted",
@@ -86,7 +86,7 @@ class InboundConnection:
         self.stream = stream
         self.remote_host = remote_host
         self.screen: Callable[[InboundConnection, memoryview], bool] | None = None
-        """Sees each request first, until it is known who is at the other end. It returns False to drop the request."""
+        """Inspects each request before the node does, until the peer is identified. It returns False to drop the request."""
         self.now_ms = driver.now_ms
         self._driver = driver
         self._pause_above_bytes = settings.pause_above_bytes
@@ -121,7 +121,7 @@ class InboundConnection:
         self._counted = self._unsent_now = 0
         self._driver.process_pending(now_ms)
         if self.connection.is_follower:
-            self.stream.slow_queue = None  # the acknowledgements of all producers come on it
+            self.stream.slow_queue = None  # never throttle a follower, because every acks=all producer waits for its fetches
 
     def must_pause(self) -> bool:
         connection = self.connection
@@ -136,16 +136,16 @@ class InboundConnection:
 
 @attrs.define(kw_only=True, eq=False)
 class ProvisionalConnection:
-    """A connection beyond a limit. It stays open only if it turns out to be another node's."""
+    """A connection above a limit. It stays open only if it turns out to come from another node."""
 
     admission: Admission
     since_ms: int
     failed: bool = False
-    """Whether it turned out to be a client's, and waits for `admission.close_after_ms` to pass."""
+    """Whether the peer turned out to be a client. The connection is then closed after `admission.close_after_ms`."""
 
 
 class Listeners:
-    """All listeners of a broker and the connections that came through them."""
+    """All listeners of a broker, and their accepted connections."""
 
     def __init__(
         self,
@@ -171,14 +171,14 @@ class Listeners:
         self._admission_control = admission_control
         self._tls = tls
         self._provisional: dict[InboundConnection, ProvisionalConnection] = {}
-        """Those beyond a limit that have not shown yet that they are another node's, the oldest first."""
+        """The connections above a limit that have not yet identified themselves as nodes, oldest first."""
         self._per_host: dict[str, int] = {}
         self._sockets: list[socket.socket] = []
         self._slow_queue = SlowStreamQueue()
         self._unsent = Unsent(limit_bytes=settings.max_unsent_bytes, exceeded=self._close_slowest_readers)
 
     def bind(self) -> tuple[ListenerAddress, ...]:
-        """Opens all listeners, without accepting yet; returns the addresses with the ports really taken. Raises `ListenError`."""
+        """Opens all listeners without accepting yet, and returns their addresses with the actual ports. Raises `ListenError`."""
         bound = []
         for address in self._settings.listeners:
             sock = _listen(address, self._settings.backlog)
@@ -196,12 +196,12 @@ class Listeners:
             sock.close()
 
     def streams(self) -> Iterator[tuple[FrameStream, int]]:
-        """The open streams, each with the node at its other end (-1 for a client)."""
+        """Yields each open stream with the id of the node at its other end, or -1 for a client."""
         for inbound in self.connections:
             yield inbound.stream, inbound.connection.node_id
 
     async def flush(self) -> None:
-        """Waits until every connection has taken what waits for it."""
+        """Waits until every connection has sent its queued bytes."""
         for inbound in list(self.connections):
             await inbound.stream.written()
 
@@ -226,7 +226,7 @@ class Listeners:
                     await trio.sleep(pause_ms / 1_000)
 
     def _admit(self, sock: socket.socket, listener: str, host: str, port: int) -> int:
-        """Lets a connection in, or closes it; returns how long no other is to be accepted, in ms."""
+        """Admits or closes a new connection. Returns how many milliseconds to wait before accepting the next one."""
         admission = self._admission(listener, host)
         if admission.error and not (admission.allows_nodes and self._make_room_for_provisional(admission)):
             self._log.peer_warning("connection-refused", listener=listener, peer=f"{host}:{port}", reason=admission.error)
@@ -290,7 +290,10 @@ class Listeners:
         stream.max_frame_bytes = self._settings.max_frame_bytes
 
     def _make_room_for_provisional(self, admission: Admission) -> bool:
-        """Whether one more may be open beyond all limits. Who has been on trial for longest gives way: a node speaks at once."""
+        """Returns whether one more provisional connection may be opened, and closes the oldest one if necessary.
+
+        A real node identifies itself immediately, so the oldest provisional connection is the least likely to come from one.
+        """
         is_flood = admission.close_after_ms > 0 and len(self._provisional) >= MAX_CLOSING_LATER
         if not is_flood and len(self.connections) < self._settings.max_connections + self._settings.max_beyond_limits:
             return True
@@ -311,7 +314,7 @@ class Listeners:
         inbound.stream.close(reason)
 
     def _admission(self, listener: str, host: str) -> Admission:
-        """Whether one more connection from this host is let in: by what this process can bear, and then by the node."""
+        """Decides whether to admit a connection from this host. Checks the process's descriptor limit first, and then the node's limits."""
         if len(self.connections) >= self._settings.max_connections:
             reason = f"the process can have {self._settings.max_connections} connections, by its file descriptors"
             return Admission(reason, allows_nodes=self._admission_control is not None)
@@ -341,7 +344,10 @@ class Listeners:
         self._driver.deliver(lambda now_ms: self._driver.node.connection_closed(connection, now_ms))
 
     async def _tls_handshake(self, inbound: InboundConnection, secured: TlsSocket) -> bool:
-        """Whether the TLS handshake succeeds in time; the node hears nothing of who fails. Sets whose connection it is."""
+        """Performs the TLS handshake, sets the connection's principal, and returns whether it succeeded in time.
+
+        The node never learns of a connection whose handshake fails.
+        """
         from raftkafka.server.tls import HandshakeFailed
 
         assert self._tls is not None
@@ -382,7 +388,7 @@ class Listeners:
             del self._per_host[host]
 
     async def _sweep(self) -> None:
-        """Closes what idles too long, frames that do not end, and trials."""
+        """Periodically closes connections that have been idle or provisional for too long, or whose current frame is overdue."""
         while True:
             await trio.sleep(SWEEP_SECONDS)
             now_ms = self._driver.now_ms()
@@ -397,14 +403,17 @@ class Listeners:
                     stream.close(reason)
 
     def _room(self, stream: FrameStream) -> int:
-        """What an answer on this stream may hold of records: less when much waits unsent, a little in any case for who takes it."""
+        """Returns how many bytes of records the next response on this stream may contain.
+
+        The limit shrinks as unsent bytes accumulate. A client that has read all its responses always gets at least `SMALL_RESPONSE_BYTES`.
+        """
         settings = self._settings
         free_bytes = settings.max_unsent_bytes - self._unsent.total_bytes
         room = min(settings.max_response_bytes - stream.unsent_bytes, free_bytes // RESPONSES_IN_FREE_MEMORY)
         return room if stream.unsent_bytes else max(room, SMALL_RESPONSE_BYTES)
 
     def _close_slowest_readers(self) -> None:
-        """Closes who takes least of what waits, until there is room."""
+        """Closes the connections with the most unsent bytes until the total is within `max_unsent_bytes`."""
         while self._unsent.total_bytes > self._settings.max_unsent_bytes:
             worst = max(self.connections, key=lambda inbound: inbound.stream.unsent_bytes)
             if not worst.stream.unsent_bytes:

@@ -1,7 +1,7 @@
-"""The log: one line for each `ObservedEvent`, and for what the shell sees, on stderr, for people or as JSON.
+"""Writes the log to stderr, as text or JSON. Each `ObservedEvent` of the node and each event of the server is one line.
 
 Each line belongs to a logger of `base.log_levels`, whose level decides whether it is written. Lines about peers are limited to
-`PEER_LINES_PER_SECOND`, so that a hostile one cannot fill the disk; what was held back is counted.
+`PEER_LINES_PER_SECOND`, so that a hostile peer cannot fill the disk. The number of suppressed lines is logged.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ LogFormat = Literal["console", "json"]
 
 
 class ServerLog:
-    """`event` names are kebab-case, as those of `ObservedEvent`."""
+    """The log of one process. Event names are in kebab case, like the kinds of `ObservedEvent`."""
 
     def __init__(self, *, node_id: int, log_format: LogFormat = "console") -> None:
         self._node_id = node_id
@@ -31,7 +31,7 @@ class ServerLog:
         self._peer_second = 0
         self._peer_lines = 0
         self.levels = LogLevels()
-        """Those of the node, once there is one: a client may change them."""
+        """The log levels. `main` replaces them with the node's, which an admin client can change."""
 
     def observed(self, observed: ObservedEvent) -> None:
         if observed.kind == UNEXPECTED_FAILURE:
@@ -53,7 +53,7 @@ class ServerLog:
             self._write("error", event, fields)
 
     def peer_warning(self, event: str, **fields: Any) -> None:
-        """A warning about a peer, dropped when there were many within this second."""
+        """Logs a warning about a peer, unless the limit for the current second has been reached."""
         if not self.levels.passes(PEERS, "WARN"):
             return
         second = int(time.monotonic())
@@ -80,15 +80,17 @@ def _json_line(level: str, node_id: int, event: str, fields: Mapping[str, Any]) 
 
 
 def _line(level: str, node_id: int, event: str, fields: Mapping[str, Any]) -> str:
-    """`time level [node 1] event name=value ...`, stable enough for grep; a field `node` is another node that the event is about. A
-    traceback follows on lines of its own."""
+    """Formats `time level [node 1] event name=value ...`, a form that is stable enough for grep.
+
+    A field named `node` refers to another node that the event is about. A traceback follows on separate lines.
+    """
     head = f"{_timestamp()} {level:<7} [node {node_id}] {event}"
     line = " ".join([head, *(f"{name}={_quoted(value)}" for name, value in fields.items() if name != "traceback")])
     return f"{line}\n{fields['traceback']}" if "traceback" in fields else line
 
 
 def _quoted(value: object) -> str:
-    """Clients choose names: none may begin a line of its own, or speak to the terminal."""
+    """Quotes a value where necessary, so that a name chosen by a client cannot forge a log line or send terminal escape codes."""
     text = str(value)
     is_one_word = " " not in text and text.isprintable()
     return text if is_one_word or isinstance(value, (list, tuple, dict)) else repr(text)

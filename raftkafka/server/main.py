@@ -1,7 +1,7 @@
-"""One broker process: from a checked configuration to an exit code.
+"""Runs one broker process from a validated config, and returns its exit code.
 
-Exit codes: 0 after a clean stop, 1 when the node could not start or had to stop. What was to be expected (a port in use, a damaged log)
-is one sentence on stderr; a bug is a traceback.
+The exit code is 0 after a graceful shutdown, and 1 if the node could not start or had to stop. An expected error, such as a port in use or
+a corrupt log, prints one sentence on stderr. A bug prints a traceback.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ from raftkafka.server.server import ShutdownTimedOut, run_server
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.storage.log_placement import ALL_CORDONED
 
-if TYPE_CHECKING:  # loaded where it is configured
+if TYPE_CHECKING:  # imported at runtime only if configured
     from raftkafka.server.control_socket import ControlSocket
     from raftkafka.server.http_server import HttpServer
     from raftkafka.server.link_authentication import ExchangeOf
@@ -55,14 +55,14 @@ if TYPE_CHECKING:  # loaded where it is configured
 LOCK_FILE = ".lock"
 FAULTS_FILE = "faults.json"
 LOG_FORMAT_VARIABLE = "RAFTKAFKA_LOG_FORMAT"
-"""`json` for lines that programs read."""
+"""Set this environment variable to `json` for machine-readable log lines."""
 
 RESERVED_DESCRIPTORS = 256
-"""What connections leave free for files that are not counted: libraries, threads that sync, the log."""
+"""The descriptors reserved for files that are not counted, such as libraries, the log output and the files that fsync threads open."""
 
 
 class DirectoryInUse(Exception):
-    """Another process has the lock of a log directory."""
+    """Another process holds the lock of a log directory."""
 
 
 EXPECTED = (
@@ -77,12 +77,12 @@ EXPECTED = (
     NewerFormat,
     TlsError,
 )
-"""What may end a process without being a bug."""
+"""The exceptions that may stop the process without being a bug."""
 
 
 def run_broker(config: BrokerConfig, *, control_socket: int | None = None) -> int:
-    """Runs the node until it has stopped; returns the exit code. `control_socket` is the descriptor of one (`server.control_socket`)."""
-    signal.signal(signal.SIGUSR1, signal.SIG_IGN)  # until the server listens to it: it would end the process
+    """Runs the node until it stops, and returns the exit code. `control_socket` is an inherited descriptor (`server.control_socket`)."""
+    signal.signal(signal.SIGUSR1, signal.SIG_IGN)  # ignore it until the server handles it, because its default action kills the process
     log = ServerLog(node_id=config.node_id, log_format="json" if os.environ.get(LOG_FORMAT_VARIABLE) == "json" else "console")
     for notice in config.notices:
         log.info("configuration", notice=notice)
@@ -100,7 +100,7 @@ def run_broker(config: BrokerConfig, *, control_socket: int | None = None) -> in
 
 
 def server_settings(config: BrokerConfig, *, max_descriptors: int) -> ServerSettings:
-    """The shell's part of the configuration. Kafka's default buffer sizes are left to the kernel, which tunes them better."""
+    """Returns the server's part of the config. Unless they are set explicitly, socket buffer sizes are left to the kernel's auto-tuning."""
     return ServerSettings(
         listeners=tuple(ListenerAddress(name=each.name, host=each.host, port=each.port) for each in config.listeners),
         max_frame_bytes=config.socket_request_max_bytes,
@@ -118,7 +118,7 @@ def server_settings(config: BrokerConfig, *, max_descriptors: int) -> ServerSett
 
 
 def with_absolute_directories(config: BrokerConfig) -> BrokerConfig:
-    """With the names of its directories as DescribeLogDirs tells them, whatever the process's own directory is."""
+    """Returns the config with absolute directory paths, which is how DescribeLogDirs reports them."""
     return attrs.evolve(
         config,
         log_dirs=tuple(map(os.path.abspath, config.log_dirs)),
@@ -188,7 +188,7 @@ def _control_socket(descriptor: int | None, node: BrokerNode) -> ControlSocket |
 
 
 def _tls(config: BrokerConfig, node: BrokerNode, log: ServerLog, clock: NodeClock) -> ListenerTls | None:
-    """The TLS of the listeners that have it; None when none does."""
+    """Returns the TLS state of the listeners, or None if no listener uses TLS."""
     secured = [name for name, protocol in config.protocols.items() if protocol.endswith("SSL")]
     if not secured:
         return None
@@ -227,12 +227,12 @@ def _tls(config: BrokerConfig, node: BrokerNode, log: ServerLog, clock: NodeCloc
 
 
 def _listener_of(config: BrokerConfig, link_id: LinkId) -> str:
-    """The listener that a link leads to."""
+    """Returns the name of the listener that a link connects to."""
     return config.controller_listener_name if leads_to_controller_listener(link_id) else config.inter_broker_listener_name
 
 
 def _exchange_of(config: BrokerConfig) -> ExchangeOf | None:
-    """How this node logs in at others; None where nobody asks for that."""
+    """Returns the factory for this node's SASL exchanges with other nodes, or None if no inter-node listener uses SASL."""
     mechanisms = {
         config.inter_broker_listener_name: config.sasl_mechanism_inter_broker_protocol,
         config.controller_listener_name: config.sasl_mechanism_controller_protocol,
@@ -283,7 +283,7 @@ def _jwks_refresher(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable[
 
 
 def _http_server(config: BrokerConfig, node: BrokerNode, log: ServerLog) -> Callable[[NodeDriver], HttpServer] | None:
-    """How to make what answers HTTP requests; None where no address is configured."""
+    """Returns a factory for the HTTP server, or None if `http.listener` is not set."""
     address = config.http_listener
     if address is None:
         return None
@@ -302,9 +302,10 @@ def _http_server(config: BrokerConfig, node: BrokerNode, log: ServerLog) -> Call
 
 @contextlib.contextmanager
 def locked(directories: Sequence[str]) -> Iterator[Mapping[str, str]]:
-    """Holds the lock of every log directory: two processes in one directory would destroy it.
+    """Locks every log directory, because two processes in one directory would corrupt it.
 
-    Gives those that cannot be written to, as when their file system has become read-only, with the reasons; they are not to be used.
+    Yields the directories whose lock file cannot be opened for writing, for example on a read-only file system, each with the reason. The
+    caller must not use them.
     """
     refused: dict[str, str] = {}
     with contextlib.ExitStack() as stack:

@@ -1,4 +1,4 @@
-"""`GET /metrics`: what the node tells of itself, and what the system tells of its process."""
+"""`GET /metrics` returns the metrics of the node and of its process in the Prometheus text format."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from raftkafka.server.http_server import Exchange, Route
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 PIECE_CHARACTERS = 32 * 1024
-"""So much is sent at a time."""
+"""The response is sent in pieces of about this size."""
 
 STARTED_SECONDS = time.time()
 
 
 def metrics_route(components: Components) -> Route:
-    """Answers with the page, and lets others have their turn between its bits. Only the metrics named by `name[]` are there, if any is."""
+    """Returns the route, which yields to other tasks between chunks of the page. `name[]` parameters select metrics by name."""
 
     async def respond(exchange: Exchange) -> None:
         wanted = frozenset(parse_qs(exchange.query).get("name[]", ()))
@@ -45,7 +45,7 @@ def metrics_route(components: Components) -> Route:
 
 
 def process_metrics() -> Chunks:
-    """CPU, memory and files, under the names that all of Prometheus' client libraries use."""
+    """Yields the CPU, memory, file and disk metrics of the process. The `process_` names are those of the Prometheus client libraries."""
     yield from family("process_cpu_seconds_total", "counter", "CPU time of the process.", [("", time.process_time())])
     yield from family("process_start_time_seconds", "gauge", "When the process started.", [("", STARTED_SECONDS)])
     yield from family("process_max_fds", "gauge", "Files that it may open.", [("", open_file_limit())])

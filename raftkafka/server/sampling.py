@@ -1,20 +1,20 @@
-"""Which requests of a node are filmed: all while that takes little of its time, else a sample: a busy node has its time for clients.
+"""Chooses which requests to trace. All are traced while that is cheap. A busy node traces a sample, to keep its CPU time for clients.
 
-Invariant: whether a request is in the sample follows from its bytes. So both ends of a connection choose the same, and a conversation is
-told whole; an end that has more to do than the other tells a part of what that one tells.
+Invariant: whether a request is sampled depends on a checksum of its bytes. Both ends of a connection therefore choose the same requests,
+so a request appears together with its response. If one end is busier, its sample is a subset of the other end's.
 """
 
 from __future__ import annotations
 
 MAX_TIME_SHARE = 0.02
-"""Of its time a node spends about so much on being filmed."""
+"""The approximate fraction of its time that a node may spend on tracing."""
 MAX_SAMPLED_REQUESTS = 150
-"""So many requests in one take at most, as when a quiet node is busy from one moment to the next."""
+"""The maximum number of sampled requests per update. This bounds the cost when a quiet node suddenly becomes busy."""
 _FINEST = (1 << 10) - 1
 
 
 class Sampling:
-    """Chooses by what the last take has cost."""
+    """Adapts the sampling rate to the cost of the previous interval."""
 
     def __init__(self) -> None:
         self._mask = 0
@@ -22,18 +22,18 @@ class Sampling:
 
     @property
     def is_partial(self) -> bool:
-        """Whether there is so much to do that only a sample is told."""
+        """Whether the node is so busy that only a sample is traced."""
         return self._mask != 0
 
     def has(self, key: int) -> bool:
-        """Whether the request with this key, a checksum, is told. Each is asked for once."""
+        """Returns whether to trace the request with this checksum. Call it once per request, because it counts the request."""
         if key & self._mask or self._chosen >= MAX_SAMPLED_REQUESTS:
             return False
         self._chosen += 1
         return True
 
     def end_interval(self, share: float) -> None:
-        """A take has ended, of whose time this share was spent on filming."""
+        """Ends an interval and adapts the rate. `share` is the fraction of the interval that was spent on tracing."""
         self._chosen = 0
         if share < MAX_TIME_SHARE / 4:
             self._mask >>= 1

@@ -1,17 +1,17 @@
-"""The Trio shell: one node, its listeners, its links, its disk.
+"""The Trio tasks that run one node with its listeners, links and disk.
 
-    nursery ─┬─ timer                    ticks the node at its deadlines
-             ├─ signals                  SIGTERM, SIGINT: stop; SIGUSR1: network cuts
-             ├─ HTTP door                where one is configured
-             ├─ leash                    of a node that was started for a test
+    nursery ─┬─ timer                    calls the node at its deadlines
+             ├─ signals                  SIGTERM, SIGINT: graceful shutdown; SIGUSR1: reload injected faults
+             ├─ HTTP server              if `http.listener` is set
+             ├─ control socket           if a test has started the node
              ├─ acceptor  per listener
-             ├─ sweeper                  closes the idle, the slow and the greedy
-             ├─ connection per client    reads, steps the node, settles, sends
-             ├─ link       per node      the same, outbound
-             ├─ writer     while a socket does not take all at once
-             └─ persist    while a thread makes something stable
+             ├─ sweeper                  closes idle and slow connections
+             ├─ connection per client    reads frames, calls the node, sends its responses
+             ├─ link       per node      the same for an outbound connection
+             ├─ writer     while a socket has unsent bytes
+             └─ persist    while a thread runs an fsync
 
-Any exception in any of them ends all: the process stops rather than go on wrong.
+An exception in any task cancels all of them. The process stops rather than continue in an unknown state.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from raftkafka.server.log import ServerLog
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.stream import BufferPool
 
-if TYPE_CHECKING:  # loaded where it is configured
+if TYPE_CHECKING:  # imported at runtime only if configured
     from raftkafka.server.http_server import HttpServer
     from raftkafka.server.link_authentication import ExchangeOf
     from raftkafka.server.tls import ListenerTls
@@ -45,15 +45,16 @@ if TYPE_CHECKING:  # loaded where it is configured
 LAST_FLUSH_SECONDS = 1.0
 
 GC_THRESHOLDS = (20_000, 50, 100)
-"""Young objects die by reference count here; a collection finds cycles only, so it may be rare. More frequent ones would be no
-shorter: what each connection waits with is made anew for every request, and is young at any threshold."""
+"""Reference counting frees almost all objects, and the garbage collector only finds cycles, so it can run rarely. More frequent collections
+would not be shorter: each connection creates new objects for every request it waits for, and they are young at any threshold.
+"""
 
 IDLE_POLL_SECONDS = 0.5
-"""How often a node that has just started is asked whether it has come to rest."""
+"""How often to check whether a newly started node has finished its startup tasks."""
 
 
 class ShutdownTimedOut(Exception):
-    """A clean stop got stuck."""
+    """A graceful shutdown made no progress, or a second signal interrupted it."""
 
 
 async def run_server(
@@ -118,7 +119,7 @@ async def run_server(
             nursery.start_soon(driver.run_timer)
             if signals:
                 await nursery.start(_handle_signals, driver, reload_faults, log)
-                reload_faults()  # a change that came before the signal was listened to was not heard of
+                reload_faults()  # a signal that arrived before the handler was installed was ignored
             listeners.start_accepting()
             if make_http_server is not None:
                 nursery.start_soon(make_http_server(driver).run)
@@ -154,7 +155,7 @@ async def _handle_signals(
 
 
 async def wait_for_shutdown(driver: NodeDriver, settings: ServerSettings) -> None:
-    """Waits as long as the stop makes progress: what is cut short has to be recovered at the next start."""
+    """Waits for as long as the shutdown makes progress, because an interrupted shutdown requires log recovery at the next start."""
     persisted_count = -1
     while not driver.stopped.is_set():
         if driver.persisted_count == persisted_count:
@@ -165,8 +166,10 @@ async def wait_for_shutdown(driver: NodeDriver, settings: ServerSettings) -> Non
 
 
 async def _tune_garbage_collector(driver: NodeDriver) -> None:
-    """What exists after the start stays: it is never looked at again. (A collection before it would cost more than it could free.) So does
-    what the node makes in slices after that, such as its logs."""
+    """Excludes the long-lived objects of startup from garbage collection, including those that startup tasks create later, such as logs.
+
+    No collection runs before the freeze, because it would cost more than it could free.
+    """
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
     while driver.node.next_deadline_ms() <= driver.now_ms():

@@ -1,4 +1,4 @@
-"""What the shell needs to know: where to listen, and how much one peer, and all together, may take."""
+"""The server's settings: where to listen, and the resource limits for each peer and for all peers together."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ MIB = 1024 * KIB
 
 @attrs.frozen(kw_only=True)
 class ListenerAddress:
-    """Where a listener binds. Port 0 takes any free one (tests)."""
+    """The address that a listener binds to. Port 0 selects any free port, which tests use."""
 
     name: str
     host: str
@@ -24,44 +24,44 @@ class ListenerAddress:
 
 @attrs.frozen(kw_only=True)
 class ServerSettings:
-    """Limits of the shell; the property of Kafka that sets one is named where there is one."""
+    """The server's limits. A field that comes from a Kafka config names that config."""
 
     listeners: tuple[ListenerAddress, ...]
     max_frame_bytes: int = 100 * MIB
     """`socket.request.max.bytes`"""
     max_unauthenticated_frame_bytes: Mapping[str, int] = attrs.field(factory=dict)
-    """`sasl.server.max.receive.size`, for each listener where one has to log in"""
+    """`sasl.server.max.receive.size` for each SASL listener. It limits frames until the client has authenticated."""
     in_flight_bytes: int | None = None
-    """`queued.max.request.bytes` (KIP-72): what frames that arrive in pieces may claim together; None for no bound"""
+    """`queued.max.request.bytes` (KIP-72): the total size of the partially received frames, or None for no limit."""
     max_connections: int = 10_000
-    """Of clients: what the process can bear; the node may let in fewer (`max.connections`, `max.connections.per.ip`)"""
+    """The number of client connections that the process can support. `max.connections` and `max.connections.per.ip` may admit fewer."""
     max_beyond_limits: int = 128
-    """How many more the process can bear: other nodes, and those that have yet to show that they are"""
+    """The number of additional connections for other nodes and for provisional connections."""
     provisional_timeout_ms: int = 2_000
-    """So soon a connection beyond a limit must show that it is another node's"""
+    """The time within which a provisional connection must identify itself as a node."""
     idle_ms: int = 600_000
-    """`connections.max.idle.ms`; a reader that takes no byte of what waits for it is idle too"""
+    """`connections.max.idle.ms`. A client that does not read its responses also becomes idle."""
     frame_deadline_ms: int = 30_000
-    """A frame must arrive within this time and one second for each `frame_bytes_per_second` that have come: no slow loris"""
+    """A frame must arrive within this time, plus one second for every `frame_bytes_per_second` received. This stops slowloris attacks."""
     frame_bytes_per_second: int = 64 * KIB
     receive_buffer_bytes: int = -1
-    """`socket.receive.buffer.bytes`; -1 leaves it to the kernel, which tunes it to the connection"""
+    """`socket.receive.buffer.bytes`. With -1, the kernel tunes the size for each connection."""
     send_buffer_bytes: int = -1
     """`socket.send.buffer.bytes`"""
     backlog: int = 128
     """`socket.listen.backlog.size`"""
     connect_timeout_ms: int = 2_000
-    """`controller.quorum.request.timeout.ms`: how long a link to another node may take to open"""
+    """`controller.quorum.request.timeout.ms`: the time allowed for opening a link to another node."""
     pause_above_bytes: int = MIB
-    """A connection with more than this unsent is not read from"""
+    """The server stops reading from a connection that has more unsent bytes than this."""
     max_pending_requests: int = 1_000
     max_pending_bytes: int = MIB
-    """A connection with this many requests without their answer, or with more bytes of them, is not read from"""
+    """The server stops reading from a connection whose pending requests exceed this size or reach `max_pending_requests`."""
     max_response_bytes: int = 4 * MIB
-    """What an answer may hold of records, less what its connection has not taken yet. Who reads gets the rest with its next request"""
+    """The limit on the records in a response, minus the connection's unsent bytes. The consumer gets the rest with its next fetch."""
     max_unsent_bytes: int = 256 * MIB
-    """Of all connections together; above it the connection with the most is closed at once. Answers get smaller long before"""
+    """The limit for all connections together. Above it, the one with the most unsent bytes is closed. Responses shrink well before that."""
     max_unsent_bytes_per_link: int = 256 * MIB
-    """A link to a node that does not read is closed above this"""
+    """A link is closed when it has more unsent bytes than this."""
     shutdown_timeout_ms: int = 60_000
-    """How long a clean stop may take"""
+    """How long a graceful shutdown may go without progress."""

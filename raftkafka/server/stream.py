@@ -1,19 +1,22 @@
-"""A TCP connection that carries frames: a 4-byte length and as many bytes, in both directions.
+"""A TCP connection that carries frames in both directions. A frame is a 4-byte length followed by that many bytes.
 
-Reading. Bytes are received into one buffer that all streams share, and frames are handed on in place: a stream whose frames arrive
-whole owns no memory. What is left of a frame when the bytes end goes to a buffer of the stream's own (`_Backlog`), which grows with the
-bytes that arrive, not with the length that the peer claims, and goes back to a pool when it is empty.
+Reading: all streams receive into one shared buffer, and frames are passed on without copying. A stream whose frames arrive complete
+therefore owns no memory. A partial frame is moved to the stream's own buffer (`_Backlog`), which grows with the bytes received, not with
+the
+length that the peer claims. That buffer returns to a pool when it is empty.
 
-Writing. `send` tries one non-blocking `sendmsg`; only what the socket does not take is kept, and a writer task takes over.
+Writing: `send` tries one non-blocking `sendmsg`. Only the bytes that the socket does not accept are queued, and a writer task sends them.
+
+A *turn* is one uninterrupted round of receiving and handling frames.
 
 Invariants
-- Nothing awaits between receiving bytes into the shared buffer and having handed on or moved away all of them.
-- With a limit on bytes in flight (KIP-72), a frame that arrives in pieces is received on only once it is admitted; an admitted frame is
-  never held back, so that those who wait cannot wait for each other.
-- One turn of a stream handles at most `MAX_FRAMES_PER_TURN` frames or one receive, so that no peer hogs the loop. Streams whose turns take
-  long all the same go on one after the other (`SlowStreamQueue`), and leave half of the time to the others.
-- While a frame has not arrived whole, `frame_since_ms` says since when it could have, however little of it has come.
-- `close` may be called at any time, by anybody, more than once; `run` then returns soon.
+- There is no `await` between receiving bytes into the shared buffer and having handled or moved all of them.
+- With a limit on bytes in flight (KIP-72), the rest of a partial frame is read only after the frame is admitted. An admitted frame is never
+  blocked, so waiting streams cannot deadlock.
+- A turn handles at most one receive and `MAX_FRAMES_PER_TURN` frames, so that no peer monopolizes the event loop. Streams whose turns are
+  slow anyway run one at a time (`SlowStreamQueue`), and leave half of the time to the other streams.
+- While a frame is incomplete, `frame_since_ms` is the time since which the stream has been ready for the rest, however little has arrived.
+- Any task may call `close`, at any time and repeatedly. `run` then returns promptly.
 """
 
 from __future__ import annotations
@@ -37,18 +40,18 @@ MAX_FRAMES_PER_TURN = 64
 
 _BACKLOG_BYTES = 64 * 1024
 _SMALL_BACKLOG_BYTES = 1024
-"""For what is no longer: many may have sent a few bytes, and no more."""
+"""The buffer size for a short partial frame. Many connections may each send a few bytes and then stop."""
 _POOLED_BUFFERS = 8
 _POOLED_BYTES = 4 * 1024 * 1024
 _LENGTH = struct.Struct(">i")
 LENGTH_BYTES = 4
 _TLS_HELLOS = (0x1603, 0x1503)
-"""How a handshake, or an alert, begins: taken for a length it is 369 MB."""
+"""The first two bytes of a TLS handshake and of a TLS alert. Read as a frame length, they mean more than 350 MB."""
 SLOW_TURN_MS = 20
 
 
 class StreamSocket(Protocol):
-    """What a stream needs of its socket: of a plain one, or of one with TLS (`server.tls`)."""
+    """The socket interface that a stream needs. Plain sockets and TLS sockets (`server.tls`) implement it."""
 
     def fileno(self) -> int: ...
 
@@ -64,22 +67,22 @@ class StreamSocket(Protocol):
 
 
 class FrameSink(Protocol):
-    """Where the frames of a stream go."""
+    """The receiver of a stream's frames."""
 
     def now_ms(self) -> int: ...
 
     def frame(self, frame: memoryview, now_ms: int) -> bool:
-        """Takes one frame, valid during the call; false ends this turn (enough output waits). Raises `DecodeError`, `PeerError`."""
+        """Handles one frame, which is valid only during the call. Returns False to end the turn. Raises `DecodeError` or `PeerError`."""
 
     def turn_ended(self, now_ms: int) -> None:
-        """All frames of this turn are given: settle."""
+        """Called after the last frame of a turn, so that the node can process its pending work."""
 
     def must_pause(self) -> bool:
-        """Whether to read on only after `FrameStream.resume`."""
+        """Returns whether the stream must stop reading until `FrameStream.resume` is called."""
 
 
 class Unsent:
-    """What several streams together have not sent yet. `exceeded` is called when that is more than `limit_bytes`, and closes some."""
+    """Counts the unsent bytes of several streams. Above `limit_bytes` it calls `exceeded`, which closes some of the streams."""
 
     __slots__ = ("_exceeded", "limit_bytes", "total_bytes")
 
@@ -89,28 +92,32 @@ class Unsent:
         self._exceeded = exceeded
 
     def add(self, size_bytes: int) -> None:
-        """So much more is waiting."""
+        """Counts additional unsent bytes."""
         self.total_bytes += size_bytes
         if self.total_bytes > self.limit_bytes:
             self._exceeded()
 
 
 class SlowStreamQueue:
-    """Where streams wait whose turns take long. However many they are, one of them has a turn at a time, and as long as it took everybody
-    else has the loop."""
+    """Throttles streams whose turns are slow.
+
+    They take turns one at a time, however many there are. After each slow turn, the other streams get the event loop for an equal time.
+    """
 
     def __init__(self) -> None:
         self._turn = trio.Lock()
 
     async def wait(self, took_ms: int) -> None:
-        """After a turn that took so long."""
+        """Waits for the streams ahead in the queue, and then for as long as the last turn took."""
         async with self._turn:
             await trio.sleep(took_ms / 1000)
 
 
 class BufferPool:
-    """The shared receive buffer, and a few spare ones for frames that arrive in pieces. `limit_bytes` bounds what those frames claim
-    together, but for the one that goes beyond it; None for no bound.
+    """Holds the shared receive buffer, and a few spare buffers for partial frames.
+
+    `limit_bytes` bounds the total size of the admitted partial frames, and None means no limit. The last admitted frame may exceed the
+    limit.
     """
 
     def __init__(self, *, limit_bytes: int | None = None) -> None:
@@ -121,19 +128,19 @@ class BufferPool:
         self._freed = trio.Event()
 
     def claim(self, size_bytes: int) -> bool:
-        """Admits a frame of this size, or says that it must wait until others are done."""
+        """Admits a frame of this size and returns True, or returns False if it must wait for other frames."""
         if self.limit_bytes is not None and self._claimed_bytes >= self.limit_bytes:
             return False
         self._claimed_bytes += size_bytes
         return True
 
     def unclaim(self, size_bytes: int) -> None:
-        """An admitted frame is done, or its connection is."""
+        """Releases the size of an admitted frame that is complete or whose connection has closed."""
         self._claimed_bytes -= size_bytes
         self.wake()
 
     def wake(self) -> None:
-        """Lets those who wait look again."""
+        """Wakes the waiting streams so that they try again."""
         self._freed.set()
         self._freed = trio.Event()
 
@@ -156,7 +163,7 @@ class BufferPool:
 
 
 class _Backlog:
-    """Bytes `[start, end)` of `buffer` that are received and not handed on."""
+    """The bytes `[start, end)` of `buffer`, which have been received but not yet handled."""
 
     __slots__ = ("buffer", "claimed_bytes", "end", "start")
 
@@ -168,7 +175,10 @@ class _Backlog:
         buffer[: self.end] = received
 
     def room(self, frame_bytes: int) -> memoryview:
-        """Where to receive the rest of a frame of this size (with its length); small frames may bring others along."""
+        """Returns the space in which to receive the rest of a frame. `frame_bytes` includes the length prefix.
+
+        For a small frame, the space extends past its end so that the following frames can arrive in the same receive.
+        """
         if self.start:
             kept = self.end - self.start
             self.buffer[:kept] = self.buffer[self.start : self.end]
@@ -182,7 +192,7 @@ class _Backlog:
 
 
 class FrameStream:
-    """One connected, non-blocking socket. `close_reason` says why it ended, in words for the log."""
+    """Reads and writes frames on one connected, non-blocking socket. `close_reason` says why it was closed, for the log."""
 
     __slots__ = (
         "_backlog",
@@ -235,25 +245,25 @@ class FrameStream:
         self.unsent_bytes = 0
         self.slow_queue = slow_queue
         self.took_ms = 0
-        """How long the last turn has computed, if it and the one before took long: one that had no core is not its client's fault."""
+        """The CPU time of the last turn, if both it and the previous turn were slow. Time spent unscheduled is not the client's fault."""
         self._was_slow = False
         self.active_ms = now_ms
         """When bytes last arrived."""
         self.frame_since_ms = 0
-        """Since when the rest of a frame is waited for; 0 when none is."""
+        """The time since which the stream has waited for the rest of a frame, or 0 if it is not waiting."""
         self.frame_bytes = 0
-        """The size of that frame, with its length, as the peer claims."""
+        """The size that the peer claims for that frame, including the length prefix."""
         self.closed = False
         self.close_reason = ""
         self.hostile = False
-        """Whether the peer broke the protocol."""
+        """Whether the peer violated the protocol."""
         self.drop_outbound = self.drop_inbound = False
-        """A network fault on purpose (`server.faults`): what is sent is dropped; what arrives is dropped."""
+        """Injected network faults (`server.faults`) that drop all outbound or all inbound bytes."""
         self.delay_s = 0.0
-        """Another one: what is sent leaves so much later."""
+        """An injected delay of all outbound bytes."""
 
     def send(self, buffers: Sequence[Buffer]) -> None:
-        """Sends at once what the socket takes and keeps the rest, in order. The buffers must not change afterwards."""
+        """Sends as much as the socket accepts now, and queues the rest in order. The caller must not modify the buffers afterwards."""
         if self.closed or self.drop_outbound:
             return
         if self.delay_s or self._late:
@@ -267,7 +277,7 @@ class FrameStream:
             self._nursery.start_soon(self._write_late)
 
     async def _write_late(self) -> None:
-        """The task that sends what is late: runs while there is any. What is late when the stream is cut or closed is lost."""
+        """The task that sends delayed data. Data is lost if the stream is closed or drops outbound traffic when the data is due."""
         while self._late and not self.closed:
             due, buffers = self._late[0]
             await trio.sleep_until(due)
@@ -301,7 +311,7 @@ class FrameStream:
             self._add_unsent(size_bytes - sent)
 
     def _add_unsent(self, size_bytes: int) -> None:
-        """May close this stream."""
+        """Counts unsent bytes. This may close the stream, if the total exceeds its limit."""
         self.unsent_bytes += size_bytes
         if self._unsent_of_all is not None:
             self._unsent_of_all.add(size_bytes)
@@ -312,7 +322,7 @@ class FrameStream:
             self._unsent_of_all.total_bytes -= size_bytes
 
     def close(self, reason: str) -> None:
-        """Closes the socket; `run` returns."""
+        """Closes the socket, which makes `run` return."""
         if self.closed:
             return
         self.closed = True
@@ -325,18 +335,18 @@ class FrameStream:
         self.resume()
 
     def resume(self) -> None:
-        """Output has left, or answers were found: reading goes on if `must_pause` now says so."""
+        """Wakes a paused stream after output was sent or requests completed. It continues reading unless `must_pause` is still true."""
         if self._resumed is not None:
             self._resumed.set()
 
     async def written(self) -> None:
-        """Waits until nothing is unsent."""
+        """Waits until all queued bytes have been sent."""
         if self._unsent:
             await self._writer_done.wait()
 
     @property
     def waiting_bytes(self) -> int:
-        """How much has come of the frame that has not arrived whole."""
+        """The number of bytes received of the current partial frame."""
         return 0 if self._backlog is None else self._backlog.end - self._backlog.start
 
     @property
@@ -344,7 +354,7 @@ class FrameStream:
         return self._resumed is not None
 
     async def run(self, sink: FrameSink) -> None:
-        """Reads and hands on frames until the stream is closed by either side; `close_reason` says why it ended."""
+        """Reads frames and passes them to the sink until either side closes the stream."""
         try:
             while True:
                 backlog = self._backlog
@@ -371,7 +381,7 @@ class FrameStream:
             self._release_backlog()
 
     async def _admitted(self, backlog: _Backlog) -> None:
-        """Waits until the frame that the backlog begins with may be received; the time does not count against the peer."""
+        """Waits until the first frame of the backlog is admitted. The wait does not count towards the peer's frame deadline."""
         if backlog.claimed_bytes or self._whole_frame_waits(backlog) or self.frame_bytes == LENGTH_BYTES:
             return
         while not self.closed and not self._pool.claim(self.frame_bytes):
@@ -391,18 +401,18 @@ class FrameStream:
             await self._resumed.wait()
         self._resumed = None
         if self.frame_since_ms:
-            self.frame_since_ms = sink.now_ms()  # nobody listened meanwhile
+            self.frame_since_ms = sink.now_ms()  # restart the frame deadline, because the stream was not reading
 
     async def _readable(self) -> None:
         try:
             await trio.lowlevel.wait_readable(self._socket)
         except trio.ClosedResourceError:
-            pass  # by `close`, from another task
+            pass  # another task called `close`
         except OSError as error:
             self.close(_reason(error))
 
     def _receive_shared(self, sink: FrameSink) -> bool:
-        """One receive into the shared buffer and a turn over it; whether there may be more to do at once."""
+        """Receives once into the shared buffer and handles its frames. Returns whether more data may be available immediately."""
         shared = self._pool.shared
         end = self._receive(shared)
         start = self._turn(shared, 0, end, sink)
@@ -413,7 +423,9 @@ class FrameStream:
         return end == SHARED_BYTES or self._whole_frame_waits(self._backlog)
 
     def _receive_backlog(self, backlog: _Backlog, sink: FrameSink) -> bool:
-        """Hands on what is whole in the backlog, else receives more of the frame; whether there may be more to do at once."""
+        """Receives more of a partial frame if necessary, and handles the backlog's complete frames. Returns whether more data may be
+        available.
+        """
         full = False
         if not self._whole_frame_waits(backlog):
             if self.closed:
@@ -433,7 +445,7 @@ class FrameStream:
         return full or self._whole_frame_waits(backlog)
 
     def _receive(self, room: memoryview) -> int:
-        """How many bytes came; 0 when there are none now, or when the stream is closed by that."""
+        """Returns the number of bytes received. It is 0 if none are available, or if the connection has ended."""
         try:
             count = self._socket.recv_into(room)
         except BlockingIOError:
@@ -446,11 +458,11 @@ class FrameStream:
         return count
 
     def _turn(self, view: memoryview, start: int, end: int, sink: FrameSink) -> int:
-        """Hands on whole frames of `view[start:end]`; returns where it stopped."""
+        """Passes the complete frames in `view[start:end]` to the sink, and returns the position at which it stopped."""
         if start == end:
             return end
         now_ms = sink.now_ms()
-        begun = time.thread_time() if self._was_slow else 0.0  # a system call, which the others need not pay for
+        begun = time.thread_time() if self._was_slow else 0.0  # this is a system call, so only slow streams pay for it
         self.active_ms = now_ms
         self.frame_since_ms = 0
         if self.drop_inbound:
@@ -468,7 +480,7 @@ class FrameStream:
                 left = left - 1 if sink.frame(view[start + LENGTH_BYTES : frame_end], now_ms) else 0
                 start = frame_end
         except (DecodeError, PeerError) as error:
-            sink.turn_ended(now_ms)  # what is owed for the frames before is still sent
+            sink.turn_ended(now_ms)  # send the responses to the earlier frames
             self._close_hostile(error)
             return start
         sink.turn_ended(now_ms)
@@ -478,7 +490,7 @@ class FrameStream:
         return start
 
     def _whole_frame_waits(self, backlog: _Backlog) -> bool:
-        """Whether the backlog begins with a whole frame. Sets `frame_bytes`; closes the stream when the length is nonsense."""
+        """Returns whether the backlog begins with a complete frame. Sets `frame_bytes`, and closes the stream if the length is invalid."""
         received = backlog.end - backlog.start
         self.frame_bytes = LENGTH_BYTES
         if received >= LENGTH_BYTES:
@@ -494,14 +506,14 @@ class FrameStream:
         self.close(str(error))
 
     async def _write_rest(self) -> None:
-        """The writer task: runs while the socket does not take all at once."""
+        """The writer task, which runs until all queued bytes are sent."""
         try:
             while self._unsent:
                 await trio.lowlevel.wait_writable(self._socket)
                 self._write_some()
                 self.resume()
         except trio.ClosedResourceError:
-            pass  # by `close`, from another task
+            pass  # another task called `close`
         except OSError as error:
             self.close(f"cannot send: {_reason(error)}")
         finally:
@@ -514,7 +526,7 @@ class FrameStream:
             self._drop_unsent(sent)
 
     def _forget_sent(self, sent: int) -> None:
-        """Forgets the first `sent` bytes of what waits."""
+        """Removes the first `sent` bytes from the queue."""
         unsent = self._unsent
         while sent:
             size_bytes = len(unsent[0])

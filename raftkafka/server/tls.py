@@ -1,13 +1,14 @@
-"""TLS under a `FrameStream`: a socket that encrypts, and the contexts of the listeners, which follow the files that they were read from.
+"""TLS for a `FrameStream`: an encrypting socket, and the listeners' TLS contexts, which are reloaded when their files change.
 
 Invariants
-- `TlsSocket` does what a non-blocking socket does: it gives all that can be had now, or `BlockingIOError`. Nothing decrypted stays inside
-  while the stream waits for the socket to become readable.
-- A write that OpenSSL could not finish begins with the same bytes when it is tried again: the stream keeps what was not taken, in order.
-- A certificate that was renewed counts for the next connection. One that cannot be read changes nothing, and the log says so.
-- A restarted broker completes no handshake on a client listener before it knows its dynamic settings, which may be stricter than its file.
+- `TlsSocket` behaves like a non-blocking socket. It returns all data that is available, or raises `BlockingIOError`. No decrypted data
+  stays
+  buffered in OpenSSL while the stream waits for the socket to become readable.
+- When a write is retried, it begins with the same bytes, as OpenSSL requires. The stream keeps the unsent bytes in order.
+- A renewed certificate applies to new connections. If it cannot be read, the old one stays in use and an error is logged.
+- A restarted broker completes no handshake on a client listener before it knows its dynamic configs, which may be stricter than its file.
 
-Source: OpenSSL's SSL_write(3), about partial and repeated writes.
+Source: OpenSSL's SSL_write(3), on partial and repeated writes.
 """
 
 from __future__ import annotations
@@ -32,25 +33,25 @@ from raftkafka.security.tls import TlsError, TlsSettings, check_trusts_itself, c
 from raftkafka.server.log import ServerLog
 
 RECORD_BYTES = 16 * 1024
-"""The most that one record of TLS carries: smaller buffers are joined up to this."""
+"""The maximum payload of a TLS record. Smaller buffers are joined up to this size."""
 RELOAD_CHECK_MS = 1_000
 READY_POLL_SECONDS = 0.02
 _HELLO = b"\x16"
-"""How TLS begins. No frame does: it would have 369 MB."""
+"""The first byte of a TLS handshake. No frame begins with it, because such a frame would have at least 369 MB."""
 _PLAINTEXT_PEER_REASONS = ("HTTP_REQUEST", "WRONG_VERSION_NUMBER", "HTTPS_PROXY_REQUEST", "UNKNOWN_PROTOCOL", "PACKET_LENGTH_TOO_LONG")
 
 
 class HandshakeFailed(LoginRefused):
-    """The two sides did not come to terms; the text says why."""
+    """The TLS handshake failed. The message gives the reason."""
 
 
 class TlsSocket:
-    """What a `FrameStream` asks of a socket, over TLS."""
+    """A `StreamSocket` that uses TLS."""
 
     __slots__ = ("_below", "_ended", "_may_be_plain", "_socket", "_wrap")
 
     def __init__(self, sock: socket.socket, wrap: Callable[[socket.socket], ssl.SSLSocket], *, may_be_plain: bool = False) -> None:
-        """`may_be_plain`: who comes without TLS is served without."""
+        """With `may_be_plain`, a peer that does not begin a TLS handshake is served in plaintext."""
         self._below = sock
         self._wrap = wrap
         self._may_be_plain = may_be_plain
@@ -58,7 +59,7 @@ class TlsSocket:
         self._ended = False
 
     async def handshake(self) -> None:
-        """Greets the other side; raises `HandshakeFailed`. The other side is told why, too. Nothing else may be asked for before."""
+        """Performs the handshake. Call this before any read or write. On failure, sends the peer an alert and raises `HandshakeFailed`."""
         try:
             if self._may_be_plain:
                 await trio.lowlevel.wait_readable(self._below)
@@ -84,7 +85,7 @@ class TlsSocket:
             raise HandshakeFailed(error.strerror or str(error)) from None
 
     def subject(self) -> str | None:
-        """The name in the other side's certificate; None when it showed none."""
+        """Returns the subject of the peer's certificate, or None if it presented none."""
         certificate = self._socket.getpeercert(binary_form=True) if isinstance(self._socket, ssl.SSLSocket) else None
         return None if certificate is None else subject_of(certificate)
 
@@ -127,21 +128,21 @@ class TlsSocket:
         return sent
 
     def close(self) -> None:
-        """Says goodbye, so that the other side knows that nothing is missing."""
+        """Sends close_notify, so that the peer knows that no data was truncated, and closes the socket."""
         if isinstance(self._below, ssl.SSLSocket):
             with contextlib.suppress(OSError, ValueError):
                 self._below.unwrap()
         self._below.close()
 
     def _end(self) -> None:
-        """The other side has said goodbye. It may keep its socket open: then nothing would make ours readable again."""
+        """Handles the peer's close_notify. The peer may keep its socket open, so this shuts down reading to make our socket readable."""
         self._ended = True
         with contextlib.suppress(OSError):
             socket.socket.shutdown(self._socket, socket.SHUT_RD)
 
 
 def _joined(buffers: Sequence[Buffer]) -> Sequence[Buffer]:
-    """The same bytes in pieces that are worth a record each, or as large as they came."""
+    """Regroups the bytes so that small buffers share a TLS record. Large buffers are not copied."""
     if len(buffers) == 1:
         return buffers
     pieces: list[Buffer] = []
@@ -153,7 +154,7 @@ def _joined(buffers: Sequence[Buffer]) -> Sequence[Buffer]:
         if small_bytes >= RECORD_BYTES:
             large = small.pop()
             if small:
-                # What is small goes ahead with the beginning of what is large.
+                # Fill the record that has the small buffers with the beginning of the large one.
                 room = RECORD_BYTES - (small_bytes - len(large))
                 pieces.append(b"".join((*small, memoryview(large)[:room])))
                 large = memoryview(large)[room:]
@@ -177,7 +178,7 @@ def _why(error: ssl.SSLError) -> str:
 
 @attrs.define(eq=False)
 class _Contexts:
-    """Those of one listener, and what they were made of."""
+    """The TLS contexts of one listener, with the settings and file stamps that they were built from."""
 
     settings: TlsSettings
     stamps: tuple[object, ...]
@@ -188,13 +189,13 @@ class _Contexts:
 
 
 class SettingsOf(Protocol):
-    """What counts for a listener, now or with other dynamic settings of this broker. Raises `TlsError`."""
+    """Returns a listener's TLS settings, using `dynamic` in place of the broker's dynamic configs if given. Raises `TlsError`."""
 
     def __call__(self, listener: str, dynamic: Mapping[str, str] | None = None, /) -> TlsSettings: ...
 
 
 class ListenerTls:
-    """The TLS of a node's listeners, some of which can be changed while the node runs."""
+    """The TLS state of a node's listeners. Some of its settings can change at runtime."""
 
     def __init__(
         self,
@@ -210,11 +211,13 @@ class ListenerTls:
         dynamic_keys: Callable[[], Mapping[str, str]] = dict,
         is_ready: Callable[[str], bool] = lambda listener: True,
     ) -> None:
-        """`own`: the listeners of this node that have TLS; `others`: those that it only connects to; `listener_of` says which of them a
-        link leads to; at the `optional` ones both sides may be without; nodes meet at those `between_nodes`. Raises `TlsError` when one
-        cannot have TLS as it is configured.
+        """Builds the TLS contexts. Raises `TlsError` if the settings of a listener are unusable.
 
-        `dynamic_keys` returns this broker's dynamic settings, and `is_ready` says whether they are recent enough to serve a listener.
+        - `own` are this node's TLS listeners, and `others` are the TLS listeners that it only connects to.
+        - `listener_of` returns the listener that a link connects to.
+        - On the `optional` listeners, either side may also use plaintext.
+        - `between_nodes` are the listeners that nodes use to connect to each other.
+        - `dynamic_keys` returns this broker's dynamic configs, and `is_ready` says whether they are recent enough to serve a listener.
         """
         self._dynamic_keys = dynamic_keys
         self._is_ready = is_ready
@@ -225,14 +228,14 @@ class ListenerTls:
         self._optional = optional
         self._between_nodes = between_nodes
         self._plain_next: set[LinkId] = set()
-        """Links whose other end was no match for TLS: the next attempt is without."""
+        """The links whose last handshake failed on an optional listener. Their next attempt uses plaintext."""
         self._contexts: Mapping[str, _Contexts] = {
             **{name: _contexts(settings_of(name), serves=False) for name in others},
             **{name: _contexts(settings_of(name), serves=True) for name in own},
         }
 
     def check(self, dynamic: Mapping[str, str], changed: Collection[str]) -> None:
-        """Whether each listener could have TLS with these dynamic settings, of which some are set now; raises `TlsError` when not."""
+        """Raises `TlsError` if a listener could not use TLS with these dynamic configs. `changed` names the configs that are being set."""
         for name, contexts in self._contexts.items():
             settings = self._settings_of(name, dynamic)
             if settings != contexts.settings or any(key.startswith(prefix_of(name)) for key in changed):
@@ -241,18 +244,18 @@ class ListenerTls:
                     check_trusts_itself(settings)
 
     def accepted(self, sock: socket.socket, listener: str) -> TlsSocket | None:
-        """A connection that came in, before its handshake; None when this listener has no TLS."""
+        """Wraps an accepted socket, without starting the handshake. Returns None if the listener does not use TLS."""
         if listener not in self._contexts or self._contexts[listener].server is None:
             return None
         return TlsSocket(sock, partial(self._wrap_accepted, listener), may_be_plain=listener in self._optional)
 
     async def wait_until_ready(self, listener: str) -> None:
-        """Returns when a handshake on this listener would use the dynamic settings."""
+        """Waits until a handshake on this listener would use the dynamic configs."""
         while not self._is_ready(listener):  # noqa: ASYNC110 (only at startup, and the node has no event for it)
             await trio.sleep(READY_POLL_SECONDS)
 
     def connected(self, sock: socket.socket, link_id: LinkId, host: str) -> TlsSocket | None:
-        """A link to another node, before its handshake; None when the listener that it leads to has no TLS."""
+        """Wraps the socket of an outbound link, without starting the handshake. Returns None if this attempt uses plaintext."""
         listener = self._listener_of(link_id)
         contexts = self._current(listener)
         if contexts is None or link_id in self._plain_next:
@@ -261,12 +264,12 @@ class ListenerTls:
         return TlsSocket(sock, partial(contexts.client.wrap_socket, server_hostname=host, do_handshake_on_connect=False))
 
     def refused(self, link_id: LinkId) -> None:
-        """The handshake on a link has failed."""
+        """Records that a link's handshake or authentication failed. If TLS is optional there, the next attempt uses plaintext."""
         if self._listener_of(link_id) in self._optional:
             self._plain_next.add(link_id)
 
     def principal_of(self, listener: str, subject: str) -> str | None:
-        """Who comes with a certificate of this name; None when the listener's rules take it for nobody's."""
+        """Returns the principal name for a certificate's subject, or None if no mapping rule of the listener matches."""
         return self._contexts[listener].settings.rules.principal_of(subject)
 
     def _wrap_accepted(self, listener: str, sock: socket.socket) -> ssl.SSLSocket:
@@ -283,7 +286,7 @@ class ListenerTls:
             settings = self._settings_of(listener)
             stamps = _stamps(settings)
             if settings != contexts.settings or stamps != contexts.stamps:
-                contexts.stamps = stamps  # what cannot be read is told once
+                contexts.stamps = stamps  # set this first, so that an unreadable file is logged only once
                 renewed = _contexts(settings, serves=contexts.server is not None)
                 contexts.settings, contexts.server, contexts.client = settings, renewed.server, renewed.client
                 self._log.info("certificate-renewed", listener=listener)
@@ -297,7 +300,7 @@ def _contexts(settings: TlsSettings, *, serves: bool) -> _Contexts:
 
 
 def _stamps(settings: TlsSettings) -> tuple[object, ...]:
-    """What changes when a file does, at the same path too."""
+    """Returns values that change whenever one of the files is modified or replaced."""
     stamps: list[object] = []
     for path in settings.files:
         try:

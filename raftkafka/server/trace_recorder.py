@@ -1,11 +1,11 @@
-"""Watches the real node at work: what it sends and receives, what it says, and what becomes of its replicas.
+"""Records a trace of a real node: the messages that it sends and receives, its events, and the changes of its replicas.
 
-`TracedNode` stands before the node while somebody looks, and is taken away again: with nobody looking, nothing of this is there.
+`TracedNode` wraps the node only while there is a subscriber, so tracing costs nothing at other times.
 
 Invariants
-- Filming changes nothing: every call reaches the node as it came, and its effects leave in their order.
-- It is bounded: of many messages a sample is told (`sampling`), and the others are counted. What is not told is not read.
-- A message between nodes is told by its sender, with a key by which its arrival at the other node is found.
+- Tracing does not change behaviour. Every call reaches the node unchanged, and the node's effects keep their order.
+- The cost is bounded. Under load only a sample of the messages is recorded (`sampling`). The others are counted and not decoded.
+- The sender records a message between nodes, together with a key that matches it to its arrival at the other node.
 """
 
 from __future__ import annotations
@@ -31,24 +31,24 @@ from raftkafka.trace.messages import Kind, Message, MessageReader
 from raftkafka.trace.replica_states import ReplicaStates
 
 MAX_IDLE_MESSAGES = 50
-"""In one take, of messages that keep things going and tell nothing new."""
+"""The limit per update on idle client and replication messages, which only poll or keep a session alive."""
 GROWTH_EVERY = 3
-"""A busy node tells only in one of so many takes how its logs have grown; whatever else becomes of a replica it tells at once."""
+"""A busy node reports log growth only in every nth update. It reports all other replica changes in the next update."""
 MAX_PARTITIONS = 60
 LARGE_BYTES = 256 << 10
-"""What is sent at once and larger than this is not read: it holds records, and many."""
+"""A write larger than this is not decoded, because it contains many records."""
 _KEY_BYTES = 512
 _NODE_NAME = re.compile(r"n\d+")
 
 NODE_LINKS = "control/"
-"""Links on which nodes speak their own protocol; on the others it is Kafka's."""
+"""The name prefix of links that carry raftkafka's inter-node protocol. All other links carry the Kafka protocol."""
 
 
 class TraceRecorder:
-    """What one who looks is told next."""
+    """Buffers trace events for one subscriber."""
 
     def __init__(self, node: BrokerNode, *, without: Container[str] = ()) -> None:
-        """`without` are clients of whom nothing is told."""
+        """`without` contains the client ids to leave out of the trace."""
         self.me = f"n{node.config.node_id}"
         self.failure: Exception | None = None
         self._node = node
@@ -56,7 +56,7 @@ class TraceRecorder:
         self._controller_listener = node.config.controller_listener_name
         self._states = ReplicaStates(self, max_partitions=MAX_PARTITIONS)
         self.spent_s = 0.0
-        """On filming, since the last take."""
+        """The time spent on tracing since the last update."""
         self._drained_at = time.perf_counter()
         self._sampling = Sampling()
         self._update_number = 0
@@ -69,11 +69,11 @@ class TraceRecorder:
         self._events: list[list[Any]] = []
         self._left_out = 0
 
-    # The scene, as the film's parts ask for it.
+    # The `TraceSource` interface.
 
     @property
     def now_us(self) -> int:
-        """The wall clock, which is the same for all nodes of a machine."""
+        """The wall clock, which all nodes on one host share."""
         return time.time_ns() // 1_000
 
     def nodes(self) -> Iterable[NodePort]:
@@ -81,15 +81,15 @@ class TraceRecorder:
 
     @property
     def is_sampling(self) -> bool:
-        """Whether the node has so much to do that only a part of it is told."""
+        """Whether the node is so busy that only a sample of its messages is recorded."""
         return self._sampling.is_partial
 
-    # What happens.
+    # Recording.
 
     def received(self, connection: Connection, frame: memoryview) -> None:
-        """A request, or a message of another node."""
+        """Records a client's request or another node's message."""
         number, peer = id(connection), self._peer(connection, frame)
-        if peer == NODE_CLIENT_ID:  # a node that is still authenticating has not said yet which one it is
+        if peer == NODE_CLIENT_ID:  # a node that is still authenticating has not sent its id yet
             del self._clients[number]
             return
         if peer in self._without:
@@ -107,7 +107,7 @@ class TraceRecorder:
             self._left_out += 1
 
     def responded(self, connection: Connection) -> None:
-        """What is about to leave on a connection."""
+        """Records the responses that are about to be sent on a connection."""
         peer = self._clients.get(id(connection))
         if peer is not None and self._reader.awaits_responses(id(connection)):
             for frame in self._frames(connection.out):
@@ -134,7 +134,7 @@ class TraceRecorder:
         self._event_log.observed(self.me, event)
 
     def drain(self) -> dict[str, Any]:
-        """Everything since the last take."""
+        """Returns everything recorded since the last call as one update, and clears the buffers."""
         if self.failure is not None:
             raise self.failure
         now_us = self.now_us
@@ -162,10 +162,10 @@ class TraceRecorder:
         self._messages, self._idle, self._arrived, self._events, self._left_out = [], [], [], [], 0
         return update
 
-    # Within.
+    # Helpers.
 
     def _peer(self, connection: Connection, frame: memoryview) -> str:
-        """Another node, or a client by the name that it gives itself."""
+        """Returns the name of the peer: `n<id>` for a node, and the client id for a client."""
         known = self._clients.get(id(connection))
         if known is None:
             node_id = connection.node_id
@@ -173,7 +173,7 @@ class TraceRecorder:
         return known
 
     def _frames(self, buffers: Sequence[Buffer]) -> Iterable[bytes]:
-        """What is sent at once; nothing when it is large."""
+        """Splits one write into frames. A large write is only counted, and yields no frames."""
         if sum(map(len, buffers)) > LARGE_BYTES:
             self._left_out += 1
             return ()
@@ -204,7 +204,7 @@ def _node_at(link_id: LinkId) -> str:
 
 
 def key_of(frame: bytes | memoryview) -> int:
-    """The same at both ends of a connection between nodes; not 0."""
+    """Returns a non-zero checksum of the frame, which is the same at the sender and the receiver."""
     return crc32(frame[:_KEY_BYTES], len(frame)) or 1
 
 
@@ -217,14 +217,14 @@ def _client(frame: memoryview) -> str:
 
 
 class TracedNode:
-    """The node, with cameras before it."""
+    """Wraps a node, and passes its inputs and effects to the recorders."""
 
     def __init__(self, node: NodePort) -> None:
         self.node = node
         self.recorders: list[TraceRecorder] = []
 
     def _record(self, action: Callable[[TraceRecorder], None]) -> None:
-        """A camera that fails films no more; the node is none the worse for it."""
+        """Applies the action to each recorder. A recorder that raises is removed, and the node is not affected."""
         for recorder in list(self.recorders):
             began = time.perf_counter()
             try:

@@ -1,8 +1,8 @@
-"""`GET /film`: the node at work, as lines of JSON, for as long as somebody reads them (`recorder` says what is in each).
+"""`GET /film` streams the node's trace as JSON lines until the client disconnects. `trace_recorder` defines the content of a line.
 
-`?without=NAME` leaves out a client, by the name that it gives itself: who looks on is no part of what there is to see.
+`?without=NAME` leaves out a client by its client id, so that a subscriber can hide its own requests.
 
-Invariant: the node is filmed only while a reader is there.
+Invariant: the node is traced only while a subscriber is connected.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ UPDATE_INTERVAL_S, BUSY_UPDATE_INTERVAL_S = 0.1, 0.2
 
 
 def trace_route(node: BrokerNode, driver: NodeDriver) -> Route:
-    """Answers with a take every tenth of a second; a busy node with one in two."""
+    """Returns the route, which sends an update every 0.1 s, or every 0.2 s while the node is busy."""
 
     async def respond(exchange: Exchange) -> None:
         await exchange.begin(content_type=CONTENT_TYPE)

@@ -1,13 +1,13 @@
-"""Makes the reader and the writer of a declared message for one version, on first use, by composing closures.
+"""Builds the reader and writer for one version of a declared message. It does so on first use, by composing closures.
 
-Fields of fixed size that follow one another become one `struct` step. No code is generated as text: a closure costs some tens of
-nanoseconds more a step, and starts in microseconds.
+Consecutive fixed-size fields become one `struct` call. No source code is generated: closures cost some tens of nanoseconds more per step,
+but take only microseconds to build.
 
 Invariants
-- Unknown tags are skipped on reading; a known tag must fill exactly the size it claims. Tagged fields that hold their default are
-  omitted on writing, in ascending order of tag otherwise (KIP-482).
-- A nested struct is read and written with its message's version.
-- An error message that is too long for a string is cut: it may quote a name which is as long as a string can be.
+- A reader skips unknown tags, and a known tagged field must fill exactly its declared size. A writer omits tagged fields that have their
+  default value, and writes the others in ascending order of tag (KIP-482).
+- A nested struct is read and written with the version of its message.
+- An error message that exceeds the string limit is truncated, because it may quote a name that already has the maximum length.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _CODECS: dict[tuple[type, int], Codec] = {}
 
 
 def message_codec(cls: type[Any], version: int) -> Codec:
-    """The codec of a message class in a version; `ValueError` when the message has no such version."""
+    """Returns the codec for one version of a message class. Raises `ValueError` if the message has no such version."""
     codec = _CODECS.get((cls, version))
     if codec is None:
         spec = schema.message_spec(cls)
@@ -69,7 +69,7 @@ def _struct_codec(cls: type, version: int, flexible: bool) -> Codec:
 
 
 def _runs(fields: Sequence[NamedSpec]) -> list[list[NamedSpec]]:
-    """Splits fields into runs: neighbours of fixed size together, every other field alone."""
+    """Splits fields into runs. Consecutive fixed-size fields share a run, and every other field is a run of its own."""
     runs: list[list[NamedSpec]] = []
     for named in fields:
         if runs and isinstance(named[1].wire_type, schema.Fixed) and isinstance(runs[-1][0][1].wire_type, schema.Fixed):

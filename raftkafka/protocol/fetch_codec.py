@@ -1,9 +1,10 @@
-"""The hand-made codec of Fetch: requests and responses of consumers and followers, without copying a record.
+"""The specialized codec for Fetch requests and responses of consumers and followers. It avoids copying records.
 
 Invariants
-- Equal, byte for byte, to the declared messages of `messages.fetch` in every version (a property test holds it). Only `snapshot_id`, which
-  belongs to KRaft's own log, is neither read nor written; and null records, which Kafka's brokers never send, are read as none.
-- Records go out as the buffers that the log gave, and come in as views into the frame, valid as long as it is.
+- The bytes equal those of the declared messages in `messages.fetch` in every version, which a property test checks. There are two
+  exceptions: `snapshot_id`, which only KRaft uses, is neither read nor written, and null records, which brokers never send, are read as
+  empty.
+- Records are sent as the buffers that the log returned. Received records are views into the frame, and are valid only as long as it is.
 
 Sources: the Fetch API; KIP-227 (sessions), KIP-392 (preferred replica), KIP-516 (topic ids, version 13), KIP-595 (diverging epoch),
 KIP-903 (replica epoch, version 15), KIP-951 (node endpoints, version 16), KIP-1166 (follower's high watermark, version 18).

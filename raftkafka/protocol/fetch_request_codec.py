@@ -1,9 +1,9 @@
-"""The hand-made codec of Fetch requests, of consumers and followers; see `fetch_codec`.
+"""The specialized codec for Fetch requests. See `fetch_codec` for its invariants.
 
-Neighbouring partitions of one topic share a topic entry; partitions keep their order.
+Consecutive partitions of one topic share a topic entry, and partitions keep their order.
 
-A follower that keeps up names the one partition to which it has just appended. That *lone* request always has the same length, and is read
-and written in one piece.
+A follower that is caught up usually lists only the partition that it has just appended to. Such a single-partition request has a fixed
+length, so a fast path reads and writes it with one `struct` call.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from raftkafka.protocol.primitives import write_unsigned_varint
 FIRST_FLEXIBLE_VERSION = 12
 FIRST_TOPIC_ID_VERSION = 13
 UNKNOWN_HIGH_WATERMARK = 2**63 - 1
-"""What a follower sends that does not tell its high watermark (before version 18)."""
+"""The value for a follower that does not report its high watermark, as in all versions before 18."""
 
 _INT32 = struct.Struct(">i")
 _INT64 = struct.Struct(">q")
@@ -55,15 +55,15 @@ _PARTITION_V12 = struct.Struct(">iiqiqi")
 _LONE_VERSION = 18
 _LONE = struct.Struct(">iiib ii B16sB iiqiqi 3sq 6siqB")
 _BEFORE_HIGH_WATERMARK = b"\x01\x01\x08"
-"""The partition has one tagged field: number 1, of 8 bytes."""
+"""The partition has one tagged field, with tag 1 and a size of 8 bytes."""
 _BEFORE_REPLICA = b"\x00\x01\x01\x01\x01\x0d"
-"""The topic has no tagged field, nothing is forgotten, the rack is empty; the request has one tagged field: number 1, of 13 bytes."""
+"""The topic has no tagged fields, there are no forgotten topics, the rack is empty, and the request has tag 1 with a size of 13 bytes."""
 _LONE_SHAPE = (ONE_ELEMENT, ONE_ELEMENT, _BEFORE_HIGH_WATERMARK, _BEFORE_REPLICA, 0)
 
 
 @attrs.define
 class FetchPartition:
-    """What is wanted of one partition; its topic has a name, or from version 13 on an id."""
+    """One partition of a Fetch request. The topic is identified by name, or by id from version 13."""
 
     topic: str | None
     topic_id: bytes | None
@@ -79,7 +79,9 @@ class FetchPartition:
 
 @attrs.define(kw_only=True)
 class FetchRequestData:
-    """A Fetch request, flat. `forgotten` holds (topic, topic id, partition) that leave the session."""
+    """A Fetch request with a flat list of partitions. `forgotten` has the (topic, topic id, partition) entries to remove
+    from the session.
+    """
 
     partitions: list[FetchPartition]
     max_wait_ms: int
@@ -96,7 +98,7 @@ class FetchRequestData:
 
 
 def decode_fetch_request(body: memoryview, offset: int, version: int) -> FetchRequestData:
-    """The request that begins at `offset` and must end with the buffer."""
+    """Decodes the request that begins at `offset`. It must extend exactly to the end of the buffer."""
     if len(body) - offset == _LONE.size and version == _LONE_VERSION and (lone := _read_lone(body, offset)) is not None:
         return lone
     try:
@@ -109,7 +111,7 @@ def decode_fetch_request(body: memoryview, offset: int, version: int) -> FetchRe
 
 
 def _read_lone(body: memoryview, offset: int) -> FetchRequestData | None:
-    """None for another request of the same length."""
+    """Decodes a single-partition request on the fast path. Returns None for any other request of the same length."""
     (
         max_wait_ms, min_bytes, max_bytes, isolation_level,
         session_id, session_epoch,
@@ -205,7 +207,7 @@ def _read_partition(body: memoryview, offset: int, version: int, topic: str | No
 
 
 def _read_partition_tags(body: memoryview, offset: int, version: int, wanted: FetchPartition) -> int:
-    if version >= 18 and offset + _HIGH_WATERMARK_TAGS.size <= len(body):  # what a follower usually says
+    if version >= 18 and offset + _HIGH_WATERMARK_TAGS.size <= len(body):  # fast path for the usual tags of a follower
         count, tag, size, high_watermark = _HIGH_WATERMARK_TAGS.unpack_from(body, offset)
         if count == 1 and tag == 1 and size == 8:
             wanted.high_watermark = high_watermark
@@ -248,7 +250,7 @@ def _read_request_tags(body: memoryview, offset: int, version: int, request: Fet
 
 
 def encode_fetch_request(version: int, correlation_id: int, client_id: str | None, request: FetchRequestData) -> bytes:
-    """A whole request frame, its length included; what the version lacks is left out."""
+    """Returns a complete request frame with its length prefix. Fields that the version lacks are omitted."""
     flexible = version >= FIRST_FLEXIBLE_VERSION
     out = start_request(FETCH_KEY, version, correlation_id, client_id)
     if version == _LONE_VERSION and (lone := _lone_body(request)) is not None:
@@ -277,7 +279,7 @@ def encode_fetch_request(version: int, correlation_id: int, client_id: str | Non
 
 
 def _lone_body(request: FetchRequestData) -> bytes | None:
-    """None for a request that says more, or less."""
+    """Encodes the body of a single-partition request on the fast path. Returns None if the request has any other shape."""
     if len(request.partitions) != 1 or request.replica_id < 0 or request.forgotten or request.rack_id or request.cluster_id is not None:
         return None
     (wanted,) = request.partitions

@@ -1,9 +1,9 @@
-"""The hand-made codec of Fetch responses, to consumers and followers; see `fetch_codec`.
+"""The specialized codec for Fetch responses. See `fetch_codec` for its invariants.
 
-Neighbouring results of one topic share a topic entry; results keep their order.
+Consecutive results of one topic share a topic entry, and results keep their order.
 
-Who keeps up gets the records of one partition and no other news. All that stands before the records of such a *lone* response is read and
-written in one piece.
+A consumer or follower that is caught up usually gets only the records of one partition. For such a single-partition response, a fast path
+reads and writes all fields before the records with one `struct` call.
 """
 
 from __future__ import annotations
@@ -38,28 +38,29 @@ from raftkafka.protocol.hot_path import (
 )
 
 COPY_BELOW_BYTES = 1024
-"""Records smaller than this are copied into the head: cheaper than buffers of their own for sendmsg."""
+"""Records smaller than this are copied into the header buffer, which is cheaper than passing separate buffers to sendmsg."""
 
 _INT32 = struct.Struct(">i")
 _RESPONSE_START = struct.Struct(">ihi")
 _RESULT_V4 = struct.Struct(">ihqq")
 _RESULT_V5 = struct.Struct(">ihqqq")
 _RESULT_V12 = struct.Struct(">ihqqqBi")
-"""From version 12 on, with null for the aborted transactions, and the preferred replica."""
+"""A partition result from version 12, including null aborted transactions and the preferred read replica."""
 _ABORTED = struct.Struct(">qq")
 _EPOCH_END = struct.Struct(">iq")
 
 _LONE_START = struct.Struct(">ihi B16sB ihqqq Bi")
 _LONE_END = bytes(3)
-"""Partition, topic and response have no tagged fields."""
+"""The empty tagged-field sections of the partition, the topic and the response."""
 
 
 @attrs.define
 class FetchPartitionResult:
-    """What a fetch got of one partition.
+    """The result of a fetch for one partition.
 
-    `diverging_epoch` is (epoch, end offset), `current_leader` (leader id, leader epoch), an aborted transaction (producer id, first
-    offset). `records` are buffers that follow one another, `records_size` bytes in all.
+    `diverging_epoch` is (epoch, end offset), `current_leader` is (leader id, leader epoch), and an aborted transaction is (producer id,
+    first
+    offset). `records` are consecutive buffers with a total of `records_size` bytes.
     """
 
     topic: str | None
@@ -79,7 +80,7 @@ class FetchPartitionResult:
 
 @attrs.define(kw_only=True)
 class FetchResponseData:
-    """A Fetch response, flat."""
+    """A Fetch response with a flat list of partitions."""
 
     error_code: int = 0
     session_id: int = 0
@@ -98,7 +99,7 @@ def encode_fetch_response(
     throttle_time_ms: int = 0,
     node_endpoints: Sequence[NodeEndpoint] = (),
 ) -> list[Buffer]:
-    """A whole response frame as buffers for sendmsg: small heads, the first beginning with the length, and the records as they are."""
+    """Returns a complete response frame, with its length prefix, as buffers for sendmsg. Large record buffers are not copied."""
     flexible = version >= FIRST_FLEXIBLE_VERSION
     head = start_response(FETCH_KEY, version, correlation_id)
     buffers: list[Buffer] = [head]
@@ -137,7 +138,9 @@ def _is_few_records_only(result: FetchPartitionResult) -> bool:
 
 
 def _write_result(head: bytearray, result: FetchPartitionResult, version: int, buffers: list[Buffer]) -> bytearray:
-    """Appends a result; returns the head that what follows goes into, which is a new one where records were put between."""
+    """Appends a result, and returns the buffer for the bytes that follow. That is a new buffer if the records were not
+    copied into `head`.
+    """
     flexible = version >= FIRST_FLEXIBLE_VERSION
     partition, error_code, high_watermark = result.partition, result.error_code, result.high_watermark
     last_stable_offset, log_start_offset, aborted = result.last_stable_offset, result.log_start_offset, result.aborted_transactions
@@ -185,7 +188,7 @@ def _write_result_tags(head: bytearray, result: FetchPartitionResult) -> None:
 
 
 def decode_fetch_response(frame: memoryview, offset: int, version: int) -> FetchResponseData:
-    """The response whose body begins at `offset` and must end with the buffer; records are views into it."""
+    """Decodes the response body that extends from `offset` to the end of the buffer. Its records are views into the buffer."""
     try:
         if version >= FIRST_TOPIC_ID_VERSION and (lone := _read_lone(frame, offset)) is not None:
             return lone
@@ -198,7 +201,7 @@ def decode_fetch_response(frame: memoryview, offset: int, version: int) -> Fetch
 
 
 def _read_lone(frame: memoryview, offset: int) -> FetchResponseData | None:
-    """None for any other response."""
+    """Decodes a single-partition response on the fast path. Returns None for any other response."""
     if len(frame) - offset <= _LONE_START.size:
         return None
     (

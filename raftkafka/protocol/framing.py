@@ -1,11 +1,11 @@
-"""Frames: headers and bodies of requests and responses, and whole messages to and from bytes.
+"""Encodes and decodes frames: the headers and bodies of requests and responses.
 
-A frame on the wire is a 4-byte length and that many bytes; what is read here is without the length, what is encoded here begins with it.
+On the wire, a frame is a 4-byte length followed by that many bytes. Decoders take a frame without this prefix, and encoders include it.
 
 Invariants
-- Bytes from outside end in a message or in `DecodeError`, nothing else.
-- `client_id` is a 2-byte-length string in every request header, also the flexible one; the response to ApiVersions has header version 0
-  in all its versions, so that a client which does not know the version asked for can still read the answer.
+- Decoding any input either returns a message or raises `DecodeError`.
+- `client_id` has a 2-byte length in every request header, including the flexible one.
+- Every ApiVersions response has header version 0, so that a client can read it even if the broker does not support the requested version.
 
 Sources: the Kafka protocol guide; KIP-482 (headers 2 and 1), KIP-511 (ApiVersions).
 """
@@ -36,15 +36,15 @@ _INT32 = struct.Struct(">i")
 _CLIENT_ID = string_codec(compact=False, nullable=True)
 _RESPONSE_START = struct.Struct(">ii")
 _IS_FLEXIBLE = {(key, each): api.is_flexible(each) for key, api in APIS.items() for each in range(api.min_version, api.max_version + 1)}
-"""Of every key and version that is known."""
+"""Maps every known (API key, version) to whether that version is flexible."""
 _FIRST_WITH_TAGS = {
     key: LAST_POSSIBLE_VERSION if key == API_VERSIONS_KEY or api.flexible_from is None else api.flexible_from for key, api in APIS.items()
 }
-"""The first version of each API in which the header of a response has tagged fields."""
+"""The first version of each API whose response header has tagged fields."""
 
 
 class RequestHeader(NamedTuple):
-    """Who asks what, in which version; the answer carries `correlation_id`."""
+    """The header of a request. The response repeats its `correlation_id`."""
 
     api_key: int
     api_version: int
@@ -53,7 +53,7 @@ class RequestHeader(NamedTuple):
 
 
 def frames_of(data: bytes) -> Iterable[bytes]:
-    """The frames of a send, without their lengths."""
+    """Splits the bytes of one write into frames, without their length prefixes."""
     if int.from_bytes(data[:4], "big") == len(data) - 4:
         return (data[4:],)
     return _many_frames(data)
@@ -68,9 +68,10 @@ def _many_frames(data: bytes) -> Iterable[bytes]:
 
 
 def read_request_header(frame: memoryview) -> tuple[RequestHeader, int]:
-    """The header of a request frame and the offset of its body.
+    """Returns the header of a request frame and the offset of its body.
 
-    Of an unknown key or version the header is still read, as far as can be (`client_id` None where it cannot): it needs an answer.
+    The header is also read for an unknown key or version, because such a request may need a response. `client_id` is then None if
+    unreadable.
     """
     try:
         api_key, api_version, correlation_id = _HEADER_START.unpack_from(frame)
@@ -97,7 +98,7 @@ def _unknown_header(frame: memoryview, api_key: int, api_version: int, correlati
 
 
 def _read_client_id(frame: memoryview) -> tuple[str | None, int]:
-    """It follows the start of the header, in every version of it."""
+    """Reads the client id, which has the same position in every header version."""
     (length,) = _INT16.unpack_from(frame, _CLIENT_ID_START)
     offset = _CLIENT_ID_START + 2
     if 0 <= length <= len(frame) - offset:
@@ -121,7 +122,7 @@ def _skip_tags(frame: memoryview, offset: int) -> int:
 
 
 def read_message(cls: type[M], version: int, buffer: Buffer, offset: int = 0) -> tuple[M, int]:
-    """A message from a buffer, and the offset after it. Records in it are views into the buffer."""
+    """Decodes a message, and returns it with the offset after it. Its records are views into the buffer."""
     values: list[M] = []
     codec = message_codec(cls, version)
     try:
@@ -132,17 +133,18 @@ def read_message(cls: type[M], version: int, buffer: Buffer, offset: int = 0) ->
 
 
 def read_request_body(header: RequestHeader, frame: memoryview, offset: int) -> Any:
-    """The request that follows a header. The key and version must be known ones.
+    """Decodes the request that follows a header. The API key and version must be known.
 
-    What is left of the frame is ignored, as Kafka does: librdkafka counts on it, which asks for all topics with a count of four bytes
-    where the compact form has one (confluentinc/librdkafka#5049).
+    Trailing bytes are ignored, as in Apache Kafka. librdkafka relies on this: it requests all topics with a four-byte count where the
+    compact
+    form has one byte (confluentinc/librdkafka#5049).
     """
     request_class: type[Any] = APIS[header.api_key].request
     return read_message(request_class, header.api_version, frame, offset)[0]
 
 
 def write_message(message: object, version: int) -> bytes:
-    """The bytes of a message. `ValueError` when a value does not fit its field in this version (None, range, length)."""
+    """Encodes a message. Raises `ValueError` if a value is null, out of range or too long for its field in this version."""
     out = bytearray()
     _write_into(out, message, version)
     return bytes(out)
@@ -156,14 +158,14 @@ def _write_into(out: bytearray, message: object, version: int) -> None:
 
 
 def write_versioned(message: object, version: int) -> bytes:
-    """The bytes of a message after its version as an int16: values of coordinator records, the consumer protocol."""
+    """Encodes a message with its version as an int16 prefix. Coordinator record values and the consumer protocol use this form."""
     out = bytearray(_INT16.pack(version))
     _write_into(out, message, version)
     return bytes(out)
 
 
 def read_versioned(cls: type[M], buffer: Buffer) -> tuple[M, int]:
-    """A message that follows its version as an int16, and that version."""
+    """Decodes a message that has its version as an int16 prefix, and returns the message and the version."""
     try:
         (version,) = _INT16.unpack_from(buffer)
         return read_message(cls, version, buffer, 2)[0], version
@@ -172,21 +174,21 @@ def read_versioned(cls: type[M], buffer: Buffer) -> tuple[M, int]:
 
 
 def encode_response(header: RequestHeader, message: object) -> bytes:
-    """A whole response frame, its length included."""
+    """Returns a complete response frame with its length prefix."""
     out = start_response(header.api_key, header.api_version, header.correlation_id)
     _write_into(out, message, header.api_version)
     return finish_frame(out)
 
 
 def encode_request(api_key: int, version: int, correlation_id: int, client_id: str | None, message: object) -> bytes:
-    """A whole request frame, its length included."""
+    """Returns a complete request frame with its length prefix."""
     out = start_request(api_key, version, correlation_id, client_id)
     _write_into(out, message, version)
     return finish_frame(out)
 
 
 def start_response(api_key: int, version: int, correlation_id: int) -> bytearray:
-    """The beginning of a response frame: room for its length, and the header."""
+    """Returns the beginning of a response frame: a placeholder for the length, and the header."""
     out = bytearray(_RESPONSE_START.pack(0, correlation_id))
     if version >= _FIRST_WITH_TAGS[api_key]:
         out.append(0)
@@ -194,7 +196,7 @@ def start_response(api_key: int, version: int, correlation_id: int) -> bytearray
 
 
 def start_request(api_key: int, version: int, correlation_id: int, client_id: str | None) -> bytearray:
-    """The beginning of a request frame: room for its length, and the header."""
+    """Returns the beginning of a request frame: a placeholder for the length, and the header."""
     out = bytearray(_request_start(api_key, version, client_id))
     _INT32.pack_into(out, 8, correlation_id)
     return out
@@ -211,13 +213,13 @@ def _request_start(api_key: int, version: int, client_id: str | None) -> bytes:
 
 
 def finish_frame(out: bytearray, more_bytes: int = 0) -> bytes:
-    """Writes the length at the beginning of a frame; `more_bytes` are sent after `out` and belong to the frame."""
+    """Fills in the length prefix and returns the frame. `more_bytes` is the size of any part of the frame that is sent after `out`."""
     _INT32.pack_into(out, 0, len(out) - 4 + more_bytes)
     return bytes(out)
 
 
 def read_response_header(frame: memoryview, api_key: int, version: int) -> tuple[int, int]:
-    """The correlation id of a response frame to a request of this key and version, and the offset of its body."""
+    """Returns the correlation id of a response frame and the offset of its body. The key and version are those of the request."""
     try:
         (correlation_id,) = _INT32.unpack_from(frame)
     except struct.error:

@@ -1,7 +1,7 @@
-"""What the hand-made codecs of Produce and Fetch share: plain functions over a buffer, in place of the closures of the compiled ones.
+"""Helpers for the specialized Produce and Fetch codecs. They are plain functions, which are faster than the compiler's closures.
 
-They are written for the usual case, a length or a count of one byte. A buffer that ends too early raises `IndexError` or `struct.error`,
-which the codecs turn into `DecodeError`.
+They are optimized for lengths and counts of one byte. Each reader also returns the offset after the value. A truncated buffer raises
+`IndexError` or `struct.error`, which the codecs convert to `DecodeError`.
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ from raftkafka.protocol.primitives import (
 INT32 = struct.Struct(">i")
 LEADER = struct.Struct(">ii")
 ONE_ELEMENT = 2
-"""How a flexible version counts it."""
+"""The encoded length of a compact array with one element."""
 
 
 @attrs.frozen
 class NodeEndpoint:
-    """Where a leader that a response names can be reached (KIP-951)."""
+    """The address of a leader that a response refers to (KIP-951)."""
 
     node_id: int
     host: str
@@ -42,7 +42,7 @@ class NodeEndpoint:
 
 
 class OfTopic(Protocol):
-    """Something in a message that belongs to a topic, by name or by id."""
+    """An entry of a message that identifies a topic by name or by id."""
 
     topic: str | None
     topic_id: bytes | None
@@ -52,14 +52,14 @@ Entry = TypeVar("Entry", bound=OfTopic)
 
 
 def by_topic(entries: Sequence[Entry]) -> Sequence[Sequence[Entry]]:
-    """The entries in their order, neighbours of one topic together."""
+    """Groups consecutive entries of the same topic, and keeps their order."""
     if len(entries) == 1:
         return (entries,)
     return [list(group) for _, group in groupby(entries, lambda entry: (entry.topic, entry.topic_id))]
 
 
 def read_string(buffer: memoryview, offset: int, flexible: bool) -> tuple[str, int]:
-    """A string that is not null."""
+    """Reads a non-null string."""
     text, offset = read_nullable_string(buffer, offset, flexible)
     if text is None:
         raise DecodeError(f"null where a string must not be null, at byte {offset}")
@@ -67,7 +67,7 @@ def read_string(buffer: memoryview, offset: int, flexible: bool) -> tuple[str, i
 
 
 def read_nullable_string(buffer: memoryview, offset: int, flexible: bool) -> tuple[str | None, int]:
-    """A string that may be null."""
+    """Reads a nullable string."""
     if flexible and (length := buffer[offset] - 1) < 0x7F:
         offset += 1
     else:
@@ -83,7 +83,7 @@ def read_nullable_string(buffer: memoryview, offset: int, flexible: bool) -> tup
 
 
 def read_topic(buffer: memoryview, offset: int, *, flexible: bool, by_id: bool) -> tuple[str | None, bytes | None, int]:
-    """What a topic is called: (name, None) or (None, topic id), and the offset after it."""
+    """Reads a topic name or id. Returns (name, None, offset) or (None, topic id, offset)."""
     if not by_id:
         name, offset = read_string(buffer, offset, flexible)
         return name, None, offset
@@ -94,7 +94,7 @@ def read_topic(buffer: memoryview, offset: int, *, flexible: bool, by_id: bool) 
 
 
 def read_records(buffer: memoryview, offset: int, flexible: bool) -> tuple[memoryview | None, int]:
-    """Record bytes as a view into the buffer."""
+    """Reads record bytes as a view into the buffer."""
     if flexible and (length := buffer[offset] - 1) < 0x7F:
         offset += 1
     else:
@@ -108,7 +108,7 @@ def read_records(buffer: memoryview, offset: int, flexible: bool) -> tuple[memor
 
 
 def read_count(buffer: memoryview, offset: int, flexible: bool, *, min_element_bytes: int) -> tuple[int, int]:
-    """The number of elements of an array that is not null, checked against what is left of the buffer."""
+    """Reads the length of a non-null array, and checks that the rest of the buffer can hold that many elements."""
     if flexible and buffer[offset] == ONE_ELEMENT and min_element_bytes < len(buffer) - offset:
         return 1, offset + 1
     count, offset = read_nullable_count(buffer, offset, flexible, min_element_bytes=min_element_bytes)
@@ -118,7 +118,7 @@ def read_count(buffer: memoryview, offset: int, flexible: bool, *, min_element_b
 
 
 def read_nullable_count(buffer: memoryview, offset: int, flexible: bool, *, min_element_bytes: int) -> tuple[int, int]:
-    """The number of elements of an array, -1 for null, checked against what is left of the buffer."""
+    """Reads the length of an array, or -1 for null, and checks that the rest of the buffer can hold that many elements."""
     if flexible and (count := buffer[offset] - 1) < 0x7F:
         offset += 1
     else:
@@ -129,14 +129,14 @@ def read_nullable_count(buffer: memoryview, offset: int, flexible: bool, *, min_
 
 
 def skip_tags(buffer: memoryview, offset: int) -> int:
-    """The offset after a tag section of which nothing is wanted."""
+    """Returns the offset after a tagged-field section, ignoring its fields."""
     if not buffer[offset]:
         return offset + 1
     return read_tags(buffer, offset)[1]
 
 
 def read_tags(buffer: memoryview, offset: int) -> tuple[Sequence[tuple[int, int, int]], int]:
-    """The (tag, start, end) of each tagged field of a section, and the offset after the section."""
+    """Returns the (tag, start, end) of each field in a tagged-field section, and the offset after the section."""
     if not buffer[offset]:
         return (), offset + 1
     fields: list[tuple[int, int, int]] = []
@@ -152,13 +152,13 @@ def read_tags(buffer: memoryview, offset: int) -> tuple[Sequence[tuple[int, int,
 
 
 def require_end(tag: int, offset: int, end: int) -> None:
-    """Refuses a tagged field that does not fill exactly the bytes it claims."""
+    """Raises `DecodeError` unless a tagged field fills exactly its declared size."""
     if offset != end:
         raise DecodeError(f"tagged field {tag} ends at byte {offset}, not at {end} as it claims")
 
 
 def write_string(out: bytearray, text: str, flexible: bool) -> None:
-    """A string that is not null."""
+    """Writes a non-null string."""
     encoded = text.encode()
     if flexible and len(encoded) < 0x7F:
         out.append(len(encoded) + 1)
@@ -170,7 +170,7 @@ def write_string(out: bytearray, text: str, flexible: bool) -> None:
 
 
 def write_nullable_string(out: bytearray, text: str | None, flexible: bool) -> None:
-    """A string that may be null."""
+    """Writes a nullable string."""
     if text is not None:
         write_string(out, text, flexible)
     elif flexible:
@@ -180,7 +180,7 @@ def write_nullable_string(out: bytearray, text: str | None, flexible: bool) -> N
 
 
 def write_topic(out: bytearray, topic: str | None, topic_id: bytes | None, *, flexible: bool, by_id: bool) -> None:
-    """A topic as its version calls it; it must have that name or id."""
+    """Writes the topic's id if `by_id` is set, and otherwise its name."""
     if by_id:
         assert topic_id is not None, f"topic {topic} needs its id in this version"
         assert len(topic_id) == 16, f"the id of topic {topic} has {len(topic_id)} bytes, not 16"
@@ -191,7 +191,7 @@ def write_topic(out: bytearray, topic: str | None, topic_id: bytes | None, *, fl
 
 
 def write_count(out: bytearray, count: int, flexible: bool) -> None:
-    """The number of elements of an array, or of bytes of records; -1 is null."""
+    """Writes the length of an array or of record bytes. -1 means null."""
     if flexible and count < 0x7F:
         out.append(count + 1)
     elif flexible:
@@ -201,18 +201,18 @@ def write_count(out: bytearray, count: int, flexible: bool) -> None:
 
 
 def leader_section(leader: tuple[int, int]) -> bytes:
-    """A tagged (leader id, leader epoch) without its tag number."""
+    """Returns the tagged field for a (leader id, leader epoch), without its tag number."""
     return b"\x09" + LEADER.pack(*leader) + b"\x00"
 
 
 def read_leader(buffer: memoryview, offset: int) -> tuple[tuple[int, int], int]:
-    """The (leader id, leader epoch) of a tagged field, and the offset after it."""
+    """Reads the (leader id, leader epoch) of a tagged field."""
     leader_id, leader_epoch = LEADER.unpack_from(buffer, offset)
     return (leader_id, leader_epoch), skip_tags(buffer, offset + LEADER.size)
 
 
 def write_node_endpoints(out: bytearray, endpoints: Sequence[NodeEndpoint]) -> None:
-    """The tag section that ends a response: nothing, or the endpoints as tag 0."""
+    """Writes the final tagged-field section of a response, with the endpoints as tag 0 if there are any."""
     if not endpoints:
         out.append(0)
         return
@@ -230,7 +230,7 @@ def write_node_endpoints(out: bytearray, endpoints: Sequence[NodeEndpoint]) -> N
 
 
 def read_node_endpoints(buffer: memoryview, offset: int) -> tuple[list[NodeEndpoint], int]:
-    """The endpoints of a tagged field, and the offset after them."""
+    """Reads the node endpoints of a tagged field."""
     count, offset = read_count(buffer, offset, True, min_element_bytes=11)
     endpoints: list[NodeEndpoint] = []
     for _ in range(count):

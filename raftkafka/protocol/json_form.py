@@ -1,9 +1,9 @@
-"""Messages as the JSON that Apache Kafka's tools print of them.
+"""Converts messages to the JSON that Apache Kafka's tools print.
 
 Invariants
-- Names are Kafka's (camel case), in the order of the declaration; a field that the version lacks is left out, and so is a tagged field that
-  has its default.
-- Bytes are base64, ids are their 22-character text: what Kafka's generated JSON converters write.
+- Fields have Kafka's camel-case names and appear in declaration order. Fields that the version lacks are omitted, and so are tagged fields
+  that have their default value.
+- Bytes are base64 and ids are 22-character text, as in Kafka's generated JSON converters.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from raftkafka.protocol.schema import UUID, Array, FieldSpec, WireType, field_sp
 
 
 def to_json(message: object, version: int) -> dict[str, Any]:
-    """The fields of a message in a version."""
+    """Returns the fields that the message has in this version, as JSON values."""
     named: dict[str, Any] = {}
     for name, spec in field_specs(type(message)).items():
         value = getattr(message, name)
@@ -28,7 +28,7 @@ def to_json(message: object, version: int) -> dict[str, Any]:
 
 
 def compact(value: object) -> str:
-    """JSON on one line without blanks."""
+    """Returns JSON on one line, without spaces."""
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
@@ -52,6 +52,6 @@ def _value(wire_type: WireType, value: Any, version: int) -> Any:
 
 @functools.cache
 def camel_case(name: str) -> str:
-    """Kafka's form of an attribute's name."""
+    """Converts a snake-case attribute name to Kafka's camel case."""
     first, *rest = name.split("_")
     return first + "".join(word.capitalize() for word in rest)

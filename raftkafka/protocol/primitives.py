@@ -1,13 +1,13 @@
-"""The primitive types of Kafka's wire format: each as a reader and a writer over plain buffers.
+"""Readers and writers for the primitive types of Kafka's wire format.
 
-A reader takes (buffer, offset, into), appends what it read to `into` and returns the offset after it; a writer takes (out, value) and
-appends to the bytearray `out`. Appending to a given list, rather than returning a pair, is what makes the composed readers quick.
+A reader takes (buffer, offset, into), appends the decoded value to `into`, and returns the offset after it. A writer takes (out, value) and
+appends to the bytearray `out`. Appending to a list is faster than returning a pair when readers are composed.
 
 Invariants
-- A reader raises `DecodeError`, `struct.error` or `UnicodeDecodeError` on bytes that are not what they claim to be, and nothing else;
-  `framing` turns all three into `DecodeError`. It never looks beyond the buffer and never allocates on a claimed length before it
-  has seen that the buffer can hold it.
-- `bytes` are copied out of the buffer, `records` are a view into it: network buffers are reused, and only the hot path may borrow.
+- On malformed input, a reader raises only `DecodeError`, `struct.error` or `UnicodeDecodeError`, and `framing` converts all three to
+  `DecodeError`. A reader never reads past the buffer, and checks a length against the buffer before it allocates.
+- `bytes` fields are copied, because network buffers are reused. Only `records` fields, which are on the hot path, are views into the
+  buffer.
 
 Sources: the Kafka protocol guide's types; KIP-482 (compact forms, tagged fields).
 """
@@ -35,7 +35,7 @@ _INT32 = struct.Struct(">i")
 
 
 class Codec(NamedTuple):
-    """How one type is read and written; no value takes less than `min_size_bytes`."""
+    """The reader and writer of one type. `min_size_bytes` is the size of its shortest encoding."""
 
     read: Reader
     write: Writer
@@ -43,7 +43,7 @@ class Codec(NamedTuple):
 
 
 def read_unsigned_varint(buffer: memoryview, offset: int) -> tuple[int, int]:
-    """An unsigned varint of at most 32 bits, and the offset after it."""
+    """Reads an unsigned varint of at most 32 bits, and returns it with the offset after it."""
     try:
         value = buffer[offset]
         if value < 0x80:
@@ -63,7 +63,7 @@ def read_unsigned_varint(buffer: memoryview, offset: int) -> tuple[int, int]:
 
 
 def write_unsigned_varint(out: bytearray, value: int) -> None:
-    """Appends an unsigned varint; `value` is not negative."""
+    """Appends an unsigned varint. `value` must not be negative."""
     while value >= 0x80:
         out.append(value & 0x7F | 0x80)
         value >>= 7
@@ -71,33 +71,33 @@ def write_unsigned_varint(out: bytearray, value: int) -> None:
 
 
 def read_length(buffer: memoryview, offset: int) -> tuple[int, int]:
-    """The int32 length of bytes or an array; -1 is null."""
+    """Reads the int32 length of a bytes field or an array. -1 means null."""
     return _INT32.unpack_from(buffer, offset)[0], offset + 4
 
 
 def read_short_length(buffer: memoryview, offset: int) -> tuple[int, int]:
-    """The int16 length of a string; -1 is null."""
+    """Reads the int16 length of a string. -1 means null."""
     return _INT16.unpack_from(buffer, offset)[0], offset + 2
 
 
 def read_compact_length(buffer: memoryview, offset: int) -> tuple[int, int]:
-    """The length of any compact type, which travels as a varint of one more; -1 is null."""
+    """Reads the length of a compact type, which is encoded as a varint of the length plus one. -1 means null."""
     length, offset = read_unsigned_varint(buffer, offset)
     return length - 1, offset
 
 
 def write_length(out: bytearray, length: int) -> None:
-    """What `read_length` reads."""
+    """Writes an int32 length."""
     out += _INT32.pack(length)
 
 
 def write_short_length(out: bytearray, length: int) -> None:
-    """What `read_short_length` reads."""
+    """Writes an int16 length."""
     out += _INT16.pack(length)
 
 
 def write_compact_length(out: bytearray, length: int) -> None:
-    """What `read_compact_length` reads."""
+    """Writes the length of a compact type."""
     if length < 0x7F:
         out.append(length + 1)
     else:
@@ -116,7 +116,7 @@ def _refuse_null(what: str) -> ValueError:
 
 @functools.cache
 def string_codec(*, compact: bool, nullable: bool) -> Codec:
-    """UTF-8 text of at most 32,767 bytes."""
+    """Returns the codec for UTF-8 strings of at most 32,767 bytes."""
     read_count = read_compact_length if compact else read_short_length
     write_count = write_compact_length if compact else write_short_length
 
@@ -147,18 +147,20 @@ def string_codec(*, compact: bool, nullable: bool) -> Codec:
 
 
 def shortened(text: str, max_bytes: int = MAX_STRING_BYTES) -> str:
-    """The whole characters of a text that fit into so many bytes."""
+    """Truncates a text to `max_bytes` of UTF-8 without splitting a character."""
     return text.encode()[:max_bytes].decode(errors="ignore")
 
 
 def cut_to_fit(of_string: Codec) -> Codec:
-    """As the codec of a string, but it writes the beginning of a text that is too long."""
+    """Returns a string codec that truncates an oversized text instead of raising an error."""
     return Codec(of_string.read, lambda out, text: of_string.write(out, text and shortened(text)), of_string.min_size_bytes)
 
 
 @functools.cache
 def bytes_codec(*, compact: bool, nullable: bool, borrow: bool = False) -> Codec:
-    """Opaque bytes; with `borrow` a view into the buffer is read (records), else a copy of its own."""
+    """Returns the codec for bytes. With `borrow`, which is used for records, the reader returns a view into the buffer
+    instead of a copy.
+    """
     read_count = read_compact_length if compact else read_length
     write_count = write_compact_length if compact else write_length
 
@@ -188,7 +190,9 @@ def bytes_codec(*, compact: bool, nullable: bool, borrow: bool = False) -> Codec
 
 @functools.cache
 def fixed_codec(codes: str, *, run: bool = False) -> Codec:
-    """A type of fixed size by its `struct` code; with `run` several fields in one step, written from the tuple of their values."""
+    """Returns the codec for a fixed-size type, given its `struct` code. With `run`, it covers several fields and its writer
+    takes a tuple.
+    """
     form = struct.Struct(">" + codes)
     size, unpack_from, pack = form.size, form.unpack_from, form.pack
 
@@ -212,7 +216,7 @@ def _fixed_array_struct(code: str, count: int) -> struct.Struct:
 
 @functools.cache
 def fixed_array_codec(code: str, *, compact: bool, nullable: bool) -> Codec:
-    """An array of a number type, by its one-letter `struct` code: read and written in one step."""
+    """Returns the codec for an array of numbers, given their one-letter `struct` code. It handles the whole array in one call."""
     read_count = read_compact_length if compact else read_length
     write_count = write_compact_length if compact else write_length
     size = struct.calcsize(">" + code)
@@ -242,7 +246,7 @@ def fixed_array_codec(code: str, *, compact: bool, nullable: bool) -> Codec:
 
 
 class Kept(list[T]):
-    """An array that does not change any more and is sent again and again. What was made of it, its bytes above all, is kept with it."""
+    """An array that no longer changes and is sent repeatedly. It caches values derived from it, especially its encoded bytes."""
 
     __slots__ = ("_made",)
 
@@ -251,7 +255,7 @@ class Kept(list[T]):
         self._made: dict[object, Any] = {}
 
     def once(self, key: object, make: Callable[[list[T]], R]) -> R:
-        """What `make` makes of it; made only once for each key."""
+        """Returns `make(self)`, which is computed only once for each key."""
         if key not in self._made:
             self._made[key] = make(self)
         made: R = self._made[key]
@@ -259,7 +263,7 @@ class Kept(list[T]):
 
 
 def array_codec(element: Codec, *, compact: bool, nullable: bool) -> Codec:
-    """An array of any element type."""
+    """Returns the codec for an array of any element type."""
     read_count = read_compact_length if compact else read_length
     write_count = write_compact_length if compact else write_length
     read_element, write_element = element.read, element.write
@@ -301,7 +305,7 @@ def array_codec(element: Codec, *, compact: bool, nullable: bool) -> Codec:
 
 
 def nullable_struct_codec(inner: Codec, *, tagged: bool) -> Codec:
-    """A struct that may be null: a number before it says whether it is there, in a tagged field an unsigned one."""
+    """Returns the codec for a nullable struct, which a marker byte precedes. The null marker is 0 in a tagged field, and -1 elsewhere."""
     null = 0 if tagged else -1
     null_byte = b"\x00" if tagged else b"\xff"
 

@@ -1,9 +1,9 @@
-"""The hand-made codec of Produce: requests are read without copying a record, responses written for the usual case of no error.
+"""The specialized codec for Produce. It reads requests without copying records, and is optimized for responses without errors.
 
 Invariants
-- Equal, byte for byte, to the declared messages of `messages.produce` in every version (a property test holds it).
-- `records` are views into the request's buffer, valid as long as that buffer is.
-- In a response, neighbouring results of one topic share a topic entry; results keep their order.
+- The bytes equal those of the declared messages in `messages.produce` in every version, which a property test checks.
+- `records` are views into the request's buffer, and are valid only as long as that buffer is.
+- In a response, consecutive results of one topic share a topic entry, and results keep their order.
 
 Sources: the Produce API; KIP-467 (record errors), KIP-951 (current leader, node endpoints), KIP-516 (topic ids, version 13).
 """
@@ -44,7 +44,7 @@ _RESULT_V5 = struct.Struct(">ihqqq")
 
 @attrs.define
 class ProducePartition:
-    """Records for one partition; its topic has a name, or from version 13 on an id."""
+    """The records for one partition. The topic is identified by name, or by id from version 13."""
 
     topic: str | None
     topic_id: bytes | None
@@ -54,7 +54,7 @@ class ProducePartition:
 
 @attrs.define
 class ProduceRequestData:
-    """A Produce request, flat."""
+    """A Produce request with a flat list of partitions."""
 
     transactional_id: str | None
     acks: int
@@ -64,7 +64,7 @@ class ProduceRequestData:
 
 @attrs.define
 class ProducePartitionResult:
-    """What became of the records for one partition. `current_leader` is (leader id, leader epoch) when the client should go there."""
+    """The result for one partition. `current_leader` is (leader id, leader epoch) if the client should retry at that leader."""
 
     topic: str | None
     topic_id: bytes | None
@@ -79,7 +79,7 @@ class ProducePartitionResult:
 
 
 def decode_produce_request(body: memoryview, offset: int, version: int) -> ProduceRequestData:
-    """The request that begins at `offset` and must end with the buffer."""
+    """Decodes the request that begins at `offset`. It must extend exactly to the end of the buffer."""
     try:
         request, end = _read_request(body, offset, version)
     except (struct.error, IndexError, UnicodeDecodeError) as error:
@@ -119,7 +119,7 @@ def encode_produce_response(
     node_endpoints: Sequence[NodeEndpoint] = (),
     throttle_time_ms: int = 0,
 ) -> bytes:
-    """A whole response frame, its length included; `node_endpoints` and leaders are left out of versions before 10."""
+    """Returns a complete response frame with its length prefix. Versions before 10 omit `node_endpoints` and the current leaders."""
     flexible = version >= FIRST_FLEXIBLE_VERSION
     by_id = version >= FIRST_TOPIC_ID_VERSION
     out = start_response(PRODUCE_KEY, version, correlation_id)

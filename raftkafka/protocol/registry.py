@@ -1,9 +1,10 @@
-"""Every API that is declared: its key, its versions, and where its messages are.
+"""Lists every declared API with its key, its versions and its message classes.
 
-A declared API is not yet a served one: the broker says which it serves, and what it advertises (Produce from version 0 on, though 0 to 2
-are refused: KAFKA-18659). Message modules are imported on first use, since making their classes is most of the cost of starting.
+The broker decides separately which of these APIs it supports and advertises. For example, it advertises Produce from version 0 although it
+rejects versions 0 to 2 (KAFKA-18659). Message modules are imported on first use, because creating their classes would dominate startup
+time.
 
-Invariant: versions are those of Apache Kafka 4.4 and of the declarations, without the unstable ones (InitProducerId 6, KIP-939).
+Invariant: the versions match Apache Kafka 4.4 and the declarations, except that unstable versions are omitted (InitProducerId 6, KIP-939).
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from raftkafka.protocol.api_keys import ApiKey
 
 @attrs.frozen
 class Api:
-    """One API; the version bounds are inclusive, `flexible_from` is None when no version is flexible."""
+    """One API. The version bounds are inclusive, and `flexible_from` is None if no version is flexible."""
 
     key: ApiKey
     name: str
@@ -135,7 +136,7 @@ _DECLARED = (
 )
 
 FIRST_PRIVATE_KEY = 10_000
-"""APIs from this key on are this project's own: none of Kafka's clients asks for them, and they are not advertised."""
+"""APIs from this key upwards exist only in raftkafka. Kafka clients never use them, and they are not advertised."""
 
 APIS: Mapping[int, Api] = MappingProxyType({api.key: api for api in _DECLARED})
 """Every declared API by its key, in ascending order of keys."""

@@ -1,4 +1,4 @@
-"""How a message of Kafka's protocol is declared: one attrs class for all its versions.
+"""The declaration syntax for Kafka protocol messages. One class describes all versions of a message:
 
     @struct
     class FetchTopic:
@@ -9,12 +9,12 @@
     class FetchRequest:
         topics: list[FetchTopic] = field(array(FetchTopic), "4+")
 
-Every field has a default, so `FetchRequest()` works; a field that a version lacks keeps its default when that version is read and is
-left out when it is written. `compiler` makes a reader and a writer of a declaration for one version.
+Every field has a default, so `FetchRequest()` works. A field that a version lacks keeps its default on reading, and is omitted on writing.
+`compiler` builds the reader and writer for one version of a declaration.
 
 Invariants
-- Declarations are facts: names (in snake case), types, versions, tags and defaults are Apache Kafka's.
-- Two messages are equal when they are of the same class and all their fields are.
+- The names (in snake case), types, versions, tags and defaults are exactly those of Apache Kafka.
+- Two messages are equal if they have the same class and equal fields.
 
 Sources: the message definitions of Apache Kafka 4.4; KIP-482.
 """
@@ -49,7 +49,7 @@ NO_VERSIONS = Versions(0, -1)
 
 @functools.cache
 def versions(text: str) -> Versions:
-    """The range that Kafka's notation says: `3`, `3-7`, `3+` or `none`."""
+    """Parses a version range in Kafka's notation: `3`, `3-7`, `3+` or `none`."""
     if text == "none":
         return NO_VERSIONS
     if text.endswith("+"):
@@ -60,7 +60,7 @@ def versions(text: str) -> Versions:
 
 @attrs.frozen
 class Fixed:
-    """A type of fixed size. `code` is its `struct` format, `default` the value a field has when nothing else is said."""
+    """A fixed-size type. `code` is its `struct` format, and `default` is the value of a field that declares no default."""
 
     code: str
     default: Any
@@ -68,7 +68,7 @@ class Fixed:
 
 @attrs.frozen
 class Variable:
-    """A string, bytes or records: a length and that many bytes."""
+    """A length-prefixed type: string, bytes or records."""
 
     kind: str
     default: Any
@@ -76,7 +76,7 @@ class Variable:
 
 @attrs.frozen
 class Array:
-    """Elements of one type."""
+    """An array type."""
 
     element: WireType
 
@@ -97,12 +97,12 @@ RECORDS = Variable("records", None)
 
 
 def array(element: WireType) -> Array:
-    """The type of an array of `element`, which is another type or a class declared with `struct`."""
+    """Returns the array type of `element`, which is a wire type or a class declared with `struct`."""
     return Array(element)
 
 
 class FieldSpec(NamedTuple):
-    """The wire side of one field. With a `tag` it is a tagged field in all its versions."""
+    """The wire format of one field. A field with a `tag` is a tagged field in all its versions."""
 
     wire_type: WireType
     versions: Versions
@@ -110,12 +110,12 @@ class FieldSpec(NamedTuple):
     tag: int | None
     default: Any
     factory: Callable[[], Any] | None
-    """Makes the default, where each message needs its own."""
+    """Creates the default value, if it is mutable and each message needs its own."""
 
 
 @attrs.frozen
 class MessageSpec:
-    """The versions of a top-level message and those of them that are flexible."""
+    """The versions of a top-level message, and the flexible versions among them."""
 
     versions: Versions
     flexible: Versions
@@ -127,7 +127,7 @@ _MESSAGES: dict[type, MessageSpec] = {}
 
 
 def field(wire_type: WireType, in_versions: str, *, nullable: str = "none", tag: int | None = None, default: Any = _NO_DEFAULT) -> Any:
-    """Declares a field of a struct or message; without a `default` it has that of its type."""
+    """Declares a field of a struct or message. Without a `default`, the field has the default of its type."""
     factory: Callable[[], Any] | None = None
     if default is _NO_DEFAULT:
         match wire_type:
@@ -142,9 +142,10 @@ def field(wire_type: WireType, in_versions: str, *, nullable: str = "none", tag:
 
 @dataclass_transform(kw_only_default=True)
 def struct(cls: type[T]) -> type[T]:
-    """Declares a nested struct: a class with slots and keyword-only fields, which attrs completes when the first one is made.
+    """Declares a nested struct: a class with slots and keyword-only fields. attrs generates its `__init__` on first instantiation.
 
-    A node imports some 250 of them, and needs a few: compiling methods for all would be an eighth of its start.
+    A node imports about 250 of these classes and uses only a few. Generating methods for all of them would take an eighth of its startup
+    time.
     """
     specs = {name: value for name, value in vars(cls).items() if isinstance(value, FieldSpec)}
     rest = {name: value for name, value in vars(cls).items() if name not in specs and name not in ("__dict__", "__weakref__")}
@@ -154,7 +155,7 @@ def struct(cls: type[T]) -> type[T]:
 
 
 def _make_first(self: Any, **values: Any) -> None:
-    """Stands for `__init__` until it is called, and has attrs put the real one in its place."""
+    """The initial `__init__` of a struct. It has attrs generate the real `__init__`, and then calls that."""
     cls = type(self)
     fields = {
         name: attrs.field(factory=spec.factory) if spec.factory else attrs.field(default=spec.default)
@@ -166,7 +167,7 @@ def _make_first(self: Any, **values: Any) -> None:
 
 @dataclass_transform(kw_only_default=True)
 def message(in_versions: str, *, flexible: str) -> Callable[[type[T]], type[T]]:
-    """Declares a top-level message: a struct that knows its versions."""
+    """Declares a top-level message, which is a struct with a range of versions."""
     spec = MessageSpec(versions(in_versions), versions(flexible))
 
     def declare(cls: type[T]) -> type[T]:
@@ -178,12 +179,12 @@ def message(in_versions: str, *, flexible: str) -> Callable[[type[T]], type[T]]:
 
 
 def message_spec(cls: type) -> MessageSpec:
-    """The versions of a class declared with `message`."""
+    """Returns the versions of a class declared with `message`."""
     return _MESSAGES[cls]
 
 
 def field_specs(cls: type[Any]) -> Mapping[str, FieldSpec]:
-    """The fields of a declared class by attribute name, in wire order."""
+    """Returns the fields of a declared class by attribute name, in wire order."""
     return _FIELDS[cls]
 
 
@@ -194,7 +195,7 @@ def _equal(self: Any, other: object) -> Any:
 
 
 def _repr(self: Any) -> str:
-    """Only what differs from the defaults: most fields of most messages do not."""
+    """Shows only the fields that differ from their defaults, which are usually few."""
     values = ((name, spec.default, getattr(self, name)) for name, spec in field_specs(type(self)).items())
     shown = (f"{name}={value!r}" for name, default, value in values if value != default)
     return f"{type(self).__name__}({', '.join(shown)})"

@@ -1,12 +1,16 @@
-"""Who may do what: the rules of the metadata, applied in Kafka's order.
+"""Authorizes requests against the ACLs in the metadata image, in the same order as Apache Kafka.
 
-1. A super user may do everything. 2. One rule that denies and fits: no. 3. One that allows and fits: yes. 4. No rule about this resource
-for anybody: `allow.everyone.if.no.acl.found`. 5. No.
+1. A super user is always allowed.
+2. If a DENY ACL matches, the request is denied.
+3. If an ALLOW ACL matches, the request is allowed.
+4. If the resource has no ACLs for any principal, `allow.everyone.if.no.acl.found` decides.
+5. Otherwise the request is denied.
 
-A resource is found by its name, by `*`, and by every prefix of it. To be allowed to READ, WRITE, DELETE or ALTER is to be allowed to
-DESCRIBE; to deny one of them denies nothing else.
+An ACL matches a resource by its exact name, by `*` or by a prefix. Allowing READ, WRITE, DELETE or ALTER also allows DESCRIBE. Denying one
+of
+them denies nothing else.
 
-Invariant: an answer follows from the newest rules, however often the same was asked before.
+Invariant: a decision always reflects the current ACLs, even if an earlier decision was cached.
 Sources: KIP-11, KIP-290, KIP-679; Apache Kafka's StandardAuthorizer.
 """
 
@@ -27,11 +31,11 @@ _IMPLIED_BY: Mapping[int, frozenset[int]] = {
     Operation.DESCRIBE_CONFIGS: frozenset((Operation.ALTER_CONFIGS,)),
 }
 MAX_REMEMBERED = 20_000
-"""Answers; then all are forgotten. Who asks for ever new names must not fill the memory."""
+"""The decision cache is cleared at this size, so that a client cannot exhaust memory by requesting new resource names."""
 
 
 class Authorizer:
-    """Answers for one node. `acls` gives the rules as they are now."""
+    """Makes the authorization decisions of one node. `acls` returns the current ACLs."""
 
     def __init__(self, *, acls: Callable[[], AclsImage], super_users: Collection[str], allow_if_no_acl: bool) -> None:
         self._acls = acls
@@ -41,7 +45,7 @@ class Authorizer:
         self._answers: dict[tuple[str, str, int, int, str], bool] = {}
 
     def allows(self, principal: str, host: str, operation: int, resource_type: int, name: str) -> bool:
-        """Whether somebody may do this; `host` is an address."""
+        """Returns whether the principal may perform the operation on the resource. `host` is the client's IP address."""
         self._look()
         question = (principal, host, operation, resource_type, name)
         answer = self._answers.get(question)
@@ -52,8 +56,10 @@ class Authorizer:
         return answer
 
     def allows_any(self, principal: str, host: str, operation: int, resource_type: int) -> bool:
-        """Whether there is a resource of this type to which somebody may do this (KIP-679): some rule allows it, and none denies all of
-        what that rule names."""
+        """Returns whether the principal may perform the operation on at least one resource of this type (KIP-679).
+
+        This is the case if there is an ALLOW ACL whose resources are not all covered by one DENY ACL.
+        """
         self._look()
         if principal in self._super_users:
             return True
@@ -72,7 +78,7 @@ class Authorizer:
 
     @property
     def rules(self) -> AclsImage:
-        """The same object as long as no rule has changed."""
+        """The current ACLs. The object stays the same until an ACL changes."""
         return self._acls()
 
     def is_super_user(self, principal: str) -> bool:
@@ -106,22 +112,22 @@ SUPER_USERS_KEY, ALLOW_KEY = "super.users", "allow.everyone.if.no.acl.found"
 
 
 def authorizer_of(keys: Mapping[str, str], acls: Callable[[], AclsImage]) -> Authorizer | None:
-    """The authorizer that the keys of a broker ask for; None when they ask for none."""
+    """Returns the authorizer that the broker's configs specify, or None if `authorizer.class.name` is not set."""
     if not keys.get(AUTHORIZER_KEY):
         return None
-    # Separated by semicolons: the name in a certificate has commas.
+    # The separator is a semicolon, because certificate subjects contain commas.
     super_users = [name.strip() for name in keys.get(SUPER_USERS_KEY, "").split(";") if name.strip()]
     return Authorizer(acls=acls, super_users=super_users, allow_if_no_acl=keys.get(ALLOW_KEY, "").strip().lower() == "true")
 
 
 def may_act_for_cluster(authorizer: Authorizer | None, principal: str, host: str) -> bool:
-    """Whether somebody may speak for a node; without an authorizer whoever gets in may."""
+    """Returns whether the principal may act as a node (CLUSTER_ACTION). Without an authorizer, every connected principal may."""
     return authorizer is None or Client(authorizer, principal, host).may_of_cluster(Operation.CLUSTER_ACTION)
 
 
 @attrs.frozen
 class Client:
-    """One who asks: a principal at an address, and what he may do."""
+    """A principal at a client address, with methods that check its permissions."""
 
     authorizer: Authorizer
     principal: str
@@ -137,13 +143,13 @@ class Client:
         return self.authorizer.allows_any(self.principal, self.host, operation, resource_type)
 
     def operations(self, possible: Collection[int], resource_type: int, name: str) -> int:
-        """Those of the possible operations that he may do, as a bit set."""
+        """Returns the allowed operations among `possible`, as a bit set."""
         return sum(1 << operation for operation in possible if self.may(operation, resource_type, name))
 
 
 @lru_cache(maxsize=1_000)
 def canonical_host(text: str) -> str:
-    """An address in the one form that is compared: Java writes some of them differently, and IPv4 may come in IPv6's clothes."""
+    """Normalizes an IP address for comparison. Java formats some addresses differently, and an IPv4 address may be mapped into IPv6."""
     try:
         address = ipaddress.ip_address(text.removeprefix("/").strip("[]").partition("%")[0])
     except ValueError:
@@ -165,7 +171,7 @@ def _covers_all(deny: Acl) -> bool:
 
 
 def _covers(deny: Acl, allow: Acl) -> bool:
-    """Whether nothing is left of what a rule allows."""
+    """Returns whether the DENY ACL covers every resource of the ALLOW ACL."""
     if allow.pattern == Pattern.LITERAL and allow.resource_name == WILDCARD:
         return _covers_all(deny)
     if deny.pattern == Pattern.PREFIXED:

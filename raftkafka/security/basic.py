@@ -1,4 +1,4 @@
-"""HTTP's Basic authentication (RFC 7617), for the doors of a closed cluster that browsers and Prometheus open."""
+"""HTTP Basic authentication (RFC 7617) for the endpoints of a secured cluster that browsers and Prometheus access."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ CHALLENGE = 'Basic realm="raftkafka", charset="UTF-8"'
 
 
 def authorization(user: str, password: str) -> str:
-    """The value of the header that lets somebody in."""
+    """Returns the value of the `Authorization` header for these credentials."""
     return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
 
 
 def is_let_in(header: str | None, password: str) -> bool:
-    """Whether a request shows the password; the user may have any name."""
+    """Returns whether an `Authorization` header contains the password. The user name is ignored."""
     scheme, _, credentials = (header or "").strip().partition(" ")
     try:
         shown = base64.b64decode(credentials, validate=True).partition(b":")[2]

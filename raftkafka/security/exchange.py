@@ -1,4 +1,4 @@
-"""What the mechanisms of SASL have in common: tokens go to and fro until somebody is known, or is refused."""
+"""The interface of a SASL mechanism. The client and the server exchange tokens until authentication succeeds or fails."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import attrs
 
 
 class LoginRefused(Exception):
-    """Somebody is not let in. The text is for the log of this side: the other side hears the same for every wrong credential."""
+    """Authentication failed. The message is only for the local log; the peer gets the same error for every kind of wrong credential."""
 
 
 class LoginDeferred(Exception):
@@ -22,22 +22,24 @@ class LoginDeferred(Exception):
 
 @attrs.frozen
 class Known:
-    """Who it is; until when, by the wall clock, where the credential itself ends."""
+    """The result of a successful authentication: the user name, and the credential's expiry in wall-clock time if it has one."""
 
     name: str
     expires_ms: int | None = None
 
 
 class ServerExchange(Protocol):
-    """This side of one login, as a broker has it."""
+    """The server side of one authentication."""
 
     def step(self, token: bytes, wall_ms: int) -> tuple[bytes, Known | None]:
-        """The answer to a token, and who it is once that is known; raises `LoginRefused` or `LoginDeferred`."""
+        """Returns the response to a token, and the user once authenticated. Raises `LoginRefused` or `LoginDeferred`."""
 
 
 class ClientExchange(Protocol):
-    """This side of one login, as who wants to be let in has it."""
+    """The client side of one authentication."""
 
     def step(self, token: bytes | None) -> bytes | None:
-        """The next token, first to None and then to each answer; None when all is said. `LoginRefused` when the server does not prove
-        that it knows the password."""
+        """Returns the next token to send, or None when the exchange is complete. Pass None first, and then each response of the server.
+
+        Raises `LoginRefused` if the server fails to prove that it knows the password.
+        """

@@ -1,4 +1,4 @@
-"""The names of security keys, and which of them apply to a listener.
+"""The names of security configs, and the rules for which of them apply to a listener.
 
 The prefix `listener.name.<listener>.` limits a key to one listener, and a further prefix `<mechanism>.` limits it to one SASL mechanism.
 
@@ -67,7 +67,7 @@ def split_key(key: str) -> ScopedKey:
 
 
 def keys_of_listener(listener: str, keys: Mapping[str, str]) -> dict[str, str]:
-    """The keys that apply to a listener, without the listener prefix. The most specific spelling of a key wins."""
+    """Returns the keys that apply to a listener, without the listener prefix. The most specific spelling of a key wins."""
     prefix = prefix_of(listener)
     common = {key: value for key, value in keys.items() if not key.startswith(LISTENER_PREFIX)}
     own = {key.removeprefix(prefix): value for key, value in keys.items() if key.startswith(prefix)}
@@ -76,19 +76,19 @@ def keys_of_listener(listener: str, keys: Mapping[str, str]) -> dict[str, str]:
 
 
 def tls_keys_of_listener(listener: str, protocol: str, keys: Mapping[str, str]) -> dict[str, str]:
-    """The keys that apply to a listener's TLS. A SASL_SSL listener uses only its own `ssl.client.auth` (KIP-684)."""
+    """Returns the keys that apply to a listener's TLS. A SASL_SSL listener uses only its own `ssl.client.auth` (KIP-684)."""
     if protocol == "SASL_SSL":
         keys = {key: value for key, value in keys.items() if key != CLIENT_AUTH}
     return keys_of_listener(listener, keys)
 
 
 def prefix_of(listener: str) -> str:
-    """The prefix of a listener's own keys."""
+    """Returns the prefix of a listener's own keys."""
     return f"{LISTENER_PREFIX}{listener.lower()}."
 
 
 def refusal_of_security_key(key: str) -> str | None:
-    """The error message for a security key with an unknown name; None if the name is known."""
+    """Returns the error message for a security key with an unknown name, or None if the name is known."""
     if not key.startswith(LISTENER_PREFIX):
         known = (*_SSL_AND_SASL_KEYS, *AUTHORIZER_KEYS, MAX_REAUTH_MS)
         return None if key in known else _unknown(key, "", known)

@@ -1,7 +1,8 @@
-"""OAUTHBEARER with signed tokens (RFC 7628, KIP-255, KIP-768): a token names its bearer, and who signed it is known by his keys.
+"""SASL/OAUTHBEARER with JWTs (RFC 7628, KIP-255, KIP-768). A claim of the JWT names the user, and the issuer's JWKS verifies its signature.
 
 Invariants
-- A token without a signature is nobody's. (Apache Kafka takes them where no handler is configured: anybody could be anybody.)
+- An unsigned token is always rejected. (Apache Kafka accepts unsigned tokens if no handler is configured, so any client can claim any
+  name.)
 - Authentication does no I/O. If a fetch of the JWKS may still bring a token's key, the authentication is deferred and not rejected.
 """
 
@@ -19,11 +20,11 @@ from raftkafka.security.exchange import Known, LoginDeferred, LoginRefused
 _RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
 _ALGORITHM_OF_CURVE = {"P-256": "ES256", "P-384": "ES384", "P-521": "ES512", "Ed25519": "EdDSA", "Ed448": "EdDSA"}
 ALGORITHMS = (*_RSA_ALGORITHMS, "ES256", "ES384", "ES512", "EdDSA")
-"""Of asymmetric keys only: a shared secret would let brokers write tokens."""
+"""Only asymmetric algorithms are accepted, because a shared secret would let brokers issue tokens."""
 _MESSAGE = re.compile(
     rb"n,(?:a=([^,]*))?,\x01(?:(?!auth=)[A-Za-z]+=[^\x01]*\x01)*auth=[Bb]earer ([A-Za-z0-9._~+/=-]+)\x01(?:[A-Za-z]+=[^\x01]*\x01)*\x01"
 )
-"""Only the first `auth` can be the token: to try each of a stranger's thousands would take minutes."""
+"""Only the first `auth` pair can be the token. Trying each of thousands of pairs from an unauthenticated client would take minutes."""
 _INVALID = b'{"status":"invalid_token"}'
 _MAX_MEMBER_LENGTHS = {"kty": 8, "crv": 8, "n": 2_732, "e": 12, "x": 90, "y": 90}
 """The members of a public key, with room for RSA with 16,384 bits. Larger numbers, and private members, would be slow to process."""
@@ -35,7 +36,7 @@ PublicKeys = Mapping[str | None, Mapping[str, Any]]
 
 @attrs.define(eq=False)
 class TokenKeys:
-    """The public keys that a listener trusts. `server.token_keys` fetches and replaces them."""
+    """The public keys that a listener trusts. `server.jwks` fetches and replaces them."""
 
     by_id: PublicKeys = attrs.field(factory=dict)
     wanted: bool = False
@@ -73,7 +74,7 @@ def public_keys(document: object) -> PublicKeys:
 
 
 def _algorithms_of(entry: object) -> list[str]:
-    """The algorithms whose signatures a JWKS entry may verify. Without `alg`, these are all that fit its key type."""
+    """Returns the algorithms whose signatures a JWKS entry may verify. Without `alg`, these are all that fit its key type."""
     if not isinstance(entry, dict) or entry.get("use") not in (None, "sig") or not isinstance(entry.get("kid"), str | None):
         return []
     if any(not isinstance(value := entry.get(name, ""), str) or len(value) > most for name, most in _MAX_MEMBER_LENGTHS.items()):
@@ -84,7 +85,7 @@ def _algorithms_of(entry: object) -> list[str]:
 
 @attrs.frozen(kw_only=True)
 class TokenRules:
-    """What a token must say (`sasl.oauthbearer.*`)."""
+    """The requirements on a token's claims (`sasl.oauthbearer.*`)."""
 
     issuer: str | None = None
     audience: tuple[str, ...] = ()
@@ -93,7 +94,7 @@ class TokenRules:
 
 
 class OAuthServer:
-    """One login."""
+    """The server side of one OAUTHBEARER authentication."""
 
     def __init__(self, keys: TokenKeys, rules: TokenRules) -> None:
         self._keys = keys
@@ -103,7 +104,7 @@ class OAuthServer:
 
     def step(self, token: bytes, wall_ms: int) -> tuple[bytes, Known | None]:
         if self._reason:
-            raise LoginRefused(self._reason)  # the client has heard it, and has said so
+            raise LoginRefused(self._reason)  # the client has acknowledged the error response
         found = _MESSAGE.fullmatch(token)
         if found is None:
             raise LoginRefused("the message of OAUTHBEARER cannot be read")
@@ -131,7 +132,7 @@ class OAuthServer:
                 algorithms=[header["alg"]],
                 audience=list(rules.audience) or None,
                 issuer=rules.issuer,
-                # The time is an argument here, so it is looked at below.
+                # The time claims are checked below, because the current time is an argument and must not come from the system clock.
                 options={
                     "require": ["exp", "iat", rules.name_claim],
                     "verify_exp": False,

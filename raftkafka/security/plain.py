@@ -1,6 +1,6 @@
-"""PLAIN: `[authzid] NUL user NUL password` in one token (RFC 4616, KIP-86).
+"""SASL/PLAIN, whose only token is `[authzid] NUL user NUL password` (RFC 4616, KIP-86).
 
-Nobody logs in as somebody else: the authorization id is empty or the user (CVE-2017-12610).
+The authorization id must be empty or equal to the user name, so that a user cannot impersonate another (CVE-2017-12610).
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from raftkafka.security.exchange import Known, LoginRefused
 
 
 class PlainServer:
-    """Knows the users of one listener by their passwords."""
+    """The server side of PLAIN. It checks passwords against the users of one listener."""
 
     def __init__(self, passwords: Mapping[str, str]) -> None:
         self._passwords = passwords
@@ -30,7 +30,7 @@ class PlainServer:
         if authorization_id not in ("", user):
             raise LoginRefused(f"{user!r} wants to be {authorization_id!r}")
         expected = self._passwords.get(user)
-        # Compared in any case: an unknown user takes as long as a wrong password.
+        # Always compare, so that an unknown user takes as long as a wrong password.
         same = hmac.compare_digest((expected or "").encode(), password.encode())
         if expected is None or not same:
             raise LoginRefused(f"wrong user or password for {user!r}")
@@ -38,7 +38,7 @@ class PlainServer:
 
 
 class PlainClient:
-    """Says who it is, at once."""
+    """The client side of PLAIN. It sends the credentials in its first token."""
 
     def __init__(self, user: str, password: str) -> None:
         self._token = f"\0{user}\0{password}".encode()

@@ -1,6 +1,6 @@
-"""What the `sasl.` keys of a listener say: who is let in by which mechanism, and how this node itself logs in at others.
+"""Parses a listener's `sasl.` configs: the mechanisms and users that it accepts, and this node's credentials for other nodes.
 
-Sources: KIP-103 (keys of a listener), KIP-255, KIP-368, KIP-768; the defaults are Apache Kafka's.
+Sources: KIP-103 (per-listener configs), KIP-255, KIP-368, KIP-768. The defaults are Apache Kafka's.
 """
 
 from __future__ import annotations
@@ -36,24 +36,24 @@ SASL_KEYS = frozenset(
         "sasl.server.max.receive.size",
     )
 )
-"""The keys that are read here, and where logins are made."""
+"""The configs that this module and the broker's authenticator read."""
 
 SCRAM = tuple(name for name in MECHANISMS if name.startswith("SCRAM"))
 CredentialOf = Callable[[str, str], ScramCredential | None]
-"""Of a mechanism and a user."""
+"""Returns the SCRAM credential for a mechanism and a user name, or None."""
 
 
 class SaslError(ValueError):
-    """The settings cannot be used; the text begins with the key."""
+    """The SASL configs are invalid. The message begins with the config's name."""
 
 
 @attrs.frozen(kw_only=True)
 class SaslSettings:
-    """Of one listener."""
+    """The SASL settings of one listener."""
 
     mechanisms: tuple[str, ...]
     lines: Mapping[str, JaasLine] = attrs.field(repr=False)
-    """The JAAS line of each mechanism that has one."""
+    """The JAAS config of each mechanism that has one."""
     token_rules: TokenRules
     token_keys_url: str
     token_keys_refresh_ms: int
@@ -65,7 +65,7 @@ class SaslSettings:
     def server(
         self, mechanism: str, *, credential_of: CredentialOf, token_keys: TokenKeys, nonce: bytes, decoys_of: Callable[[str], Decoys]
     ) -> ServerExchange:
-        """This side of a login by one of the mechanisms."""
+        """Returns the server side of a new authentication with this mechanism."""
         if mechanism == "PLAIN":
             return PlainServer(self.lines["PLAIN"].users)
         if mechanism == "OAUTHBEARER":
@@ -73,7 +73,7 @@ class SaslSettings:
         return ScramServer(mechanism, lambda user: credential_of(mechanism, user), nonce=nonce, decoys=decoys_of(mechanism))
 
     def client(self, mechanism: str, *, nonce: bytes) -> ClientExchange:
-        """This node's own login at another one; raises `SaslError` when it has no name there."""
+        """Returns the client side of this node's authentication to another node. Raises `SaslError` if no credentials are configured."""
         line = self.lines.get(mechanism)
         if line is None or "username" not in line.options or "password" not in line.options:
             raise SaslError(
@@ -95,12 +95,15 @@ def client_exchange(mechanism: str, options: Mapping[str, str], *, nonce: bytes)
 
 
 def enabled_mechanisms(keys: Mapping[str, str]) -> tuple[str, ...]:
-    """The mechanisms that a listener's keys enable. Kafka's default is GSSAPI, which `sasl_settings` rejects."""
+    """Returns the mechanisms that a listener's configs enable. Kafka's default is GSSAPI, which `sasl_settings` rejects."""
     return tuple(name.strip().upper() for name in keys.get("sasl.enabled.mechanisms", "").split(",") if name.strip()) or ("GSSAPI",)
 
 
 def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettings:
-    """The settings that the keys of a listener make (`listener_keys.keys_of_listener`); raises `SaslError`. `serves`: it is this node's."""
+    """Parses a listener's configs (`listener_keys.keys_of_listener`). Raises `SaslError`.
+
+    `serves` is true if this node has the listener itself, and false if it only connects to it.
+    """
     mechanisms = enabled_mechanisms(keys)
     unknown = [name for name in mechanisms if serves and name not in MECHANISMS]
     if unknown:

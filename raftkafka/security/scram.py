@@ -1,11 +1,11 @@
-"""SCRAM-SHA-256 and -512 (RFC 5802, RFC 7677, KIP-84): both sides prove that they know a password, and nobody hears it.
+"""SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677, KIP-84). Both sides prove that they know the password without sending it.
 
 Invariants
-- What is signed is built from the bytes that were sent, whatever extensions they hold.
-- The nonce of the last message is exactly the one of this login (CVE-2024-56128).
+- The signed message is built from the bytes that were actually sent, including any extensions.
+- The nonce in the client's final message must equal the nonce of this exchange exactly (CVE-2024-56128).
 - An unknown user gets a decoy salt (`scram_decoys`) and fails at the last message, like a user with a wrong password, so that a client
   cannot find out which users exist. (Apache Kafka rejects an unknown user at the first message.)
-- A login costs the server three HMACs. The costly part, PBKDF2, is the client's.
+- An authentication costs the server three HMACs. Only the client runs the expensive PBKDF2.
 """
 
 from __future__ import annotations
@@ -31,7 +31,9 @@ _NO_CHANNEL = base64.b64encode(b"n,,")
 
 @attrs.frozen
 class ScramCredential:
-    """What a server keeps of a password. With it nobody can log in, but pretend to be the server."""
+    """The values that a server stores in place of a password. They are not enough to authenticate, but they allow
+    impersonating the server.
+    """
 
     salt: bytes = attrs.field(repr=False)
     stored_key: bytes = attrs.field(repr=False)
@@ -40,12 +42,12 @@ class ScramCredential:
 
 
 def salted_password(mechanism: str, password: str, salt: bytes, iterations: int) -> bytes:
-    """The costly part: as good as the password."""
+    """Returns the result of the expensive PBKDF2. It is as sensitive as the password itself."""
     return hashlib.pbkdf2_hmac(_HASHES[mechanism], password.encode(), salt, iterations)
 
 
 def credential_from(mechanism: str, salted: bytes, salt: bytes, iterations: int) -> ScramCredential:
-    """What is kept of a salted password."""
+    """Returns the credential that the server stores for a salted password."""
     stored_key = hashlib.new(_HASHES[mechanism], _sign(mechanism, salted, b"Client Key")).digest()
     return ScramCredential(salt, stored_key, _sign(mechanism, salted, b"Server Key"), iterations)
 
@@ -104,7 +106,7 @@ class ScramServer:
 
 
 class ScramClient:
-    """The other side."""
+    """The client side of one authentication."""
 
     def __init__(self, mechanism: str, user: str, password: str, *, nonce: bytes) -> None:
         self._mechanism = mechanism
@@ -161,7 +163,7 @@ def _decoded(text: bytes) -> bytes:
 
 
 def _is_without_channel(channel: bytes, user: str) -> bool:
-    """The header of the first message, again: `n,,`, or with the user as authorization id."""
+    """Returns whether the `c=` attribute is a header without channel binding: `n,,`, or the same with the user as authorization id."""
     header = _decoded(channel)
     return header == b"n,," or (header.startswith(b"n,a=") and _unescaped(header[4:].rstrip(b",")) == user)
 

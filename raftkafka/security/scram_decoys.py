@@ -24,7 +24,7 @@ _JAVA_SALT_LIMIT = 2**130
 
 
 class CredentialFormat(NamedTuple):
-    """What the first message of the server shows of a credential, apart from its random content."""
+    """The properties of a credential that the server's first message reveals, apart from the random content of the salt."""
 
     salt_length: int
     alphabet: bytes
@@ -32,7 +32,7 @@ class CredentialFormat(NamedTuple):
 
 
 _DEFAULT_FORMAT = CredentialFormat(32, _ALL_BYTES, 4_096)
-"""That of our own tools; used while a mechanism has no users."""
+"""The format that raftkafka's tools use. It applies while a mechanism has no users."""
 
 
 class Decoys:

@@ -1,10 +1,10 @@
-"""Key stores and trust stores as Kafka's `ssl.` keys name them: PEM (in files or in the properties themselves), PKCS12, and JKS.
+"""Loads the key stores and trust stores that the `ssl.` configs name: PEM (in a file or inline), PKCS12 and JKS.
 
 Invariants
-- What is secret is in no `repr` and in no message.
-- Keys lie in a file of our own only while OpenSSL reads them, and nobody else can read that file.
+- No secret appears in a `repr` or an error message.
+- A private key is in a temporary file only while OpenSSL reads it, and no other user can read that file.
 
-Sources: KIP-651 (PEM); keytool writes PKCS12 since Java 9, also into files called `*.jks`.
+Sources: KIP-651 (PEM). Since Java 9, keytool writes PKCS12 even into files named `*.jks`.
 """
 
 from __future__ import annotations
@@ -27,25 +27,27 @@ _PEM_LINE_BREAK = re.compile(r"\\[rn]|[\\\s]")
 
 
 class StoreError(ValueError):
-    """A store cannot be used; the text says which, why, and what to do."""
+    """A store cannot be used. The message names the store, the reason and the remedy."""
 
 
 @attrs.frozen(kw_only=True)
 class Store:
-    """One store: a file, or PEM text that stands in the properties (`inline`; for keys with their chain)."""
+    """A key store or trust store. It is either a file or `inline` PEM text from the config, which for a key includes its
+    certificate chain.
+    """
 
     type: str
     location: str = ""
     inline: str = attrs.field(default="", repr=False)
     password: str | None = attrs.field(default=None, repr=False)
-    """Of the store; for PEM that of the key in it."""
+    """The password of the store, or for PEM the password of its key."""
 
     def __str__(self) -> str:
         return self.location or "the PEM text in the properties"
 
 
 def load_key(context: ssl.SSLContext, store: Store) -> None:
-    """Gives a context its own key and certificates."""
+    """Loads the private key and its certificate chain into a context."""
     with _reading(store):
         if store.type == PEM and store.location:
             context.load_cert_chain(store.location, password=store.password or "")
@@ -55,7 +57,7 @@ def load_key(context: ssl.SSLContext, store: Store) -> None:
 
 
 def load_trusted(context: ssl.SSLContext, store: Store) -> None:
-    """Gives a context those who may sign the other side's certificate. As in Java that may be the certificate itself."""
+    """Loads the trusted certificates into a context. As in Java, the peer's own certificate may be trusted directly."""
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     with _reading(store):
         if store.type == PEM and store.location:
@@ -71,7 +73,7 @@ def key_pem(store: Store) -> str:
 
 
 def trusted_pem(store: Store) -> str:
-    """The certificates of a trust store."""
+    """Returns the certificates of a trust store as PEM."""
     with _reading(store):
         if store.type == PEM and store.location:
             with open(store.location, encoding="ascii", errors="replace") as file:
@@ -100,7 +102,7 @@ def _not_readable(store: Store) -> str:
 
 
 def _from_inline(text: str) -> bytes:
-    """PEM with its line ends again, which a value in a properties file may have lost."""
+    """Restores the line breaks of PEM text, which a value in a properties file may have lost."""
     blocks: list[str] = []
     for kind, body in _PEM_BLOCK.findall(text):
         kind, data = " ".join(kind.split()), _PEM_LINE_BREAK.sub("", body)
@@ -113,7 +115,7 @@ def _from_inline(text: str) -> bytes:
 
 @contextlib.contextmanager
 def _private_file(pem: bytes) -> Iterator[str]:
-    """Python's ssl reads keys from files only."""
+    """Yields the path of a temporary file with this content, because Python's ssl module reads keys only from files."""
     with tempfile.NamedTemporaryFile(prefix="raftkafka-", suffix=".pem") as file:
         file.write(pem)
         file.flush()
@@ -139,7 +141,7 @@ def _key_of_pkcs12(store: Store) -> bytes:
     key, certificate, others = pkcs12.load_key_and_certificates(_pkcs12(store), password)
     if key is None or certificate is None:
         raise StoreError(f"{store} holds no key with its certificate.")
-    # Encrypted with the store's password: whoever asks OpenSSL for it gives that.
+    # Encrypt the key with the store's password, which the caller passes to OpenSSL.
     encryption = serialization.BestAvailableEncryption(password) if password else serialization.NoEncryption()
     pem = key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption)
     return pem + _as_pem([certificate, *others])

@@ -1,8 +1,8 @@
-"""TLS of one listener: its settings, checked, and the contexts that Python's ssl makes of them.
+"""Validates the TLS configs of one listener, and builds `ssl.SSLContext` objects from them.
 
 Invariants
-- A listener that asks for certificates knows who may sign them: the authorities that a machine trusts by itself sign for anybody.
-- No renegotiation, nothing below TLS 1.2.
+- A listener that requests client certificates needs a trust store. The system's certificate authorities issue certificates to anyone.
+- Renegotiation is disabled, and the minimum version is TLS 1.2.
 
 Sources: KIP-12, KIP-684 (client certificates on SASL_SSL); the checks of Apache Kafka's DefaultSslEngineFactory.
 """
@@ -40,17 +40,17 @@ TLS_KEYS = frozenset(
         "truststore.type",
     )
 )
-"""The keys that are read here."""
+"""The configs that this module reads."""
 _CHECKS_HOST_NAME = {"https": True, "ldaps": True, "ldap": True, "": False, "none": False}
 
 
 class TlsError(ValueError):
-    """The settings of TLS make no sense, or no context; the text begins with the key."""
+    """The TLS configs are invalid, or no context can be built from them. The message begins with the config or the store."""
 
 
 @attrs.frozen(kw_only=True)
 class TlsSettings:
-    """What the `ssl.` keys of a listener say. `rules` make a principal of the name in a certificate."""
+    """The parsed `ssl.` configs of a listener. `rules` map a certificate's subject to a principal."""
 
     key: Store | None
     trusted: Store | None
@@ -61,12 +61,12 @@ class TlsSettings:
 
     @property
     def files(self) -> tuple[str, ...]:
-        """What to look at to see whether a certificate was renewed."""
+        """The files to watch for a renewed certificate."""
         return tuple(store.location for store in (self.key, self.trusted) if store is not None and store.location)
 
 
 def tls_settings(keys: Mapping[str, str]) -> TlsSettings:
-    """The settings that the keys of a listener make (`listener_keys.tls_keys_of_listener`); raises `TlsError`."""
+    """Parses a listener's configs (`listener_keys.tls_keys_of_listener`). Raises `TlsError`."""
     client_auth = (keys.get("ssl.client.auth") or "none").strip()
     if client_auth not in _CLIENT_AUTH:
         raise TlsError(f"ssl.client.auth: {client_auth!r} is none of {', '.join(_CLIENT_AUTH)}.")
@@ -94,7 +94,7 @@ def tls_settings(keys: Mapping[str, str]) -> TlsSettings:
 
 
 def require_complete(settings: TlsSettings) -> None:
-    """Refuses settings with which nobody can listen."""
+    """Raises `TlsError` if the settings lack a key store or trust store that a listener needs."""
     if settings.key is None:
         raise TlsError("ssl.keystore.location: a listener with TLS needs a key and its certificate; name a file with both, and its type.")
     if settings.client_auth != ssl.CERT_NONE and settings.trusted is None:
@@ -102,7 +102,7 @@ def require_complete(settings: TlsSettings) -> None:
 
 
 def server_context(settings: TlsSettings) -> ssl.SSLContext:
-    """For the side that is connected to; raises `TlsError`."""
+    """Returns the context for accepting connections. Raises `TlsError`."""
     require_complete(settings)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     _complete(context, settings)
@@ -111,7 +111,7 @@ def server_context(settings: TlsSettings) -> ssl.SSLContext:
 
 
 def client_context(settings: TlsSettings) -> ssl.SSLContext:
-    """For the side that connects, with its own certificate where it has one; raises `TlsError`."""
+    """Returns the context for outbound connections, with the client certificate if one is configured. Raises `TlsError`."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = settings.check_host_name
     if settings.trusted is None:
@@ -121,7 +121,7 @@ def client_context(settings: TlsSettings) -> ssl.SSLContext:
 
 
 def check_trusts_itself(settings: TlsSettings) -> None:
-    """Raises `TlsError` when a node with these settings would not trust another one that has the same."""
+    """Raises `TlsError` if two nodes that both have these settings could not complete a handshake."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     client = client_context(attrs.evolve(settings, check_host_name=False))
     sides = [server_context(settings).wrap_bio(to_server, to_client, server_side=True), client.wrap_bio(to_client, to_server)]
@@ -152,7 +152,7 @@ def _complete(context: ssl.SSLContext, settings: TlsSettings) -> None:
 
 
 def _store(keys: Mapping[str, str], what: str, *, inline: tuple[str, ...]) -> Store | None:
-    """The store that the keys name; None when they name none."""
+    """Returns the key store or trust store that the configs name, or None."""
     type_key, location_key, password_key = f"ssl.{what}.type", f"ssl.{what}.location", f"ssl.{what}.password"
     kind = (keys.get(type_key) or JKS).strip().upper()
     location, password = (keys.get(location_key) or "").strip(), keys.get(password_key)

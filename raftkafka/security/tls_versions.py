@@ -20,7 +20,7 @@ from raftkafka.base.java_text import split_list, trim
 
 TLS_1_2, TLS_1_3 = ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3
 TLS_1_3_SUITES = ("TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256", "TLS_AES_128_GCM_SHA256")
-"""In OpenSSL's order of preference."""
+"""The TLS 1.3 cipher suites, in OpenSSL's order of preference."""
 
 _VERSIONS = {"TLSV1.2": TLS_1_2, "TLSV1.3": TLS_1_3}
 _OBSOLETE_VERSIONS = ("TLSV1.1", "TLSV1", "SSLV3", "SSLV2HELLO")

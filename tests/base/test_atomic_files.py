@@ -1,4 +1,4 @@
-"""Files of tools are replaced as a whole, or keep what they had."""
+"""Tests that a file is replaced atomically or keeps its old content."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Regular expressions that clients send."""
+"""Tests for compiling the regular expressions that clients send."""
 
 from __future__ import annotations
 

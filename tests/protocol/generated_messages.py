@@ -1,4 +1,4 @@
-"""Hypothesis strategies for any declared message in any version, made from its declaration."""
+"""Hypothesis strategies that generate any declared message in any version from its declaration."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ MEANINGFUL: dict[tuple[str, schema.WireType], st.SearchStrategy[Any]] = {
         )
     },
 }
-"""The oracles give some fields a meaning (an error, a time), and know only values that have one."""
+"""The reference implementations parse these fields as error codes or times, and accept only valid values."""
 
 CASES = [
     (message, version)
@@ -43,18 +43,18 @@ CASES = [
 
 
 def quick_when_newest(cases: list[tuple[type, int]]) -> list[Any]:
-    """The same cases. `make check` takes the newest version of each message, and leaves the others to `make test`."""
+    """Marks all cases as slow except the newest version of each message, so that `make check` runs only the newest."""
     newest = dict(cases)
     return [pytest.param(cls, version, marks=() if newest[cls] == version else pytest.mark.slow) for cls, version in cases]
 
 
 def case_id(value: object) -> str:
-    """The test id of a part of a case."""
+    """Returns the test id of a message class or a version."""
     return value.__name__ if isinstance(value, type) else f"v{value}"
 
 
 def messages(cls: type, version: int) -> st.SearchStrategy[Any]:
-    """Messages of a class with values in the fields that the version has; the other fields keep their defaults."""
+    """Generates messages with values in the fields that the version has. The other fields keep their defaults."""
     fields = {
         name: MEANINGFUL.get((name, spec.wire_type), _values(spec.wire_type, version, nullable=spec.nullable.has(version)))
         for name, spec in schema.field_specs(cls).items()

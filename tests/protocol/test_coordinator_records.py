@@ -1,4 +1,4 @@
-"""The records of __consumer_offsets are Kafka's bytes: held against what Apache Kafka 4.3.1's own classes wrote for the same values."""
+"""Compares coordinator records with the bytes that Apache Kafka 4.3.1's classes wrote for the same values."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def test_a_key_is_its_record_type_and_its_fields() -> None:
 
 
 def test_a_tagged_struct_that_is_null_has_an_unsigned_zero() -> None:
-    """The member of a KIP-848 group as Apache Kafka 4.3.1 wrote it; an untagged struct that is null has -1 there."""
+    """Apache Kafka 4.3.1 wrote these bytes for a member of a KIP-848 group. An untagged null struct would have -1 instead."""
     data = bytes.fromhex("0000000011636f6e736f6c652d636f6e73756d65720b2f3132372e302e302e310203743101000493e00001000100")
     member, version = read_versioned(ConsumerGroupMemberMetadataValue, data)
     assert (member.client_id, member.subscribed_topic_names, member.rebalance_timeout_ms) == ("console-consumer", ["t1"], 300_000)

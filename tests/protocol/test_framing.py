@@ -1,4 +1,4 @@
-"""Headers and frames, with the pitfalls that lie in them."""
+"""Tests for request and response headers, including their special cases."""
 
 from __future__ import annotations
 
@@ -45,14 +45,13 @@ def test_a_request_is_read_as_it_was_encoded(version: int, client_id: str | None
 
 
 def test_the_client_id_keeps_its_two_byte_length_in_the_flexible_header() -> None:
-    """Pitfall 1."""
     encoded = encode_request(3, 12, 1, "ab", MetadataRequest())
     assert encoded[4:].startswith(struct.pack(">hhih", 3, 12, 1, 2) + b"ab" + b"\x00")
 
 
 @pytest.mark.parametrize("version", range(6))
 def test_the_response_to_api_versions_has_header_version_0_in_every_version(version: int) -> None:
-    """Pitfall 1, KIP-511."""
+    """KIP-511 requires this."""
     response = ApiVersionsResponse(api_keys=[ApiVersion(api_key=18, min_version=0, max_version=5)])
     frame = frame_of(encode_response(RequestHeader(18, version, 9, None), response))
     assert read_response_header(frame, 18, version) == (9, 4)
@@ -66,7 +65,6 @@ def test_a_flexible_response_header_ends_with_a_tag_section(version: int, body_o
 
 
 def test_offset_delete_is_never_flexible() -> None:
-    """Pitfall 18."""
     assert APIS[47].flexible_from is None
     assert encode_request(47, 0, 1, None, OffsetDeleteRequest()) == struct.pack(">ihhih", 16, 47, 0, 1, -1) + b"\x00\x00" + bytes(4)
     assert encode_response(RequestHeader(47, 0, 1, None), OffsetDeleteResponse()) == struct.pack(">iihii", 14, 1, 0, 0, 0)
@@ -74,7 +72,7 @@ def test_offset_delete_is_never_flexible() -> None:
 
 @pytest.mark.parametrize(("api_key", "version"), [(18, 99), (3, 14), (0, 2), (4, 0), (999, 1), (-5, -7)])
 def test_an_unknown_key_or_version_still_has_a_header_to_answer(api_key: int, version: int) -> None:
-    """Pitfall 2: ApiVersions of an unknown version must be answered, in version 0."""
+    """An ApiVersions request of an unknown version needs a response in version 0."""
     frame = memoryview(struct.pack(">hhih", api_key, version, 5, 3) + b"app" + b"whatever follows")
     assert read_request_header(frame)[0] == RequestHeader(api_key, version, 5, "app")
 
@@ -91,7 +89,7 @@ def test_tags_of_a_request_header_are_skipped() -> None:
 
 
 def test_bytes_after_the_end_of_a_request_are_ignored() -> None:
-    """librdkafka 2.16 asks for all topics like this (its issue 5049): a count of four bytes where version 13 has one."""
+    """librdkafka 2.16 requests all topics like this (its issue 5049), with a four-byte count where version 13 has one byte."""
     frame = memoryview(bytes.fromhex("0003000d00000003000772646b61666b610000000000010000"))
     header, offset = read_request_header(frame)
     assert read_request_body(header, frame, offset) == MetadataRequest(topics=None, allow_auto_topic_creation=False)

@@ -1,4 +1,4 @@
-"""The hand-made codecs of Produce and Fetch are equal, byte for byte, to the declared messages."""
+"""Tests that the specialized Produce and Fetch codecs match the declared messages byte for byte."""
 
 from __future__ import annotations
 

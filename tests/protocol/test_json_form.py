@@ -1,4 +1,4 @@
-"""Messages as JSON: the names, the order and the omissions of Apache Kafka's own converters, as its kafka-dump-log showed them."""
+"""Tests that the JSON form has the names, order and omissions that Apache Kafka's kafka-dump-log printed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Fetches of one partition are read and written in one piece: they, and all that is nearly like them, are what the long way makes."""
+"""Tests that the fast path for single-partition fetches matches the general codec, also for messages that almost qualify for it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Declared messages: what is written is read back, wrong bytes end in DecodeError, wrong values in ValueError."""
+"""Tests that declared messages round-trip, that malformed bytes raise DecodeError, and that invalid values raise ValueError."""
 
 from __future__ import annotations
 
@@ -151,8 +151,8 @@ def test_a_claimed_length_beyond_the_buffer_allocates_nothing(count: int, versio
     "encoded",
     [
         b"\xff\xff\xff\xff\xff\x00",  # a varint of more than 32 bits
-        b"\xff\xff\xff\xff\x1f",  # a fifth byte that says more than 32 bits
-        b"\x80",  # ends within a varint
+        b"\xff\xff\xff\xff\x1f",  # the fifth byte exceeds 32 bits
+        b"\x80",  # a truncated varint
     ],
 )
 def test_a_varint_that_is_none_is_refused(encoded: bytes) -> None:
@@ -210,7 +210,7 @@ def test_bytes_are_copied_from_the_buffer_but_records_are_a_view_into_it() -> No
 
 
 def test_unknown_tags_are_skipped() -> None:
-    """KIP-482: a reader skips tags it does not know (pitfall 10)."""
+    """KIP-482 requires a reader to skip unknown tags."""
     plain = write_message(FetchRequest(rack_id="r"), 12)
     assert plain.endswith(b"\x00")
     tagged = plain[:-1] + b"\x02" + b"\x05\x03abc" + b"\xc8\x01\x00"
@@ -226,13 +226,12 @@ def test_a_tag_of_a_later_version_is_skipped_in_an_earlier_one() -> None:
 
 
 def test_a_tagged_field_with_its_default_is_omitted() -> None:
-    """Pitfall 10: defaults must be omitted on write; also the default of 2**63 - 1 and of a struct."""
+    """This also applies when the default is a struct."""
     assert write_message(FetchRequest(cluster_id=None, replica_state=ReplicaState()), 18).endswith(b"\x00")
     assert not write_message(FetchRequest(cluster_id=""), 18).endswith(b"\x00")
 
 
 def test_a_tagged_struct_has_its_length_before_it_and_a_tag_section_of_its_own() -> None:
-    """Pitfall 9."""
     encoded = write_message(FetchRequest(replica_state=ReplicaState(replica_id=1, replica_epoch=2)), 15)
     assert encoded.endswith(b"\x01" + b"\x01\x0d" + struct.pack(">iq", 1, 2) + b"\x00")
 
@@ -244,7 +243,7 @@ def test_a_known_tag_must_fill_its_size() -> None:
 
 
 def test_a_nullable_struct_has_a_byte_that_says_whether_it_is_there() -> None:
-    """KIP-893."""
+    """KIP-893 defines this encoding."""
     without = write_message(DescribeTopicPartitionsRequest(), 0)
     assert without.endswith(b"\xff\x00")
     cursor = Cursor(topic_name="t", partition_index=3)
@@ -254,7 +253,7 @@ def test_a_nullable_struct_has_a_byte_that_says_whether_it_is_there() -> None:
 
 
 def test_metadata_says_all_topics_with_null_from_version_1_on() -> None:
-    """Pitfall 11: version 0 has no null, there the empty list means all."""
+    """Null means all topics. Version 0 has no null, and uses the empty list for that."""
     assert read_message(MetadataRequest, 0, bytes(4))[0].topics == []
     assert read_message(MetadataRequest, 1, b"\xff\xff\xff\xff")[0].topics is None
     assert write_message(MetadataRequest(topics=None), 1) == b"\xff\xff\xff\xff"
@@ -269,7 +268,7 @@ def test_offset_fetch_says_all_topics_with_null_from_version_2_on() -> None:
 
 
 def test_two_phase_commit_fields_are_in_the_unstable_version_only() -> None:
-    """Pitfall 7: InitProducerId 6 is declared, and not in the registry."""
+    """InitProducerId version 6 is declared, but the registry omits it."""
     assert APIS[22].max_version == 5
     assert write_message(InitProducerIdRequest(enable_2pc=True), 5) == write_message(InitProducerIdRequest(), 5)
     assert write_message(InitProducerIdRequest(enable_2pc=True), 6) != write_message(InitProducerIdRequest(), 6)

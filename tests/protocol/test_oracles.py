@@ -1,6 +1,6 @@
-"""Every declared message is held against two independent implementations, kio and kafka-python, over generated values.
+"""Compares every declared message with two independent implementations (oracles), kio and kafka-python, on generated values.
 
-Each must read our bytes to the same value in every field, and write that value as the same bytes.
+Each oracle must decode our bytes to the same field values, and encode those values to the same bytes.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def kafka_python_class(cls: type, version: int) -> Any:
 
 @functools.cache
 def oracles(cls: type, version: int) -> tuple[Any, Any]:
-    """The classes of kio and of kafka-python for a message; None where one does not know it."""
+    """Returns the kio class and the kafka-python class for a message. Each is None if that library lacks the message."""
     return kio_class(cls, version), kafka_python_class(cls, version)
 
 
@@ -63,7 +63,7 @@ def in_version(message: Any, version: int) -> list[tuple[str, Any]]:
 
 
 def assert_same_as_kio(ours: Any, theirs: Any, version: int) -> None:
-    """Compares by position and name; kio leaves a unit out of the name of what it gives a type of time."""
+    """Compares fields by position and name. kio omits the unit suffix from the names of time fields."""
     if isinstance(ours, list) and theirs is not None:
         assert len(ours) == len(theirs)
         for our_element, their_element in zip(ours, theirs, strict=True):
@@ -95,7 +95,7 @@ def assert_same_as_kafka_python(ours: Any, theirs: Any, version: int) -> None:
     elif hasattr(type(ours), "__attrs_attrs__"):
         for name, value in in_version(ours, version):
             if name.endswith("authorized_operations"):
-                continue  # a bit set of another name there; equal bytes must do
+                continue  # kafka-python uses another name for this bit set, so only the bytes are compared
             assert_same_as_kafka_python(value, getattr(theirs, name), version)
     elif isinstance(theirs, uuid.UUID):
         assert ours == theirs.bytes
@@ -120,11 +120,11 @@ def test_oracles_read_and_write_the_same_bytes(cls: type, version: int, data: st
         entity_writer(kio_oracle)(out, theirs)
         assert out.getvalue() == encoded
     if isinstance(message, ApiVersionsResponse) and message.error_code:
-        return  # which kafka-python reads as version 0
+        return  # kafka-python reads such a response as version 0
     if kafka_python_oracle is not None:
         theirs = kafka_python_oracle.decode(encoded, version=version)
         assert_same_as_kafka_python(message, theirs, version)
-        theirs._header = None  # a decoded message lacks it, and encode() asks for it
+        theirs._header = None  # encode() needs this attribute, which a decoded message lacks
         assert theirs.encode(version=version) == encoded
 
 

@@ -1,4 +1,4 @@
-"""Who may do what, by the rules."""
+"""Tests for ACL authorization."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def rule(name: str, operation: int = READ, *, who: str = "User:alice", denies: b
 
 
 class Rules:
-    """An authorizer whose rules may change."""
+    """An authorizer whose ACLs a test can change."""
 
     def __init__(self, *rules: Acl, allow_if_no_acl: bool = False) -> None:
         self.image = AclsImage(rules=dict.fromkeys(rules))

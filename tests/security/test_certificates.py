@@ -1,4 +1,4 @@
-"""Stores of all kinds, names in certificates, and the rules that make principals of them."""
+"""Tests for key stores and trust stores, certificate subjects, and principal mapping rules."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def _pkcs12(path: Path, *, with_key: bool) -> str:
 
 @pytest.mark.parametrize("kind", ["PEM", "inline", "PKCS12", "JKS"])
 def test_the_same_keys_in_every_kind_of_store(tmp_path: Path, kind: str) -> None:
-    """A file that is called a Java key store is a PKCS12 one since Java 9."""
+    """Since Java 9, a store of type JKS usually has the PKCS12 format."""
     (tmp_path / "n1.pem").write_bytes(PEM)
     (tmp_path / "ca.pem").write_bytes(AUTHORITY.trusted())
     key_text, _, chain = PEM.decode().partition("-----BEGIN CERTIFICATE")

@@ -1,4 +1,4 @@
-"""The mechanisms of SASL by themselves: both sides of a login, and what is refused."""
+"""Unit tests for the client and server sides of each SASL mechanism."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ SALT = b"0123456789abcdef"
 
 
 def log_in(client: ClientExchange, server: ServerExchange) -> Known | None:
-    """Lets the two talk until somebody is known."""
+    """Runs the exchange to its end, and returns the authenticated user."""
     token = client.step(None)
     known = None
     while token is not None:
@@ -43,7 +43,7 @@ def scram_server(mechanism: str, users: dict[str, ScramCredential], nonce: bytes
 
 
 def test_scram_by_the_book() -> None:
-    """RFC 7677, section 3, has every byte of a login."""
+    """RFC 7677, section 3, lists every byte of this exchange."""
     salt = base64.b64decode("W22ZaJ0SNY7soEsUEjb6gQ==")
     stored = credential_from("SCRAM-SHA-256", salted_password("SCRAM-SHA-256", "pencil", salt, 4096), salt, 4096)
     server = scram_server("SCRAM-SHA-256", {"user": stored}, b"%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0")
@@ -129,7 +129,7 @@ def test_plain() -> None:
 
 
 class Issuer:
-    """Who signs tokens."""
+    """Issues signed JWTs."""
 
     def __init__(self) -> None:
         self.key = ec.generate_private_key(ec.SECP256R1())
@@ -249,6 +249,6 @@ def test_a_jaas_line_that_cannot_be_meant(text: str, reason: str) -> None:
 
 
 def test_only_the_first_auth_of_a_message_is_tried() -> None:
-    """Else the time to refuse a message would grow with the square of its length."""
+    """Otherwise the time to reject a message would grow with the square of its length."""
     with pytest.raises(LoginRefused, match="cannot be read"):
         OAuthServer(TokenKeys(), TokenRules()).step(b"n,,\x01auth=none\x01auth=Bearer a\x01\x01", 0)

@@ -1,4 +1,4 @@
-"""A node that echoes: each frame comes back with its length. Some first bytes mean something else."""
+"""A fake node for testing the server. The first byte of each frame selects an action, such as echoing the frame."""
 
 from __future__ import annotations
 
@@ -14,19 +14,19 @@ from raftkafka.broker.network.connection import Connection, ResponseSlot
 
 ECHO = b"e"
 SWALLOW = b"s"
-"""No answer."""
+"""The node sends no response."""
 LATER = b"l"
-"""Answered by the next `release`."""
+"""The node responds at the next call of `release`."""
 WORK = b"w"
-"""Answered after `work_s` of computing."""
+"""The node responds after `work_s` of CPU time."""
 GROW = b"g"
-"""Answered with as many bytes as the next four say."""
+"""The next four bytes give the size of the response."""
 NONSENSE = b"n"
 CLOSE = b"c"
 HALT = b"h"
 BUG = b"b"
 PERSIST = b"p"
-"""Answered once a `Persist` is done."""
+"""The node responds after a `Persist` has completed."""
 
 
 def _slot(connection: Connection) -> ResponseSlot:
@@ -34,7 +34,7 @@ def _slot(connection: Connection) -> ResponseSlot:
 
 
 class FakeNode:
-    """Implements `NodePort`; `calls` records what happened to it."""
+    """Implements `NodePort`, and records its lifecycle callbacks in `calls`."""
 
     def __init__(self) -> None:
         self.wall_offset_ms = 0
@@ -95,7 +95,7 @@ class FakeNode:
             self.effects.append(Halt("asked for"))
 
     def release(self) -> None:
-        """Answers all that is waiting."""
+        """Responds to all waiting `LATER` requests."""
         for slot in self._later:
             self._complete(slot, b"released")
         self._later.clear()

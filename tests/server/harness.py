@@ -1,4 +1,4 @@
-"""A server around a `FakeNode`, and a plain client, for the tests of the shell."""
+"""A server that runs a `FakeNode`, and a simple client for it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ NODE_TWO = b"e from node 2"
 
 
 class RecordingLog(ServerLog):
-    """Keeps the warnings instead of writing them."""
+    """Collects log events in `lines` instead of writing them."""
 
     def __init__(self) -> None:
         super().__init__(node_id=1)
@@ -69,7 +69,7 @@ async def served(
     tls: ListenerTls | None = None,
     **settings: Any,
 ) -> AsyncIterator[Served]:
-    """Runs a server for the body of the `async with`. What ends the server early is raised."""
+    """Runs a server during the `async with` block. If the server fails, its exception is raised."""
     node = node or FakeNode()
     log = RecordingLog()
     disk = PosixDisk(str(directory))
@@ -112,7 +112,7 @@ class Client:
         await self.stream.send_all(framed(payload))
 
     async def receive(self) -> bytes:
-        """The payload of the next frame; fails after a while, and with `EndOfChannel` when the server has closed."""
+        """Returns the payload of the next frame. Fails after 5 s, and raises `EndOfChannel` if the server has closed the connection."""
         with trio.fail_after(5):
             (size_bytes,) = struct.unpack(">i", await self._exactly(4))
             return await self._exactly(size_bytes)
@@ -122,7 +122,7 @@ class Client:
         return await self.receive()
 
     async def closed_by_server(self) -> bool:
-        """Waits for the end of the connection; bytes that still come are dropped."""
+        """Waits for the server to close the connection, and discards any bytes until then."""
         try:
             with trio.fail_after(5):
                 while await self.stream.receive_some():
@@ -147,7 +147,7 @@ def framed(payload: bytes) -> bytes:
 
 
 async def eventually(condition: Any) -> None:
-    """Waits until a condition holds, for a short while at most."""
+    """Waits up to 5 s for a condition to become true."""
     with trio.fail_after(5):
         while not condition():  # noqa: ASYNC110
             await trio.sleep(0.005)

@@ -1,4 +1,4 @@
-"""The real disk: the contract of `base.disk`, descriptors that come and go, and what `persist` makes stable."""
+"""Tests for the real disk: the contract of `base.disk`, descriptor eviction, and the fsyncs of `persist`."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_append_finishes_a_short_write(disk: PosixDisk, monkeypatch: pytest.Monk
 
 @contextlib.contextmanager
 def free_port_range(size_bytes: int) -> Iterator[None]:
-    """Files may not grow over this size: the kernel writes what still fits, as on a disk that is nearly full."""
+    """Limits the size of files. The kernel then does a short write, as on a nearly full disk."""
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (size_bytes, hard))
     try:

@@ -1,4 +1,4 @@
-"""The file of cuts, which people may write by hand."""
+"""Tests for reading the faults file, which users may edit."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Peers that are broken, slow or malicious: they lose their connection, and nobody else notices."""
+"""Tests that a broken, slow or malicious peer loses its connection without affecting other peers."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ async def test_a_frame_that_drips_in_is_cut_off(tmp_path: Path) -> None:
 @pytest.mark.parametrize("sent", [b"\0\0", struct.pack(">i", 16), struct.pack(">i", 16) + b"e", struct.pack(">i", 100_000_000) + b"e"])
 @pytest.mark.parametrize("before", [b"", struct.pack(">i", 1) + b"e"])
 async def test_a_part_of_a_frame_is_waited_for_only_so_long(tmp_path: Path, sent: bytes, before: bytes) -> None:
-    """Whatever has come of it, and whatever it claims."""
+    """The deadline applies however much has arrived, and whatever length the frame claims."""
     async with served(tmp_path, frame_deadline_ms=50) as server:
         client = await server.connect()
         await client.stream.send_all(before + sent)
@@ -115,7 +115,7 @@ async def test_a_reader_that_never_reads_is_closed_when_memory_runs_short(tmp_pa
 
 @pytest.mark.slow
 async def test_many_that_do_not_read_are_bounded_together_and_others_are_served(tmp_path: Path) -> None:
-    """At every moment, not only when the sweeper looks."""
+    """The limit holds at all times, not only when the sweeper runs."""
     async with served(tmp_path, max_unsent_bytes=20_000_000) as server:
         most = 0
         for _ in range(20):

@@ -1,4 +1,4 @@
-"""The HTTP door: who may ask, what is answered, and that nothing that goes wrong there reaches the broker."""
+"""Tests for the HTTP server: access control, responses, and that its errors never affect the broker."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ async def opened(routes: Mapping[str, Route] = ROUTES, *, port: int = 0) -> Asyn
 
 
 async def ask(door: HttpServer, *requests: str) -> str:
-    """What comes back on one connection for these requests, until the door closes it."""
+    """Sends the requests on one connection, and returns everything received until the server closes it."""
     await eventually(lambda: door.port)
     stream = await trio.open_tcp_stream("127.0.0.1", door.port)
     with trio.fail_after(5):

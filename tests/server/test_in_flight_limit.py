@@ -1,4 +1,4 @@
-"""`queued.max.request.bytes` (KIP-72): large frames wait for each other instead of filling the memory, and all of them arrive."""
+"""Tests for `queued.max.request.bytes` (KIP-72). Large frames wait for each other instead of exhausting memory, and none is lost."""
 
 from __future__ import annotations
 

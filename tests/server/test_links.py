@@ -1,4 +1,4 @@
-"""Outbound links: opening, refusal, frames, closing, and network cuts on purpose."""
+"""Tests for outbound links: opening, refused connections, frames, closing, and injected network faults."""
 
 from __future__ import annotations
 
@@ -155,7 +155,7 @@ async def test_the_kernel_gives_a_link_up_whose_bytes_nobody_acknowledges() -> N
 
 
 async def _open_link(server: Served) -> Client:
-    """Makes the node open a link to a listener of the test; the test's side of it."""
+    """Makes the node open a link to a listener of the test, and returns the test's end of it."""
     listener = (await trio.open_tcp_listeners(0, host="127.0.0.1"))[0]
     port = listener.socket.getsockname()[1]
     await _ask_node(server, OpenLink(LINK, "127.0.0.1", port))
@@ -166,7 +166,7 @@ async def _open_link(server: Served) -> Client:
 
 
 async def _ask_node(server: Served, *effects: NodeEffect) -> None:
-    """Has the node ask for these effects: they are carried out in the settle after the next frame."""
+    """Makes the node emit these effects. The driver executes them after the next frame."""
     client = await server.connect()
     server.node.effects.extend(effects)
     assert await client.ask(b"e") == b"e"

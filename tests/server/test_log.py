@@ -1,4 +1,4 @@
-"""What a node writes to stderr: lines for people, or for programs."""
+"""Tests for the text and JSON formats of a node's log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A broker process that cannot start says why in one sentence, and exits with 1."""
+"""Tests that a broker process that cannot start prints the reason in one sentence, and exits with code 1."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def test_connections_leave_descriptors_for_files(tmp_path: Path) -> None:
 def test_directory_that_cannot_be_locked_is_named_and_the_others_are_held(tmp_path: Path) -> None:
     for name in ("good", "bad"):
         (tmp_path / name).mkdir()
-    (tmp_path / "bad" / LOCK_FILE).mkdir()  # as little to be opened for writing as any file of a read-only file system
+    (tmp_path / "bad" / LOCK_FILE).mkdir()  # a directory cannot be opened for writing, like a file on a read-only file system
     paths = [str(tmp_path / name) for name in ("good", "bad")]
     with locked(paths) as refused:
         assert list(refused) == [paths[1]]

@@ -1,4 +1,4 @@
-"""Of how many requests a film tells."""
+"""Tests for the sampling of traced requests."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ KEYS = [crc32(b"%d" % number) for number in range(MAX_SAMPLED_REQUESTS)]
 
 
 def chosen(sampling: Sampling, share: float) -> set[int]:
-    """What is told of a take that costs so much."""
+    """Returns the keys that are sampled in one interval, and ends the interval with this cost."""
     found = {key for key in KEYS if sampling.has(key)}
     sampling.end_interval(share)
     return found

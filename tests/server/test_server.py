@@ -1,4 +1,4 @@
-"""The Trio shell with a fake node: frames in, frames out, time, stability, the end."""
+"""Tests the Trio server with a fake node: frames, backpressure, timers, fsync and shutdown."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""TLS under the shell: real handshakes and records, with certificates that are made here."""
+"""Tests the server's TLS with real handshakes and generated certificates."""
 
 from __future__ import annotations
 
@@ -22,13 +22,13 @@ from raftkafka.server.tls import ListenerTls, TlsSocket, _joined
 
 from .harness import Client, Served, eventually, framed, served
 
-LISTENER = "PLAINTEXT"  # the harness's only one: a name is a name
+LISTENER = "PLAINTEXT"  # the name of the harness's only listener; it does not imply a protocol
 AUTHORITY = CertificateAuthority.make("tests")
 
 
 @pytest.fixture
 def keys(tmp_path: Path) -> dict[str, str]:
-    """The `ssl.` keys of a listener; its files lie in `tmp_path`."""
+    """The `ssl.` configs of a listener, with its files in `tmp_path`."""
     (tmp_path / "server.pem").write_bytes(AUTHORITY.issue("n1", hosts=LOCAL_HOSTS))
     (tmp_path / "ca.pem").write_bytes(AUTHORITY.trusted())
     return {
@@ -40,7 +40,7 @@ def keys(tmp_path: Path) -> dict[str, str]:
 
 
 def tls(keys: dict[str, str]) -> ListenerTls:
-    times = iter(range(0, 10**9, 2_000))  # the files are looked at for each connection
+    times = iter(range(0, 10**9, 2_000))  # time advances fast, so the files are checked for every connection
 
     def settings_of(listener: str, dynamic: Mapping[str, str] | None = None) -> TlsSettings:
         return tls_settings(keys_of_listener(listener, keys | (dynamic or {})))
@@ -138,7 +138,7 @@ async def test_who_has_no_good_certificate_is_told_so_and_is_not_let_in(
     tmp_path: Path, keys: dict[str, str], certificate: bytes | None, reason: str
 ) -> None:
     async with served(tmp_path, tls=tls({**keys, "ssl.client.auth": "required"})) as server:
-        client = await greeted(server, tmp_path=tmp_path, certificate=certificate)  # in TLS 1.3 the server judges after that
+        client = await greeted(server, tmp_path=tmp_path, certificate=certificate)  # in TLS 1.3 the server verifies it after this returns
         with pytest.raises((trio.BrokenResourceError, trio.EndOfChannel)):
             await client.ask(b"e")
         await eventually(lambda: reason in " ".join(server.log.reasons()))
@@ -224,7 +224,7 @@ async def test_a_link_to_a_listener_with_tls_is_encrypted_and_checked(tmp_path: 
 
 
 def test_a_write_that_is_tried_again_begins_with_the_same_bytes() -> None:
-    """OpenSSL asks for that, and for no fewer."""
+    """OpenSSL requires a retry to have the same bytes, and at least as many."""
     parts = [b"a" * 100, b"b" * 40_000, b"c" * 10, b"d" * 20_000, b"e"]
     whole = b"".join(parts)
     for taken in (0, 50, 100, 16_384, 32_768, 40_105, 60_000):
@@ -240,7 +240,7 @@ def test_a_write_that_is_tried_again_begins_with_the_same_bytes() -> None:
 
 
 async def test_what_was_decrypted_does_not_stay_inside(tmp_path: Path, keys: dict[str, str]) -> None:
-    """Two records that came with one packet: the socket does not become readable again for the second."""
+    """When two TLS records arrive together, the socket does not become readable again for the second."""
     ours, theirs = socket.socketpair()
     settings = tls_settings(keys)
     from functools import partial

@@ -1,4 +1,4 @@
-"""Filming a node: it sees what passes, and changes nothing."""
+"""Tests that tracing records a node's messages without changing its behaviour."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def test_a_busy_node_tells_now_and_then_how_its_logs_grow_and_at_once_what_else_
     one.create_topic("orders")
 
     def told_after(values: Sequence[bytes]) -> list[int]:
-        """In which takes the replica is told, of those after a record each."""
+        """Produces one record before each update, and returns the indexes of the updates that include the replica."""
         found = []
         for number, value in enumerate(values):
             recorder.spent_s = 1.0

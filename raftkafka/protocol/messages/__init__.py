@@ -1,1 +1,1 @@
-"""Every message declared once for all its versions; one file per API key. Facts of Apache Kafka 4.4, see `protocol.schema`."""
+"""The message declarations, with one file per API. Each class covers all versions. They follow Apache Kafka 4.4; see `protocol.schema`."""

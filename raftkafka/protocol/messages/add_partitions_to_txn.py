@@ -1,4 +1,4 @@
-"""AddPartitionsToTxn (key 24), versions 0 to 5: from 4 on of several transactions, for which a broker asks (KIP-890)."""
+"""AddPartitionsToTxn (key 24), versions 0 to 5. From version 4, brokers send it and it can cover several transactions (KIP-890)."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ class AlterUserScramCredentialsRequest:
 
 
 def changes_of(request: AlterUserScramCredentialsRequest) -> list[ScramCredentialDeletion | ScramCredentialUpsertion]:
-    """Whatever names a user."""
+    """Returns the request's deletions and upsertions as one list."""
     return [*request.deletions, *request.upsertions]
 
 

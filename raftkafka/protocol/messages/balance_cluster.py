@@ -1,6 +1,7 @@
-"""BalanceCluster (key 10001), version 0: this project's own, unknown to Apache Kafka and not advertised.
+"""BalanceCluster (key 10001), version 0. This API exists only in raftkafka, and is not advertised.
 
-It shows how the load is spread and what the next round of balance would move; with `execute` it makes a round first. Rates are per second.
+The response shows the load of each broker and the moves of the next balancing round. With `execute`, the controller runs a round first.
+Rates are per second.
 """
 
 from __future__ import annotations
@@ -16,7 +17,9 @@ class BalanceClusterRequest:
 
 @struct
 class BalanceClusterBroker:
-    """`state` is active, fenced or shutting_down; the traffic is that of the partitions it leads; loads are in bytes a second."""
+    """`state` is active, fenced or shutting_down. The traffic is that of the partitions that the broker leads. Loads are in bytes per
+    second.
+    """
 
     broker_id: int = field(INT32, "0+")
     rack: str | None = field(STRING, "0+", nullable="0+", default=None)

@@ -1,4 +1,4 @@
-"""The records of __consumer_offsets that groups of the consumer protocol (KIP-848) add; keys and values as in `coordinator_records`."""
+"""The `__consumer_offsets` records of groups that use the consumer protocol (KIP-848). They are encoded as in `coordinator_records`."""
 
 from __future__ import annotations
 

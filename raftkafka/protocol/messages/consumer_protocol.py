@@ -1,4 +1,4 @@
-"""What consumers put into JoinGroup and SyncGroup: opaque to the broker, with the version as an int16 before the fields."""
+"""The subscriptions and assignments that consumers embed as bytes in JoinGroup and SyncGroup. Each begins with its version as an int16."""
 
 from __future__ import annotations
 

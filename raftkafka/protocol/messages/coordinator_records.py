@@ -1,4 +1,4 @@
-"""The records of __consumer_offsets: keys carry their type and values their version as an int16 before the fields."""
+"""The records of `__consumer_offsets`. A key begins with its record type as an int16, and a value begins with its version as an int16."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""DescribeFailures (key 10002), version 0: this project's own, unknown to Apache Kafka and not advertised.
+"""DescribeFailures (key 10002), version 0. This API exists only in raftkafka, and is not advertised.
 
-What failed in the broker that is asked for a reason that nobody foresaw, since it started (`base.failures`).
+It returns the unexpected exceptions that the receiving broker has contained since it started (`base.failures`).
 """
 
 from __future__ import annotations
@@ -10,12 +10,12 @@ from raftkafka.protocol.schema import INT16, INT64, STRING, array, field, messag
 
 @message("0", flexible="0+")
 class DescribeFailuresRequest:
-    """Asks for all of them."""
+    """Requests all failures. It has no fields."""
 
 
 @struct
 class FailurePlace:
-    """One line of code: how often it failed, and how the last time."""
+    """A line of code that has failed, with the number of failures and the latest error."""
 
     place: str = field(STRING, "0+")
     count: int = field(INT64, "0+")

@@ -1,4 +1,4 @@
-"""EndTxn (key 26), versions 0 to 5; from 5 on the answer has the producer's next id and epoch (KIP-890)."""
+"""EndTxn (key 26), versions 0 to 5. From version 5, the response has the producer's next id and epoch (KIP-890)."""
 
 from __future__ import annotations
 

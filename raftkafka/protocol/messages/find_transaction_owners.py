@@ -1,7 +1,6 @@
-"""FindTransactionOwners (key 10003), version 0: this project's own, unknown to Apache Kafka and not advertised.
+"""FindTransactionOwners (key 10003), version 0. This API exists only in raftkafka, and is not advertised.
 
-A partition leader sends it to the transaction coordinators before it aborts a hanging transaction
-(`broker.coordinators.hanging_transactions`).
+A partition leader sends it to the transaction coordinators before it aborts a hanging transaction.
 """
 
 from __future__ import annotations
@@ -11,7 +10,7 @@ from raftkafka.protocol.schema import INT16, INT32, INT64, STRING, array, field,
 
 @message("0", flexible="0+")
 class FindTransactionOwnersRequest:
-    """Which unfinished transactions of these producers are recorded in these partitions of `__transaction_state`."""
+    """Requests the unfinished transactions of these producers that are recorded in these partitions of `__transaction_state`."""
 
     state_partitions: list[int] = field(array(INT32), "0+")
     producer_ids: list[int] = field(array(INT64), "0+")

@@ -1,4 +1,4 @@
-"""The values of control records in Apache Kafka's metadata log; each begins with its own version, which is one of its fields."""
+"""The values of control records in Apache Kafka's metadata log. The first field of each value is its version."""
 
 from __future__ import annotations
 

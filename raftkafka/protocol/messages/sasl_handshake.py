@@ -1,4 +1,4 @@
-"""SaslHandshake (key 17), versions 0 to 1. It is not flexible, and never will be: who does not know the versions begins with it."""
+"""SaslHandshake (key 17), versions 0 to 1. It has no flexible version, because clients may send it without negotiating versions first."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The records of __consumer_offsets that share groups (KIP-932) add; keys and values as in `coordinator_records`."""
+"""The `__consumer_offsets` records of share groups (KIP-932). They are encoded as in `coordinator_records`."""
 
 from __future__ import annotations
 

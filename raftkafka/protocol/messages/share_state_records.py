@@ -1,4 +1,4 @@
-"""The records of __share_group_state (KIP-932); keys and values as in `coordinator_records`.
+"""The records of `__share_group_state` (KIP-932). They are encoded as in `coordinator_records`.
 
 Source: the classes of Apache Kafka 4.3.1.
 """

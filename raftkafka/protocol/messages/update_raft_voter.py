@@ -1,4 +1,4 @@
-"""UpdateRaftVoter (key 82), version 0: a controller tells the leader of the quorum where it listens now. Controllers alone send it."""
+"""UpdateRaftVoter (key 82), version 0. Only controllers send it, to report their current endpoints to the quorum leader."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ from raftkafka.base.atomic_files import write_atomically
 from tests.sync_calls import before_each_sync, path_of
 
 
-def test_a_file_keeps_its_content_when_there_is_no_room_for_the_new_one(tmp_path: Path) -> None:
+def test_file_keeps_old_content_when_disk_is_full(tmp_path: Path) -> None:
     path = tmp_path / "cluster.json"
     write_atomically(path, "old")
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
@@ -27,7 +27,7 @@ def test_a_file_keeps_its_content_when_there_is_no_room_for_the_new_one(tmp_path
     assert os.listdir(tmp_path) == ["cluster.json"]
 
 
-def test_a_file_keeps_its_mode_and_a_link_leads_to_the_new_content(tmp_path: Path) -> None:
+def test_replacement_keeps_file_mode_and_follows_symlink(tmp_path: Path) -> None:
     path, link = tmp_path / "server.properties", tmp_path / "link"
     path.write_text("old")
     path.chmod(0o600)
@@ -37,7 +37,7 @@ def test_a_file_keeps_its_mode_and_a_link_leads_to_the_new_content(tmp_path: Pat
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
 
 
-def test_what_is_no_regular_file_is_written_to(tmp_path: Path) -> None:
+def test_pipe_is_written_directly(tmp_path: Path) -> None:
     read_end, write_end = os.pipe()
     write_atomically(Path(f"/dev/fd/{write_end}"), "text")
     os.close(write_end)
@@ -45,7 +45,7 @@ def test_what_is_no_regular_file_is_written_to(tmp_path: Path) -> None:
         assert reader.read() == b"text"
 
 
-def test_the_content_is_stable_before_it_takes_the_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_content_is_fsynced_before_rename(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     done: list[str] = []
     replace = Path.replace
     before_each_sync(monkeypatch, lambda descriptor: done.append(path_of(descriptor, tmp_path)))

@@ -9,7 +9,7 @@ from raftkafka.base.patterns import compiled_pattern
 
 
 @pytest.mark.parametrize("pattern", ["(a", b"(a"])
-def test_a_mistake_is_told_to_the_client_and_not_to_the_log(pattern: str | bytes, capfd: pytest.CaptureFixture[str]) -> None:
+def test_invalid_pattern_is_reported_to_client_and_not_logged(pattern: str | bytes, capfd: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(ApiError) as refused:
         compiled_pattern(pattern, named="Yours")
     assert refused.value.code is ErrorCode.INVALID_REGULAR_EXPRESSION

@@ -23,14 +23,14 @@ TEXT = "# 설정\nname=größe\n"
         codecs.BOM_UTF8 + TEXT.replace("\n", "\r").encode(),
     ],
 )
-def test_a_text_is_the_same_however_it_was_saved(data: bytes, tmp_path: Path) -> None:
+def test_encoding_and_line_endings_do_not_change_the_text(data: bytes, tmp_path: Path) -> None:
     path = tmp_path / "file"
     path.write_bytes(data)
     assert read_text_file(path) == TEXT
 
 
 @pytest.mark.parametrize("encoding", ["latin-1", "gbk", "euc-kr", "shift-jis"])
-def test_a_comment_may_be_in_any_encoding_and_a_setting_may_not(encoding: str) -> None:
+def test_only_comments_may_use_another_encoding(encoding: str) -> None:
     comment = {"latin-1": "größe", "gbk": "设置", "euc-kr": "설정", "shift-jis": "設定表"}[encoding].encode(encoding)
     lines = decode_text(b"a=1\n  # " + comment + b"\nb=2\n", comment_marks="#!").split("\n")
     assert (lines[0], lines[2]) == ("a=1", "b=2")
@@ -38,11 +38,11 @@ def test_a_comment_may_be_in_any_encoding_and_a_setting_may_not(encoding: str) -
         decode_text(b"a=1\nb=" + comment + b"\n", comment_marks="#!")
 
 
-def test_a_file_that_only_begins_like_utf_16_is_refused() -> None:
+def test_invalid_utf_16_is_rejected() -> None:
     with pytest.raises(UnreadableText, match="UTF-16"):
         decode_text(codecs.BOM_UTF16_LE + b"abc")
 
 
-def test_json_that_is_nested_too_deeply_is_no_json() -> None:
+def test_deeply_nested_json_is_rejected() -> None:
     with pytest.raises(ValueError, match="too many brackets"):
         parse_json("[" * 100_000 + "]" * 100_000)

@@ -77,13 +77,13 @@ def test_group_metadata_values_are_kafka_bytes(version: int) -> None:
     assert read.members[0].subscription == b"\x01\x02"
 
 
-def test_a_key_is_its_record_type_and_its_fields() -> None:
+def test_key_begins_with_its_record_type() -> None:
     """The int16 before a key's fields is the type of record (1 for offsets), not a version."""
     key = OffsetCommitKey(group="g", topic="t", partition=1)
     assert (b"\x00\x01" + write_message(key, 0)).hex() == "000100016700017400000001"
 
 
-def test_a_tagged_struct_that_is_null_has_an_unsigned_zero() -> None:
+def test_null_tagged_struct_is_encoded_as_zero() -> None:
     """Apache Kafka 4.3.1 wrote these bytes for a member of a KIP-848 group. An untagged null struct would have -1 instead."""
     data = bytes.fromhex("0000000011636f6e736f6c652d636f6e73756d65720b2f3132372e302e302e310203743101000493e00001000100")
     member, version = read_versioned(ConsumerGroupMemberMetadataValue, data)

@@ -37,7 +37,7 @@ def frame_of(encoded: bytes) -> memoryview:
 
 @pytest.mark.parametrize("client_id", ["client", "", None])
 @pytest.mark.parametrize("version", [1, 12])
-def test_a_request_is_read_as_it_was_encoded(version: int, client_id: str | None) -> None:
+def test_request_round_trip(version: int, client_id: str | None) -> None:
     frame = frame_of(encode_request(3, version, 77, client_id, MetadataRequest(topics=None)))
     header, offset = read_request_header(frame)
     assert header == RequestHeader(3, version, 77, client_id)
@@ -71,7 +71,7 @@ def test_offset_delete_is_never_flexible() -> None:
 
 
 @pytest.mark.parametrize(("api_key", "version"), [(18, 99), (3, 14), (0, 2), (4, 0), (999, 1), (-5, -7)])
-def test_an_unknown_key_or_version_still_has_a_header_to_answer(api_key: int, version: int) -> None:
+def test_header_is_read_for_unknown_key_or_version(api_key: int, version: int) -> None:
     """An ApiVersions request of an unknown version needs a response in version 0."""
     frame = memoryview(struct.pack(">hhih", api_key, version, 5, 3) + b"app" + b"whatever follows")
     assert read_request_header(frame)[0] == RequestHeader(api_key, version, 5, "app")
@@ -96,19 +96,19 @@ def test_bytes_after_the_end_of_a_request_are_ignored() -> None:
 
 
 @pytest.mark.parametrize("frame", [b"", b"\x00\x03\x00\x0c\x00\x00\x00", struct.pack(">hhih", 3, 12, 1, 9) + b"short"])
-def test_a_frame_shorter_than_its_header_is_refused(frame: bytes) -> None:
+def test_request_shorter_than_its_header_is_rejected(frame: bytes) -> None:
     with pytest.raises(DecodeError):
         read_request_header(memoryview(frame))
 
 
-def test_a_response_shorter_than_its_header_is_refused() -> None:
+def test_response_shorter_than_its_header_is_rejected() -> None:
     with pytest.raises(DecodeError):
         read_response_header(memoryview(b"\x00\x00"), 3, 12)
 
 
 @QUICK
 @given(api_key=st.sampled_from(sorted(APIS)), version=st.integers(0, 18), rest=st.binary(max_size=80))
-def test_garbage_requests_end_in_decode_error_or_a_request(api_key: int, version: int, rest: bytes) -> None:
+def test_random_request_is_decoded_or_raises_decode_error(api_key: int, version: int, rest: bytes) -> None:
     frame = memoryview(struct.pack(">hhi", api_key, version, 1) + rest)
     with suppress(DecodeError):
         header, offset = read_request_header(frame)
@@ -116,6 +116,6 @@ def test_garbage_requests_end_in_decode_error_or_a_request(api_key: int, version
             read_request_body(header, frame, offset)
 
 
-def test_the_registry_is_imported_without_any_message() -> None:
+def test_importing_the_registry_imports_no_message_module() -> None:
     code = "import sys, raftkafka.protocol.framing; print([m for m in sys.modules if 'protocol.messages' in m])"
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.strip() == "[]"

@@ -290,7 +290,7 @@ def test_fetch_response_is_written_and_read_as_by_the_declared_codec(version: in
     assert response.partitions == results
 
 
-def test_large_records_of_a_fetch_leave_as_the_buffers_that_the_log_gave() -> None:
+def test_large_fetched_records_are_not_copied() -> None:
     parts = (b"a" * 1500, bytearray(b"b" * 1500))
     result = FetchPartitionResult("topic", None, 0, records=parts, records_size=3000)
     buffers = fetch_codec.encode_fetch_response(12, 1, [result])
@@ -324,7 +324,7 @@ HOT_DECODERS = [
 @pytest.mark.parametrize(("decode", "version"), HOT_DECODERS)
 @QUICK
 @given(body=st.binary(max_size=120))
-def test_garbage_ends_in_decode_error(decode: Any, version: int, body: bytes) -> None:
+def test_random_bytes_raise_only_decode_error(decode: Any, version: int, body: bytes) -> None:
     with suppress(DecodeError):
         decode(memoryview(body), 0, version)
 
@@ -332,7 +332,7 @@ def test_garbage_ends_in_decode_error(decode: Any, version: int, body: bytes) ->
 @pytest.mark.parametrize("version", FETCH_VERSIONS)
 @QUICK
 @given(data=st.data())
-def test_a_damaged_fetch_response_ends_in_decode_error_or_a_response(version: int, data: st.DataObject) -> None:
+def test_corrupt_fetch_response_raises_only_decode_error(version: int, data: st.DataObject) -> None:
     results = data.draw(st.lists(fetch_results(version), min_size=1, max_size=3))
     frame = bytearray(b"".join(fetch_codec.encode_fetch_response(version, 5, results)))
     frame[data.draw(st.integers(0, len(frame) - 1))] ^= 1 << data.draw(st.integers(0, 7))
@@ -349,7 +349,7 @@ def test_a_damaged_fetch_response_ends_in_decode_error_or_a_response(version: in
         (fetch_codec.decode_fetch_response, write_message(fetch.FetchResponse(), 9)),
     ],
 )
-def test_bytes_after_the_end_are_refused(decode: Any, encoded: bytes) -> None:
+def test_trailing_bytes_are_rejected(decode: Any, encoded: bytes) -> None:
     decode(memoryview(encoded), 0, 9)
     with pytest.raises(DecodeError, match="1 bytes after the end"):
         decode(memoryview(encoded + b"\x00"), 0, 9)

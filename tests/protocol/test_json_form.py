@@ -38,7 +38,7 @@ def test_fields_that_a_version_lacks_are_left_out() -> None:
     ]
 
 
-def test_bytes_are_base64_and_ids_have_their_text() -> None:
+def test_bytes_and_ids_are_base64() -> None:
     assert to_json(ConsumerProtocolSubscription(user_data=b"\x01\xff"), 0)["userData"] == "Af8="
     assigned = ConsumerGroupTargetAssignmentMemberValue(topic_partitions=[TopicPartition(topic_id=bytes(15) + b"\x01", partitions=[3])])
     assert to_json(assigned, 0) == {"topicPartitions": [{"topicId": "AAAAAAAAAAAAAAAAAAAAAQ", "partitions": [3]}]}

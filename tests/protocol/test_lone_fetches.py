@@ -44,7 +44,7 @@ def response_with(result: FetchPartitionResult) -> fetch.FetchResponse:
         {"partitions": [attrs.evolve(WANTED, replica_directory_id=TOPIC_ID)]},
     ],
 )
-def test_a_request_is_the_declared_one(changes: dict[str, Any]) -> None:
+def test_request_matches_declared_codec(changes: dict[str, Any]) -> None:
     request = attrs.evolve(REQUEST, **changes)
     declared = declared_fetch_request(request)
     assert fetch_codec.encode_fetch_request(VERSION, 9, "client", request) == encode_request(1, VERSION, 9, "client", declared)
@@ -64,7 +64,7 @@ def test_a_request_is_the_declared_one(changes: dict[str, Any]) -> None:
         {"current_leader": (1, 2)},
     ],
 )
-def test_a_response_is_the_declared_one(version: int, changes: dict[str, Any]) -> None:
+def test_response_matches_declared_codec(version: int, changes: dict[str, Any]) -> None:
     result = attrs.evolve(RESULT, **changes)
     buffers = fetch_codec.encode_fetch_response(version, 9, [result], throttle_time_ms=3, error_code=4, session_id=5)
     assert b"".join(buffers) == encode_response(RequestHeader(1, version, 9, None), response_with(result))
@@ -87,7 +87,7 @@ def damaged(body: bytes) -> Iterator[bytes]:
         (fetch_response_codec, fetch_codec.decode_fetch_response, response_with(RESULT)),
     ],
 )
-def test_damage_is_read_or_refused_as_on_the_long_way(
+def test_fast_path_handles_corruption_like_general_path(
     codec: ModuleType, decode: Any, message: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def outcome(body: bytes) -> object:

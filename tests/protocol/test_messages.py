@@ -78,7 +78,7 @@ RECORD_CASES: list[tuple[type, int]] = [
 @pytest.mark.parametrize(("cls", "version"), quick_when_newest(CASES + RECORD_CASES), ids=case_id)
 @QUICK
 @given(data=st.data())
-def test_what_is_written_is_read_back_and_damage_is_refused(cls: type, version: int, data: st.DataObject) -> None:
+def test_round_trip_and_corruption(cls: type, version: int, data: st.DataObject) -> None:
     message = data.draw(messages(cls, version))
     encoded = write_message(message, version)
     assert read_message(cls, version, encoded) == (message, len(encoded))
@@ -112,7 +112,7 @@ def test_registry_and_declarations_agree_on_versions() -> None:
                 assert spec.flexible.has(version) == api.is_flexible(version), api.name
 
 
-def test_annotations_say_what_the_wire_type_holds() -> None:
+def test_annotations_match_wire_types() -> None:
     python_types = {"?": bool, "d": float, "16s": bytes, "string": str, "bytes": bytes, "records": Buffer}
 
     def expected(wire_type: schema.WireType) -> object:
@@ -155,17 +155,17 @@ def test_a_claimed_length_beyond_the_buffer_allocates_nothing(count: int, versio
         b"\x80",  # a truncated varint
     ],
 )
-def test_a_varint_that_is_none_is_refused(encoded: bytes) -> None:
+def test_invalid_varint_is_rejected(encoded: bytes) -> None:
     with pytest.raises(DecodeError, match="varint"):
         read_message(MetadataRequest, 12, encoded)
 
 
-def test_text_that_is_not_utf_8_is_refused() -> None:
+def test_invalid_utf_8_is_rejected() -> None:
     with pytest.raises(DecodeError):
         read_message(MetadataRequest, 1, b"\x00\x00\x00\x01" + b"\x00\x02\xff\xfe")
 
 
-def test_null_where_it_may_not_be_is_refused() -> None:
+def test_null_in_non_nullable_field_is_rejected() -> None:
     with pytest.raises(DecodeError, match="null"):
         read_message(MetadataRequest, 0, b"\xff\xff\xff\xff")
     with pytest.raises(DecodeError, match="null"):
@@ -181,17 +181,17 @@ def test_null_where_it_may_not_be_is_refused() -> None:
         MetadataResponse(brokers=[MetadataResponseBroker(host=None)]),  # type: ignore[arg-type]
     ],
 )
-def test_a_value_that_does_not_fit_its_field_is_refused(message: MetadataResponse) -> None:
+def test_value_that_does_not_fit_its_field_is_rejected(message: MetadataResponse) -> None:
     with pytest.raises(ValueError):
         write_message(message, 12)
 
 
-def test_an_error_code_goes_out_as_its_number() -> None:
+def test_error_code_is_encoded_as_its_number() -> None:
     response = FetchResponse(error_code=ErrorCode.FETCH_SESSION_ID_NOT_FOUND)
     assert read_message(FetchResponse, 12, write_message(response, 12))[0].error_code == 70
 
 
-def test_a_version_that_a_message_lacks_is_refused() -> None:
+def test_unknown_message_version_is_rejected() -> None:
     with pytest.raises(ValueError, match="FetchRequest has no version 19"):
         write_message(FetchRequest(), 19)
 
@@ -231,7 +231,7 @@ def test_a_tagged_field_with_its_default_is_omitted() -> None:
     assert not write_message(FetchRequest(cluster_id=""), 18).endswith(b"\x00")
 
 
-def test_a_tagged_struct_has_its_length_before_it_and_a_tag_section_of_its_own() -> None:
+def test_tagged_struct_has_size_prefix_and_own_tag_section() -> None:
     encoded = write_message(FetchRequest(replica_state=ReplicaState(replica_id=1, replica_epoch=2)), 15)
     assert encoded.endswith(b"\x01" + b"\x01\x0d" + struct.pack(">iq", 1, 2) + b"\x00")
 
@@ -242,7 +242,7 @@ def test_a_known_tag_must_fill_its_size() -> None:
         read_message(FetchRequest, 15, encoded.replace(b"\x01\x0d", b"\x01\x0e") + b"\x00")
 
 
-def test_a_nullable_struct_has_a_byte_that_says_whether_it_is_there() -> None:
+def test_nullable_struct_has_marker_byte() -> None:
     """KIP-893 defines this encoding."""
     without = write_message(DescribeTopicPartitionsRequest(), 0)
     assert without.endswith(b"\xff\x00")
@@ -252,7 +252,7 @@ def test_a_nullable_struct_has_a_byte_that_says_whether_it_is_there() -> None:
     assert read_message(DescribeTopicPartitionsRequest, 0, encoded)[0].cursor == cursor
 
 
-def test_metadata_says_all_topics_with_null_from_version_1_on() -> None:
+def test_metadata_topics_are_nullable_from_version_1() -> None:
     """Null means all topics. Version 0 has no null, and uses the empty list for that."""
     assert read_message(MetadataRequest, 0, bytes(4))[0].topics == []
     assert read_message(MetadataRequest, 1, b"\xff\xff\xff\xff")[0].topics is None
@@ -261,7 +261,7 @@ def test_metadata_says_all_topics_with_null_from_version_1_on() -> None:
         write_message(MetadataRequest(topics=None), 0)
 
 
-def test_offset_fetch_says_all_topics_with_null_from_version_2_on() -> None:
+def test_offset_fetch_topics_are_nullable_from_version_2() -> None:
     assert read_message(OffsetFetchRequest, 2, b"\x00\x01g\xff\xff\xff\xff")[0].topics is None
     with pytest.raises(DecodeError):
         read_message(OffsetFetchRequest, 1, b"\x00\x01g\xff\xff\xff\xff")
@@ -274,10 +274,10 @@ def test_two_phase_commit_fields_are_in_the_unstable_version_only() -> None:
     assert write_message(InitProducerIdRequest(enable_2pc=True), 6) != write_message(InitProducerIdRequest(), 6)
 
 
-def test_a_versioned_value_of_an_unknown_version_is_refused() -> None:
+def test_versioned_value_with_unknown_version_is_rejected() -> None:
     with pytest.raises(DecodeError, match="no version 99"):
         read_versioned(coordinator_records.OffsetCommitValue, b"\x00\x63")
 
 
-def test_repr_shows_what_differs_from_the_defaults() -> None:
+def test_repr_omits_default_values() -> None:
     assert repr(FetchRequest(max_wait_ms=5)) == "FetchRequest(max_wait_ms=5)"

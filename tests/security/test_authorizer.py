@@ -28,21 +28,21 @@ class Rules:
         return Client(self.authorizer, f"User:{who}", host).may(operation, TOPIC, name)
 
 
-def test_nobody_may_anything_but_super_users() -> None:
+def test_only_super_users_are_allowed_without_acls() -> None:
     rules = Rules()
     assert not rules.may(READ, "orders")
     assert rules.may(READ, "orders", who="root")
 
 
 @pytest.mark.parametrize("prefix_first", [True, False])
-def test_a_denial_wins_whatever_names_more(prefix_first: bool) -> None:
+def test_deny_wins_regardless_of_prefix_length(prefix_first: bool) -> None:
     short, long = rule("a", prefix=True, denies=not prefix_first), rule("ab", prefix=True, denies=prefix_first)
     rules = Rules(short, long)
     assert not rules.may(READ, "abc")
     assert rules.may(READ, "acc") == prefix_first
 
 
-def test_one_of_three_rules_is_removed_and_the_others_hold() -> None:
+def test_removing_one_acl_keeps_the_others() -> None:
     kept = [rule("orders", READ), rule("*", WRITE)]
     rules = Rules(*kept, rule("ord", ALL, prefix=True))
     assert rules.may(Operation.DELETE, "orders")
@@ -50,21 +50,21 @@ def test_one_of_three_rules_is_removed_and_the_others_hold() -> None:
     assert [rules.may(operation, "orders") for operation in (READ, WRITE, Operation.DELETE)] == [True, True, False]
 
 
-def test_to_read_is_to_describe_and_to_deny_one_denies_one() -> None:
+def test_allow_implies_describe_but_deny_does_not() -> None:
     assert Rules(rule("t", READ)).may(DESCRIBE, "t")
     assert Rules(rule("t", Operation.ALTER_CONFIGS)).may(Operation.DESCRIBE_CONFIGS, "t")
     rules = Rules(rule("t", ALL), rule("t", READ, denies=True))
     assert (rules.may(READ, "t"), rules.may(DESCRIBE, "t"), rules.may(WRITE, "t")) == (False, True, True)
 
 
-def test_the_first_rule_about_a_topic_shuts_out_the_others_of_that_topic_alone() -> None:
+def test_first_acl_ends_default_access_to_its_topic_only() -> None:
     rules = Rules(rule("t"), allow_if_no_acl=True)
     assert rules.may(READ, "t")
     assert not rules.may(READ, "t", who="bob")
     assert rules.may(READ, "other", who="bob")
 
 
-def test_hosts_are_compared_in_one_form() -> None:
+def test_host_addresses_are_normalized() -> None:
     rules = Rules(rule("t", host="127.0.0.1"), rule("u", host="0:0:0:0:0:0:0:1"))
     assert rules.may(READ, "t", host="/127.0.0.1")
     assert rules.may(READ, "t", host="/::ffff:127.0.0.1")
@@ -73,7 +73,7 @@ def test_hosts_are_compared_in_one_form() -> None:
     assert canonical_host("fe80::1%eth0") == "fe80::1"
 
 
-def test_who_may_write_anything_may_write_idempotently() -> None:
+def test_write_permission_on_any_topic_allows_idempotent_writes() -> None:
     def any_topic(*rules: Acl) -> bool:
         return Client(Rules(*rules).authorizer, "User:alice", "/::1").may_of_any(WRITE, TOPIC)
 

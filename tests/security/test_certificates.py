@@ -36,7 +36,7 @@ def _pkcs12(path: Path, *, with_key: bool) -> str:
 
 
 @pytest.mark.parametrize("kind", ["PEM", "inline", "PKCS12", "JKS"])
-def test_the_same_keys_in_every_kind_of_store(tmp_path: Path, kind: str) -> None:
+def test_handshake_with_every_store_type(tmp_path: Path, kind: str) -> None:
     """Since Java 9, a store of type JKS usually has the PKCS12 format."""
     (tmp_path / "n1.pem").write_bytes(PEM)
     (tmp_path / "ca.pem").write_bytes(AUTHORITY.trusted())
@@ -92,19 +92,19 @@ def _shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
         ({"ssl.keystore.type": "PEM", "ssl.keystore.location": "/x", "ssl.client.auth": "required"}, "who may sign the certificates"),
     ],
 )
-def test_settings_that_make_no_sense_say_what_to_do(keys: dict[str, str], reason: str) -> None:
+def test_invalid_tls_config_has_helpful_error(keys: dict[str, str], reason: str) -> None:
     with pytest.raises(TlsError) as raised:
         server_context(tls_settings(keys))
     assert reason in str(raised.value)
 
 
-def test_javas_old_format_is_named_with_the_way_out(tmp_path: Path) -> None:
+def test_legacy_jks_error_explains_conversion(tmp_path: Path) -> None:
     (tmp_path / "old.jks").write_bytes(b"\xfe\xed\xfe\xed" + bytes(50))
     with pytest.raises(TlsError, match="keytool -importkeystore"):
         server_context(tls_settings({"ssl.keystore.location": str(tmp_path / "old.jks"), "ssl.keystore.password": "p"}))
 
 
-def test_ciphers_may_have_ianas_names(tmp_path: Path) -> None:
+def test_cipher_suites_accept_iana_names(tmp_path: Path) -> None:
     (tmp_path / "n1.pem").write_bytes(PEM)
     keys = {"ssl.keystore.type": "PEM", "ssl.keystore.location": str(tmp_path / "n1.pem")}
     wanted = {"ssl.cipher.suites": "TLS_AES_256_GCM_SHA384,TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"}
@@ -112,7 +112,7 @@ def test_ciphers_may_have_ianas_names(tmp_path: Path) -> None:
     assert "ECDHE-ECDSA-AES128-GCM-SHA256" in names and "ECDHE-ECDSA-AES256-GCM-SHA384" not in names
 
 
-def test_a_subject_is_written_as_java_writes_it() -> None:
+def test_subject_is_formatted_as_in_java() -> None:
     parts = [
         (NameOID.COUNTRY_NAME, "KR"),
         (NameOID.ORGANIZATION_NAME, "A, B & Co"),
@@ -127,7 +127,7 @@ def test_a_subject_is_written_as_java_writes_it() -> None:
     assert subject_of(der) == r"CN=n1,1.2.840.113549.1.9.1=#16056140622e63,OU=\ x\ ,O=A\, B & Co,C=KR"
 
 
-def test_rules_make_principals() -> None:
+def test_rules_map_subjects_to_principals() -> None:
     rules = PrincipalRules.parse(r"RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, RULE:^CN=(.*?),OU=(.*?)$/$1@$2/L,RULE:^cn=(.*?),ou=(.*?)$/$1/U")
     assert rules.principal_of("CN=kafka,OU=ServiceUsers,O=x") == "kafka"
     assert rules.principal_of("CN=Ann,OU=Ops") == "ann@ops"

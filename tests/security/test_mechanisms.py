@@ -42,7 +42,7 @@ def scram_server(mechanism: str, users: dict[str, ScramCredential], nonce: bytes
     return ScramServer(mechanism, users.get, nonce=nonce, decoys=Decoys(key=b"secret", mechanism=mechanism, credentials=()))
 
 
-def test_scram_by_the_book() -> None:
+def test_scram_matches_rfc_example() -> None:
     """RFC 7677, section 3, lists every byte of this exchange."""
     salt = base64.b64decode("W22ZaJ0SNY7soEsUEjb6gQ==")
     stored = credential_from("SCRAM-SHA-256", salted_password("SCRAM-SHA-256", "pencil", salt, 4096), salt, 4096)
@@ -59,7 +59,7 @@ def test_scram_by_the_book() -> None:
 
 @pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "SCRAM-SHA-512"])
 @pytest.mark.parametrize("name", ["alice", "a,b", "a=b", "=2C,"])
-def test_scram_lets_in_who_knows_the_password(mechanism: str, name: str) -> None:
+def test_scram_accepts_only_the_correct_password(mechanism: str, name: str) -> None:
     users = {name: credential(mechanism, "secret")}
     assert log_in(ScramClient(mechanism, name, "secret", nonce=b"client"), scram_server(mechanism, users)) == Known(name)
     for user, password in ((name, "Secret"), ("nobody", "secret")):
@@ -67,7 +67,7 @@ def test_scram_lets_in_who_knows_the_password(mechanism: str, name: str) -> None
             log_in(ScramClient(mechanism, user, password, nonce=b"client"), scram_server(mechanism, users))
 
 
-def test_who_does_not_exist_gets_a_salt_too_and_the_same_again() -> None:
+def test_unknown_user_gets_a_consistent_decoy_salt() -> None:
     def challenge(user: str) -> bytes:
         answer, known = scram_server("SCRAM-SHA-256", {"alice": credential("SCRAM-SHA-256", "x")}).step(f"n,,n={user},r=c".encode(), NOW_MS)
         assert known is None
@@ -78,14 +78,14 @@ def test_who_does_not_exist_gets_a_salt_too_and_the_same_again() -> None:
 
 
 @pytest.mark.parametrize("nonce", [b"client", b"server", b"clientserverx", b"earlierserver"])
-def test_the_nonce_of_another_login_is_refused(nonce: bytes) -> None:
+def test_nonce_of_another_exchange_is_rejected(nonce: bytes) -> None:
     server = scram_server("SCRAM-SHA-256", {"alice": credential("SCRAM-SHA-256", "secret")})
     server.step(b"n,,n=alice,r=client", NOW_MS)
     with pytest.raises(LoginRefused, match="nonce"):
         server.step(b"c=biws,r=" + nonce + b",p=" + base64.b64encode(bytes(32)), NOW_MS)
 
 
-def test_a_server_that_does_not_know_the_password_is_found_out() -> None:
+def test_client_rejects_wrong_server_signature() -> None:
     client = ScramClient("SCRAM-SHA-256", "alice", "secret", nonce=b"client")
     client.step(None)
     client.step(b"r=clientserver,s=" + base64.b64encode(SALT) + b",i=4096")
@@ -94,7 +94,7 @@ def test_a_server_that_does_not_know_the_password_is_found_out() -> None:
 
 
 @given(st.binary(max_size=200), st.binary(max_size=200))
-def test_nonsense_is_refused_and_nothing_else_happens(first: bytes, second: bytes) -> None:
+def test_random_tokens_never_authenticate(first: bytes, second: bytes) -> None:
     servers: list[ServerExchange] = [
         scram_server("SCRAM-SHA-256", {}),
         PlainServer({"alice": "secret"}),
@@ -143,7 +143,7 @@ class Issuer:
         return jwt.encode(given, key or self.key, algorithm=algorithm, headers={"kid": kid})
 
 
-def test_a_signed_token_names_its_bearer() -> None:
+def test_valid_jwt_authenticates_its_subject() -> None:
     issuer = Issuer()
     rules = TokenRules(issuer="us", audience=("kafka", "other"))
     known = log_in(OAuthClient(issuer.token()), OAuthServer(issuer.keys, rules))
@@ -165,14 +165,14 @@ def test_a_signed_token_names_its_bearer() -> None:
         ({"key": rsa.generate_private_key(65537, 2048), "algorithm": "RS256"}, "refused"),
     ],
 )
-def test_a_token_that_proves_nothing_is_refused(claims: dict[str, Any], reason: str) -> None:
+def test_invalid_jwt_is_rejected(claims: dict[str, Any], reason: str) -> None:
     issuer = Issuer()
     server = OAuthServer(issuer.keys, TokenRules(issuer="us", audience=("kafka",)))
     with pytest.raises(LoginRefused, match=reason):
         log_in(OAuthClient(issuer.token(**claims)), server)
 
 
-def test_an_unsigned_token_is_nobodys_and_an_unknown_key_is_wished_for() -> None:
+def test_unsigned_jwt_is_rejected_and_unknown_key_requests_jwks_refresh() -> None:
     issuer = Issuer()
     unsigned = jwt.encode({"sub": "admin", "iat": 1, "exp": int(time.time()) + 9}, None, algorithm="none")
     with pytest.raises(LoginRefused, match="proves nothing here"):
@@ -222,7 +222,7 @@ def test_a_signed_token_with_absurd_claims_is_rejected(claims: dict[str, Any]) -
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule"
 
 
-def test_a_jaas_line_as_people_paste_it() -> None:
+def test_jaas_config_with_comments_and_mixed_quotes() -> None:
     line = parse_jaas(
         f"""{PLAIN} REQUIRED // who
         username="admin" /* us */ password='a\\'b;"' user_alice="x=y" ; """,
@@ -243,7 +243,7 @@ def test_a_jaas_line_as_people_paste_it() -> None:
         ("", "a module and a flag"),
     ],
 )
-def test_a_jaas_line_that_cannot_be_meant(text: str, reason: str) -> None:
+def test_invalid_jaas_config_is_rejected(text: str, reason: str) -> None:
     with pytest.raises(JaasError, match=reason):
         parse_jaas(text, mechanism="PLAIN")
 

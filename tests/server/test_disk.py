@@ -69,7 +69,7 @@ def free_port_range(size_bytes: int) -> Iterator[None]:
 
 
 @pytest.mark.parametrize("way", ["persist", "replace_file"])
-def test_a_file_keeps_its_content_when_there_is_no_room_for_the_new_one(disk: PosixDisk, tmp_path: Path, way: str) -> None:
+def test_replaced_file_keeps_old_content_when_disk_is_full(disk: PosixDisk, tmp_path: Path, way: str) -> None:
     def write(data: bytes) -> None:
         if way == "persist":
             disk.persist(Persist(1, writes=(FileWrite("snapshot", data),)))
@@ -85,9 +85,7 @@ def test_a_file_keeps_its_content_when_there_is_no_room_for_the_new_one(disk: Po
     assert disk.read_file("snapshot") == b"new" * 4096
 
 
-def test_a_replaced_file_is_written_whole_however_little_the_kernel_takes_at_a_time(
-    disk: PosixDisk, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_replacement_finishes_short_writes(disk: PosixDisk, monkeypatch: pytest.MonkeyPatch) -> None:
     real_pwrite = os.pwrite
     monkeypatch.setattr(disk_module.os, "pwrite", lambda fd, data, at: real_pwrite(fd, memoryview(data)[:7], at))
     disk.persist(Persist(1, writes=(FileWrite("persisted", b"0123456789" * 10),)))
@@ -96,7 +94,7 @@ def test_a_replaced_file_is_written_whole_however_little_the_kernel_takes_at_a_t
 
 
 @pytest.mark.parametrize("buffers", [[b"x" * 8192], [b"x" * 1000, b"y" * 8192]])
-def test_what_a_failed_append_has_written_is_never_read(disk: PosixDisk, tmp_path: Path, buffers: list[bytes]) -> None:
+def test_bytes_of_failed_append_are_never_read(disk: PosixDisk, tmp_path: Path, buffers: list[bytes]) -> None:
     file = disk.open("log", create=True)
     file.append([b"before"])
     with free_port_range(4096), pytest.raises(DiskError, match="log"):
@@ -107,7 +105,7 @@ def test_what_a_failed_append_has_written_is_never_read(disk: PosixDisk, tmp_pat
     assert file.read(0, 10_000) == b"before, after"
 
 
-def test_what_a_failed_append_has_written_is_hidden_until_it_can_be_cut_off(disk: PosixDisk, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bytes_of_failed_append_are_hidden_until_truncated(disk: PosixDisk, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(descriptor: int, size_bytes: int) -> None:
         raise OSError(5, "Input/output error")
 
@@ -137,7 +135,7 @@ def test_open_files_follow_a_rename_of_themselves_and_of_their_directory(tmp_pat
     first.close()
 
 
-def test_what_is_missing_is_a_disk_error_or_nothing_as_the_port_says(disk: PosixDisk) -> None:
+def test_operations_on_missing_paths(disk: PosixDisk) -> None:
     with pytest.raises(DiskError, match="missing"):
         disk.open("missing")
     with pytest.raises(DiskError):
@@ -158,7 +156,7 @@ def test_directories_are_made_listed_and_deleted(disk: PosixDisk) -> None:
     assert not disk.exists("a")
 
 
-def test_a_replaced_file_never_shows_its_temporary(disk: PosixDisk, tmp_path: Path) -> None:
+def test_temporary_file_of_replacement_is_not_listed(disk: PosixDisk, tmp_path: Path) -> None:
     disk.replace_file("vote", b"old")
     (tmp_path / f"vote.0{REPLACING_SUFFIX}").write_bytes(b"left by a crash")
     assert disk.list_dir("") == ["vote"]
@@ -193,12 +191,12 @@ def test_a_failed_sync_is_a_disk_error(disk: PosixDisk, monkeypatch: pytest.Monk
         disk.persist(Persist(1, syncs=("log",)))
 
 
-def test_it_is_a_disk(disk: PosixDisk) -> None:
+def test_posix_disk_implements_disk(disk: PosixDisk) -> None:
     port: Disk = disk
     assert not port.exists("nothing")
 
 
-def test_directory_that_fails_on_purpose_refuses_everything_and_the_others_nothing(disk: PosixDisk) -> None:
+def test_injected_failure_affects_only_its_directory(disk: PosixDisk) -> None:
     for name in ("bad", "good"):
         disk.make_dir(name)
     bad, good = disk.open("bad/file", create=True), disk.open("good/file", create=True)

@@ -33,7 +33,7 @@ def quick_sweep(monkeypatch: pytest.MonkeyPatch) -> None:
         (struct.pack(">i", 4) + b"nope", "nonsense"),
     ],
 )
-async def test_nonsense_closes_that_connection_with_a_line_and_no_other(tmp_path: Path, sent: bytes, reason: str) -> None:
+async def test_malformed_frame_is_logged_and_closes_only_its_connection(tmp_path: Path, sent: bytes, reason: str) -> None:
     async with served(tmp_path) as server:
         good, bad = await server.connect(), await server.connect()
         await good.ask(b"e")
@@ -44,7 +44,7 @@ async def test_nonsense_closes_that_connection_with_a_line_and_no_other(tmp_path
         assert any(reason in line for line in server.log.reasons())
 
 
-async def test_answers_owed_before_the_nonsense_are_still_sent(tmp_path: Path) -> None:
+async def test_responses_before_a_malformed_frame_are_sent(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         client = await server.connect()
         await client.stream.send_all(struct.pack(">i", 1) + b"e" + struct.pack(">i", -5))
@@ -75,7 +75,7 @@ async def test_a_claimed_length_allocates_nothing_before_the_bytes_arrive(tmp_pa
         assert sum(len(backlog.buffer) for backlog in backlogs) < 5_000_000
 
 
-async def test_a_frame_that_drips_in_is_cut_off(tmp_path: Path) -> None:
+async def test_slowly_sent_frame_times_out(tmp_path: Path) -> None:
     async with served(tmp_path, frame_deadline_ms=150) as server:
         client = await server.connect()
 
@@ -96,7 +96,7 @@ async def test_a_frame_that_drips_in_is_cut_off(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("sent", [b"\0\0", struct.pack(">i", 16), struct.pack(">i", 16) + b"e", struct.pack(">i", 100_000_000) + b"e"])
 @pytest.mark.parametrize("before", [b"", struct.pack(">i", 1) + b"e"])
-async def test_a_part_of_a_frame_is_waited_for_only_so_long(tmp_path: Path, sent: bytes, before: bytes) -> None:
+async def test_partial_frame_times_out(tmp_path: Path, sent: bytes, before: bytes) -> None:
     """The deadline applies however much has arrived, and whatever length the frame claims."""
     async with served(tmp_path, frame_deadline_ms=50) as server:
         client = await server.connect()
@@ -114,7 +114,7 @@ async def test_a_reader_that_never_reads_is_closed_when_memory_runs_short(tmp_pa
 
 
 @pytest.mark.slow
-async def test_many_that_do_not_read_are_bounded_together_and_others_are_served(tmp_path: Path) -> None:
+async def test_total_unsent_bytes_are_bounded_and_other_clients_are_served(tmp_path: Path) -> None:
     """The limit holds at all times, not only when the sweeper runs."""
     async with served(tmp_path, max_unsent_bytes=20_000_000) as server:
         most = 0
@@ -126,7 +126,7 @@ async def test_many_that_do_not_read_are_bounded_together_and_others_are_served(
         assert 0 < most <= 20_000_000
 
 
-async def test_an_answer_has_less_room_the_more_its_client_leaves_unread(tmp_path: Path) -> None:
+async def test_response_size_limit_shrinks_with_unsent_bytes(tmp_path: Path) -> None:
     async with served(tmp_path, max_unsent_bytes=64_000_000, max_response_bytes=2_000_000) as server:
         client = await server.connect()
         await client.ask(b"e")
@@ -142,7 +142,7 @@ async def test_an_answer_has_less_room_the_more_its_client_leaves_unread(tmp_pat
 
 
 @pytest.mark.slow
-async def test_clients_whose_requests_take_long_leave_time_to_others(tmp_path: Path) -> None:
+async def test_slow_requests_do_not_starve_other_clients(tmp_path: Path) -> None:
     async with served(tmp_path) as server, trio.open_nursery() as nursery:
         server.node.work_s = 0.03
         clients = [await server.connect() for _ in range(10)]
@@ -170,7 +170,7 @@ async def test_an_idle_connection_is_closed(tmp_path: Path) -> None:
         assert await client.closed_by_server()
 
 
-async def test_connections_above_the_limits_are_refused(tmp_path: Path) -> None:
+async def test_connections_above_the_limit_are_rejected(tmp_path: Path) -> None:
     async with served(tmp_path, max_connections=2) as server:
         first, second = await server.connect(), await server.connect()
         await first.ask(b"e")
@@ -214,7 +214,7 @@ async def test_clients_up_to_the_limit_do_not_keep_other_nodes_out(tmp_path: Pat
         assert server.node.frame_count == 3, "what a client sent beyond the limit reached the node"
 
 
-async def test_a_login_is_answered_on_trial_and_does_not_end_it(tmp_path: Path) -> None:
+async def test_provisional_connection_may_authenticate_and_stays_provisional(tmp_path: Path) -> None:
     async with served(
         tmp_path, admission_control=FakeDoor(Admission()), identify=identify, max_connections=1, provisional_timeout_ms=60_000
     ) as server:
@@ -225,7 +225,7 @@ async def test_a_login_is_answered_on_trial_and_does_not_end_it(tmp_path: Path) 
         assert await node.ask(b"e") == b"e"
 
 
-async def test_who_is_on_trial_for_longest_gives_way(tmp_path: Path) -> None:
+async def test_oldest_provisional_connection_is_closed_first(tmp_path: Path) -> None:
     async with served(
         tmp_path,
         admission_control=FakeDoor(Admission()),

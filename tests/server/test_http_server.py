@@ -64,7 +64,7 @@ def get(path: str, *, host: str = "127.0.0.1:9404", method: str = "GET", last: b
     return f"{method} {path} HTTP/1.1\r\nHost: {host}\r\n{'Connection: close' if last else 'X: y'}\r\n\r\n"
 
 
-async def test_answers_on_one_connection_in_turn() -> None:
+async def test_pipelined_requests_get_responses_in_order() -> None:
     async with opened() as (door, _):
         text = await ask(door, get("/hello?name=you", last=False), get("/pieces"))
     first, second = text.split("HTTP/1.1 200 OK")[1:]
@@ -73,27 +73,27 @@ async def test_answers_on_one_connection_in_turn() -> None:
     assert second.endswith("2\r\n0\n\r\n2\r\n1\n\r\n2\r\n2\n\r\n0\r\n\r\n")
 
 
-async def test_head_is_an_answer_without_its_body() -> None:
+async def test_head_response_has_no_body() -> None:
     async with opened() as (door, _):
         assert (await ask(door, get("/hello", method="HEAD"))).endswith("\r\n\r\n")
         assert (await ask(door, get("/pieces", method="HEAD"))).endswith("\r\n\r\n")
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost:1", "[::1]:9404", "10.1.2.3:9404", socket.gethostname(), "Kafka-1.example"])
-async def test_own_names_are_let_in(host: str) -> None:
+async def test_own_host_names_are_accepted(host: str) -> None:
     async with opened() as (door, _):
         assert " 200 " in await ask(door, get("/hello", host=host))
 
 
 @pytest.mark.parametrize("host", ["evil.example", "127.0.0.1.evil.example:9404", "localhost.evil.example", ""])
-async def test_page_that_gives_the_door_a_name_of_its_own_reads_nothing(host: str) -> None:
+async def test_foreign_host_name_is_rejected(host: str) -> None:
     async with opened() as (door, _):
         text = await ask(door, get("/hello", host=host))
     assert " 421 " in text
     assert "hello" not in text
 
 
-async def test_what_is_not_there_or_not_http_is_refused() -> None:
+async def test_unknown_path_and_invalid_request_are_rejected() -> None:
     async with opened() as (door, log):
         assert " 404 " in await ask(door, get("/nothing"))
         assert " 405 " in await ask(door, get("/hello", method="DELETE"))
@@ -133,21 +133,21 @@ def test_long_whitespace_never_reaches_the_parser() -> None:
     assert parsed == [b"GET / HTTP/1.1\r\nHost: x\r\nA: \0\r\n\r\n"]
 
 
-async def test_body_is_not_taken_for_a_request() -> None:
+async def test_body_is_not_parsed_as_a_request() -> None:
     body = get("/hello")
     async with opened() as (door, _):
         text = await ask(door, f"GET / HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}\r\n\r\n", body)
     assert text.count("HTTP/1.1 ") == 1
 
 
-async def test_old_client_gets_an_answer_without_chunks() -> None:
+async def test_http_1_0_response_is_not_chunked() -> None:
     async with opened() as (door, _):
         text = await ask(door, "GET /pieces HTTP/1.0\r\n\r\n")
     assert "chunked" not in text
     assert text.endswith("\r\n\r\n0\n1\n2\n")
 
 
-async def test_bug_in_a_route_costs_its_answer() -> None:
+async def test_bug_in_route_fails_only_its_request() -> None:
     async with opened() as (door, log):
         assert " 500 " in await ask(door, get("/broken"))
         assert not (await ask(door, get("/later"))).endswith("0\r\n\r\n"), "an answer that ends early must not look whole"
@@ -155,7 +155,7 @@ async def test_bug_in_a_route_costs_its_answer() -> None:
         assert [event for event, _ in log.lines[1:]] == ["http-failed"] * 2
 
 
-async def test_reader_that_leaves_is_no_error_of_a_route() -> None:
+async def test_client_disconnect_is_not_logged_as_error() -> None:
     async def endless(exchange: Exchange) -> None:
         await exchange.begin(content_type="text/plain")
         while True:
@@ -172,7 +172,7 @@ async def test_reader_that_leaves_is_no_error_of_a_route() -> None:
         assert [event for event, _ in log.lines] == ["http-listening"]
 
 
-async def test_address_that_is_taken_is_tried_again(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_address_in_use_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(http_server, "LISTEN_AGAIN_SECONDS", 0.01)
     with socket.socket() as taken:
         taken.bind(("127.0.0.1", 0))
@@ -185,7 +185,7 @@ async def test_address_that_is_taken_is_tried_again(monkeypatch: pytest.MonkeyPa
             assert " 200 " in await ask(door, get("/hello"))
 
 
-async def test_more_connections_than_it_bears_are_closed(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_connections_above_the_limit_are_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(http_server, "MAX_CONNECTIONS", 2)
     async with opened() as (door, _):
         await eventually(lambda: door.port)

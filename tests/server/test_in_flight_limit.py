@@ -31,7 +31,7 @@ async def test_a_frame_beyond_the_limit_waits_until_another_is_done(tmp_path: Pa
             assert await second.receive() == FRAME
 
 
-async def test_room_comes_back_when_a_connection_ends_in_the_middle_of_its_frame(tmp_path: Path) -> None:
+async def test_closed_connection_releases_its_partial_frame(tmp_path: Path) -> None:
     async with served(tmp_path, in_flight_bytes=1_000_000) as server:
         first, second = await server.connect(), await server.connect()
         await begin(first)
@@ -39,7 +39,7 @@ async def test_room_comes_back_when_a_connection_ends_in_the_middle_of_its_frame
         assert await second.ask(FRAME) == FRAME
 
 
-async def test_small_requests_go_on_while_large_ones_wait(tmp_path: Path) -> None:
+async def test_small_requests_are_served_while_large_ones_wait(tmp_path: Path) -> None:
     async with served(tmp_path, in_flight_bytes=1_000_000) as server:
         large, small = await server.connect(), await server.connect()
         await begin(large)

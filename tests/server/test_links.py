@@ -19,7 +19,7 @@ from .harness import NODE_TWO, Client, Served, eventually, framed, served
 LINK = LinkId("control/2")
 
 
-async def test_a_link_opens_carries_frames_both_ways_and_tells_its_end(tmp_path: Path) -> None:
+async def test_link_opens_carries_frames_and_reports_closing(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         peer = await _open_link(server)
         await _ask_node(server, SendOnLink(LINK, (framed(b"one"), framed(b"two"))))
@@ -30,7 +30,7 @@ async def test_a_link_opens_carries_frames_both_ways_and_tells_its_end(tmp_path:
         await eventually(lambda: server.node.calls[-1] == "link_closed control/2 refused=False")
 
 
-async def test_a_link_says_whether_nobody_listens(tmp_path: Path) -> None:
+async def test_link_reports_connection_refused(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]
     async with served(tmp_path) as server:
@@ -46,7 +46,7 @@ async def test_a_link_to_a_malformed_host_fails_without_stopping_the_node(tmp_pa
         await eventually(lambda: "link_closed control/2 refused=False" in server.node.calls)
 
 
-async def test_a_closed_link_says_nothing_more_and_may_be_opened_again(tmp_path: Path) -> None:
+async def test_closed_link_has_no_callbacks_and_can_be_reopened(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         first = await _open_link(server)
         await _ask_node(server, CloseLink(LINK))
@@ -68,7 +68,7 @@ async def test_a_frame_to_a_link_that_has_closed_is_dropped(tmp_path: Path) -> N
         await _ask_node(server, SendOnLink(LINK, (framed(b"lost"),)))
 
 
-async def test_a_cut_silences_a_link_and_the_end_of_the_cut_closes_it(tmp_path: Path) -> None:
+async def test_partition_drops_frames_and_healing_closes_the_link(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         peer = await _open_link(server)
         await _cut(server, cut_to=[2], cut_from=[])
@@ -83,7 +83,7 @@ async def test_a_cut_silences_a_link_and_the_end_of_the_cut_closes_it(tmp_path: 
         assert await peer.closed_by_server()
 
 
-async def test_a_link_to_a_cut_node_does_not_open_before_the_end_of_the_cut(tmp_path: Path) -> None:
+async def test_link_does_not_open_during_partition(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         await _cut(server, cut_to=[2], cut_from=[])
         with trio.move_on_after(0.1) as waiting:
@@ -93,7 +93,7 @@ async def test_a_link_to_a_cut_node_does_not_open_before_the_end_of_the_cut(tmp_
         await eventually(lambda: any(call.startswith("link_") for call in server.node.calls))
 
 
-async def test_a_node_is_known_by_its_first_request_and_clients_are_never_cut(tmp_path: Path) -> None:
+async def test_partition_affects_identified_nodes_and_not_clients(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         client = await server.connect()
         node_two = await server.connect()
@@ -106,7 +106,7 @@ async def test_a_node_is_known_by_its_first_request_and_clients_are_never_cut(tm
         assert await node_two.closed_by_server()
 
 
-async def test_a_node_that_connects_during_a_partition_is_disconnected_unheard(tmp_path: Path) -> None:
+async def test_node_that_connects_during_partition_is_disconnected(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         await _cut(server, cut_to=[], cut_from=[2])
         node_two = await server.connect()
@@ -115,7 +115,7 @@ async def test_a_node_that_connects_during_a_partition_is_disconnected_unheard(t
         assert server.node.frame_count == 0
 
 
-async def test_a_delay_makes_frames_late_and_keeps_their_order(tmp_path: Path) -> None:
+async def test_delayed_frames_keep_their_order(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         await _cut(server, cut_to=[], cut_from=[], delay_to_ms={"2": 80})
         peer = await _open_link(server)
@@ -127,7 +127,7 @@ async def test_a_delay_makes_frames_late_and_keeps_their_order(tmp_path: Path) -
         assert trio.current_time() - began >= 0.08
 
 
-async def test_answers_to_a_node_can_be_late_too(tmp_path: Path) -> None:
+async def test_delay_applies_to_responses_to_a_node(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         await _cut(server, cut_to=[], cut_from=[], delay_to_ms={"2": 80})
         node_two = await server.connect()
@@ -147,7 +147,7 @@ async def test_a_damaged_faults_file_changes_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not hasattr(socket, "TCP_USER_TIMEOUT"), reason="the system has no such option")
-async def test_the_kernel_gives_a_link_up_whose_bytes_nobody_acknowledges() -> None:
+async def test_link_sets_tcp_user_timeout() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         sock = await links._connect("127.0.0.1", listener.getsockname()[1])
         with sock:

@@ -24,14 +24,14 @@ def test_a_traceback_follows_on_lines_of_its_own(capsys: pytest.CaptureFixture[s
     assert capsys.readouterr().err.partition(" error   ")[2] == "[node 3] failed api=Fetch\nTraceback\n  here\n"
 
 
-def test_programs_read_json(capsys: pytest.CaptureFixture[str]) -> None:
+def test_json_format(capsys: pytest.CaptureFixture[str]) -> None:
     ServerLog(node_id=3, log_format="json").warning("stuck", topic="Bücher", error=OSError("x"))
     entry = json.loads(capsys.readouterr().err)
     assert entry.pop("timestamp").endswith("Z")
     assert entry == {"logged_by": 3, "event": "stuck", "level": "warning", "topic": "Bücher", "error": "OSError('x')"}
 
 
-def test_a_hostile_peer_does_not_fill_the_disk(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_peer_warnings_are_rate_limited(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     log, now_s = ServerLog(node_id=3), 100.0
     monkeypatch.setattr("time.monotonic", lambda: now_s)
     for _ in range(PEER_LINES_PER_SECOND + 7):
@@ -44,6 +44,6 @@ def test_a_hostile_peer_does_not_fill_the_disk(capsys: pytest.CaptureFixture[str
 
 
 @pytest.mark.parametrize("name", ["a\nforged-line", "a\rb", "\x1b[2J", "a\x00", "a\u2028b"])
-def test_a_name_that_a_client_chose_stays_text_on_one_line(capsys: pytest.CaptureFixture[str], name: str) -> None:
+def test_client_chosen_name_is_escaped(capsys: pytest.CaptureFixture[str], name: str) -> None:
     ServerLog(node_id=3).info("joined", group=name, members=[name], topic="주문")
     assert capsys.readouterr().err.endswith(f"joined group={name!r} members=[{name!r}] topic=주문\n")

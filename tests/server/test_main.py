@@ -34,12 +34,12 @@ def one_node(directory: Path, *, port: int = 9092, **properties: str) -> BrokerC
     )
 
 
-def test_an_unformatted_directory_is_refused_with_what_to_run(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_unformatted_directory_error_names_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_broker(one_node(tmp_path)) == 1
     assert "raftkafka storage format" in capsys.readouterr().err
 
 
-def test_metadata_of_a_newer_version_is_refused_by_name_and_nothing_is_changed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_metadata_of_newer_format_is_rejected_and_left_unchanged(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     config = one_node(tmp_path, port=0)
     format_directories(config, CLUSTER_ID)
     vote = tmp_path / "data" / METADATA_DIRECTORY / "vote"
@@ -54,7 +54,7 @@ def test_metadata_of_a_newer_version_is_refused_by_name_and_nothing_is_changed(t
     assert {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()} == before
 
 
-def test_a_directory_in_use_is_refused(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_directory_in_use_is_rejected(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     config = one_node(tmp_path)
     format_directories(config, CLUSTER_ID)
     descriptor = os.open(tmp_path / "data" / LOCK_FILE, os.O_RDWR | os.O_CREAT)
@@ -85,7 +85,7 @@ def test_connections_leave_descriptors_for_files(tmp_path: Path) -> None:
     assert server_settings(one_node(tmp_path), max_descriptors=2048).max_connections == 1024
 
 
-def test_directory_that_cannot_be_locked_is_named_and_the_others_are_held(tmp_path: Path) -> None:
+def test_unlockable_directory_is_reported_and_others_are_locked(tmp_path: Path) -> None:
     for name in ("good", "bad"):
         (tmp_path / name).mkdir()
     (tmp_path / "bad" / LOCK_FILE).mkdir()  # a directory cannot be opened for writing, like a file on a read-only file system

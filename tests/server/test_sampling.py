@@ -16,14 +16,14 @@ def chosen(sampling: Sampling, share: float) -> set[int]:
     return found
 
 
-def test_all_requests_are_told_while_that_costs_little() -> None:
+def test_all_requests_are_sampled_while_tracing_is_cheap() -> None:
     sampling = Sampling()
     for _ in range(3):
         assert len(chosen(sampling, MAX_TIME_SHARE)) == MAX_SAMPLED_REQUESTS
     assert not sampling.is_partial
 
 
-def test_from_the_next_take_on_only_so_many_are_told_that_it_costs_little_and_all_again_when_all_would() -> None:
+def test_sampling_rate_follows_the_cost() -> None:
     sampling = Sampling()
     chosen(sampling, 8 * MAX_TIME_SHARE)
     assert sampling.is_partial
@@ -33,7 +33,7 @@ def test_from_the_next_take_on_only_so_many_are_told_that_it_costs_little_and_al
     assert len(chosen(sampling, MAX_TIME_SHARE)) == MAX_SAMPLED_REQUESTS
 
 
-def test_who_has_more_to_do_tells_a_part_of_what_the_other_end_tells() -> None:
+def test_busier_node_samples_a_subset() -> None:
     quiet, busy = Sampling(), Sampling()
     chosen(quiet, 2 * MAX_TIME_SHARE)
     chosen(busy, 8 * MAX_TIME_SHARE)

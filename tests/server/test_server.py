@@ -30,7 +30,7 @@ from .fake_node import FakeNode
 from .harness import RecordingLog, eventually, framed, served
 
 
-async def test_frames_come_back_whole_however_the_network_cuts_them(tmp_path: Path) -> None:
+async def test_fragmented_frames_are_reassembled(tmp_path: Path) -> None:
     rng = random.Random(1)
     sizes = [0, 1, 3, 4, 100, SHARED_BYTES - 5, SHARED_BYTES - 4, SHARED_BYTES, 300_000, *(rng.randrange(5000) for _ in range(300))]
     payloads = [b"e" + rng.randbytes(size) for size in sizes]
@@ -52,7 +52,7 @@ async def test_frames_come_back_whole_however_the_network_cuts_them(tmp_path: Pa
             assert await client.receive() == payload
 
 
-async def test_answers_that_come_later_keep_the_order_of_their_requests(tmp_path: Path) -> None:
+async def test_delayed_responses_keep_request_order(tmp_path: Path) -> None:
     node = FakeNode()
     async with served(tmp_path, node=node) as server:
         client = await server.connect()
@@ -65,7 +65,7 @@ async def test_answers_that_come_later_keep_the_order_of_their_requests(tmp_path
         assert [await client.receive(), await client.receive()] == [b"released", b"e1"]
 
 
-async def test_an_answer_larger_than_the_socket_takes_is_sent_by_the_writer(tmp_path: Path) -> None:
+async def test_writer_task_sends_large_response(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         client = await server.connect()
         size_bytes = 30_000_000
@@ -75,7 +75,7 @@ async def test_an_answer_larger_than_the_socket_takes_is_sent_by_the_writer(tmp_
         assert await client.receive() == b"e after"
 
 
-async def test_reading_stops_while_too_much_waits_unsent(tmp_path: Path) -> None:
+async def test_reading_pauses_while_too_many_bytes_are_unsent(tmp_path: Path) -> None:
     async with served(tmp_path, pause_above_bytes=1_000_000) as server:
         client = await server.connect()
         for _ in range(200):
@@ -87,7 +87,7 @@ async def test_reading_stops_while_too_much_waits_unsent(tmp_path: Path) -> None
             assert len(await client.receive()) == 1_000_000
 
 
-async def test_reading_stops_at_too_many_unanswered_requests_and_goes_on_with_the_answers(tmp_path: Path) -> None:
+async def test_reading_pauses_at_pending_request_limit_and_resumes(tmp_path: Path) -> None:
     node = FakeNode()
     async with served(tmp_path, node=node, max_pending_requests=10) as server:
         client = await server.connect()
@@ -118,7 +118,7 @@ async def test_the_timer_ticks_at_the_deadline_and_is_moved_by_an_earlier_one(tm
 
 
 @pytest.mark.slow
-async def test_a_loop_that_was_held_up_says_how_long(tmp_path: Path) -> None:
+async def test_event_loop_stall_is_logged(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         await trio.sleep(0.05)
         time.sleep(1.7)  # noqa: ASYNC251 - the point is that nothing else runs
@@ -128,7 +128,7 @@ async def test_a_loop_that_was_held_up_says_how_long(tmp_path: Path) -> None:
         assert fields["cpu_ms"] < 500
 
 
-async def test_a_deadline_of_long_ago_is_no_hold_up(tmp_path: Path) -> None:
+async def test_past_deadline_is_not_logged_as_stall(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         server.node.deadline_ms = 0
         await (await server.connect()).ask(b"e")
@@ -136,14 +136,14 @@ async def test_a_deadline_of_long_ago_is_no_hold_up(tmp_path: Path) -> None:
         assert "held-up" not in [event for event, _ in server.log.lines]
 
 
-async def test_an_effect_behind_a_persist_waits_for_the_disk(tmp_path: Path) -> None:
+async def test_response_is_sent_after_persist_completes(tmp_path: Path) -> None:
     async with served(tmp_path) as server:
         server.disk.open("log", create=True).append([b"x"])
         client = await server.connect()
         assert await client.ask(b"plog") == b"persisted"
 
 
-async def test_a_persist_that_fails_is_told_to_the_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_failed_persist_is_reported_to_the_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     async with served(tmp_path) as server:
 
         def fail(persist: Persist) -> None:
@@ -154,7 +154,7 @@ async def test_a_persist_that_fails_is_told_to_the_node(tmp_path: Path, monkeypa
         assert await client.ask(b"plog") == b"failed log"
 
 
-async def test_sigterm_lets_the_node_stop_and_ends_the_server(tmp_path: Path) -> None:
+async def test_sigterm_triggers_graceful_shutdown(tmp_path: Path) -> None:
     node = FakeNode()
     with trio.fail_after(5):
         async with served(tmp_path, node=node) as server:
@@ -165,7 +165,7 @@ async def test_sigterm_lets_the_node_stop_and_ends_the_server(tmp_path: Path) ->
     assert "begin_shutdown" in node.calls
 
 
-async def test_stop_that_makes_progress_is_waited_for_and_one_that_is_stuck_is_not(autojump_clock: trio.testing.MockClock) -> None:
+async def test_shutdown_times_out_only_without_progress(autojump_clock: trio.testing.MockClock) -> None:
     async with trio.open_nursery() as nursery:
         driver = NodeDriver(node=FakeNode(), disk=PosixDisk("."), clock=NodeClock(), nursery=nursery, observe=lambda event: None)
         settings = ServerSettings(listeners=(), shutdown_timeout_ms=1_000)
@@ -195,7 +195,7 @@ async def test_halt_and_bugs_end_the_server(tmp_path: Path, payload: bytes, kind
     assert caught.value.subgroup(kind) is not None
 
 
-async def test_a_port_in_use_is_a_sentence_that_says_what_to_do(tmp_path: Path) -> None:
+async def test_port_in_use_has_helpful_error(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         settings = ServerSettings(listeners=(ListenerAddress(name="PLAINTEXT", host="127.0.0.1", port=port),))

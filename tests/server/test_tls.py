@@ -78,7 +78,7 @@ async def test_frames_of_any_size_arrive_whole_and_in_order(tmp_path: Path, keys
         assert [await client.receive() for _ in many] == many
 
 
-async def test_who_reads_late_gets_the_same_bytes_and_holds_up_nobody(tmp_path: Path, keys: dict[str, str]) -> None:
+async def test_slow_reader_gets_all_bytes_and_blocks_no_other_client(tmp_path: Path, keys: dict[str, str]) -> None:
     async with served(tmp_path, tls=tls(keys)) as server:
         slow, other = await greeted(server, tmp_path=tmp_path), await greeted(server, tmp_path=tmp_path)
         payload = b"e" + os.urandom(12_000_000)
@@ -117,7 +117,7 @@ async def test_a_reset_before_accept_ends_only_that_connection(
         assert await client.ask(b"e") == b"e"
 
 
-async def test_a_certificate_says_whose_connection_it_is(tmp_path: Path, keys: dict[str, str]) -> None:
+async def test_client_certificate_sets_the_principal(tmp_path: Path, keys: dict[str, str]) -> None:
     async with served(tmp_path, tls=tls({**keys, "ssl.client.auth": "requested"})) as server:
         client = await greeted(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("alice"))
         assert await client.ask(b"e") == b"e"
@@ -134,7 +134,7 @@ async def test_a_certificate_says_whose_connection_it_is(tmp_path: Path, keys: d
         (AUTHORITY.issue("alice", valid_days=-1), "certificate has expired"),
     ],
 )
-async def test_who_has_no_good_certificate_is_told_so_and_is_not_let_in(
+async def test_missing_or_invalid_client_certificate_is_rejected(
     tmp_path: Path, keys: dict[str, str], certificate: bytes | None, reason: str
 ) -> None:
     async with served(tmp_path, tls=tls({**keys, "ssl.client.auth": "required"})) as server:
@@ -159,7 +159,7 @@ async def test_a_certificate_that_cannot_be_parsed_fails_only_its_connection(
         await trio.aclose_forcefully(client.stream)
 
 
-async def test_who_speaks_otherwise_is_closed_and_the_log_names_the_mistake(tmp_path: Path, keys: dict[str, str]) -> None:
+async def test_tls_mismatch_closes_connection_and_is_logged(tmp_path: Path, keys: dict[str, str]) -> None:
     async with served(tmp_path, tls=tls(keys)) as server:
         plain = await server.connect()
         await plain.send(b"e")
@@ -171,9 +171,7 @@ async def test_who_speaks_otherwise_is_closed_and_the_log_names_the_mistake(tmp_
         await eventually(lambda: "the other side speaks TLS, and this port does not" in " ".join(server.log.reasons()))
 
 
-async def test_a_renewed_certificate_counts_for_new_connections_and_a_broken_file_changes_nothing(
-    tmp_path: Path, keys: dict[str, str]
-) -> None:
+async def test_renewed_certificate_applies_to_new_connections_and_corrupt_file_is_ignored(tmp_path: Path, keys: dict[str, str]) -> None:
     async with served(tmp_path, tls=tls(keys)) as server:
         old = await greeted(server, tmp_path=tmp_path)
         successor = CertificateAuthority.make("successor")
@@ -185,7 +183,7 @@ async def test_a_renewed_certificate_counts_for_new_connections_and_a_broken_fil
             assert await client.ask(b"e still there") == b"e still there"
 
 
-def test_dynamic_settings_are_tried_before_they_count(tmp_path: Path, keys: dict[str, str]) -> None:
+def test_dynamic_configs_are_validated(tmp_path: Path, keys: dict[str, str]) -> None:
     secured, prefix = tls(keys), f"listener.name.{LISTENER.lower()}."
     (tmp_path / "renewed.pem").write_bytes(AUTHORITY.issue("n1", hosts=LOCAL_HOSTS))
     (tmp_path / "foreign.pem").write_bytes(CertificateAuthority.make("others").issue("n1", hosts=LOCAL_HOSTS))
@@ -209,7 +207,7 @@ def test_dynamic_settings_are_tried_before_they_count(tmp_path: Path, keys: dict
         check("ssl.keystore.location", str(tmp_path / "server.pem"))  # the same path as before
 
 
-async def test_a_link_to_a_listener_with_tls_is_encrypted_and_checked(tmp_path: Path, keys: dict[str, str]) -> None:
+async def test_link_to_tls_listener_uses_mutual_tls(tmp_path: Path, keys: dict[str, str]) -> None:
     link = LinkId("control/2")
     secured = tls({**keys, "ssl.client.auth": "required"})
     async with served(tmp_path, tls=secured) as server:
@@ -223,7 +221,7 @@ async def test_a_link_to_a_listener_with_tls_is_encrypted_and_checked(tmp_path: 
         server.node.effects.append(CloseLink(link))
 
 
-def test_a_write_that_is_tried_again_begins_with_the_same_bytes() -> None:
+def test_retried_write_begins_with_the_same_bytes() -> None:
     """OpenSSL requires a retry to have the same bytes, and at least as many."""
     parts = [b"a" * 100, b"b" * 40_000, b"c" * 10, b"d" * 20_000, b"e"]
     whole = b"".join(parts)
@@ -239,7 +237,7 @@ def test_a_write_that_is_tried_again_begins_with_the_same_bytes() -> None:
         assert grown.startswith(first)
 
 
-async def test_what_was_decrypted_does_not_stay_inside(tmp_path: Path, keys: dict[str, str]) -> None:
+async def test_receive_leaves_no_decrypted_data_buffered(tmp_path: Path, keys: dict[str, str]) -> None:
     """When two TLS records arrive together, the socket does not become readable again for the second."""
     ours, theirs = socket.socketpair()
     settings = tls_settings(keys)

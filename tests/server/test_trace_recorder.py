@@ -32,7 +32,7 @@ def connection() -> Connection:
     return Connection(listener="PLAINTEXT", peer="127.0.0.1:5000")
 
 
-def test_a_question_and_its_answer_are_told() -> None:
+def test_request_and_response_are_recorded() -> None:
     one, node, recorder = traced()
     client = connection()
     node.connection_opened(client)
@@ -43,7 +43,7 @@ def test_a_question_and_its_answer_are_told() -> None:
     assert client.out, "the answer is there for the shell"
 
 
-def test_who_looks_on_is_not_told_of() -> None:
+def test_excluded_client_is_not_recorded() -> None:
     one, node, _ = traced()
     recorder = TraceRecorder(one.node, without={"a client"})
     node.recorders.append(recorder)
@@ -52,14 +52,14 @@ def test_who_looks_on_is_not_told_of() -> None:
     assert [row for row in recorder.drain()["messages"] if row[7] == "Metadata"] == []
 
 
-def test_what_was_taken_is_not_told_again_and_replicas_only_when_they_change() -> None:
+def test_drain_returns_only_new_messages_and_changed_replicas() -> None:
     _, _, recorder = traced()
     assert next(row[1] for row in recorder.drain()["replicas"]) == "quorum"
     again = recorder.drain()
     assert (again["messages"], again["replicas"]) == ([], [])
 
 
-def test_of_very_many_messages_the_first_are_told_and_the_others_counted() -> None:
+def test_messages_above_the_limit_are_only_counted() -> None:
     one, node, recorder = traced()
     client = connection()
     for number in range(MAX_SAMPLED_REQUESTS + 50):
@@ -69,7 +69,7 @@ def test_of_very_many_messages_the_first_are_told_and_the_others_counted() -> No
     assert drain["leftOut"] == 50
 
 
-def test_the_answer_to_another_node_is_told_where_it_is_made_and_its_request_where_that_was() -> None:
+def test_inter_node_messages_are_recorded_by_their_sender() -> None:
     one, node, recorder = traced()
     other = Connection(listener="PLAINTEXT", peer="127.0.0.1:5000")
     other.node_id = NodeId(2)
@@ -92,7 +92,7 @@ def test_a_node_that_authenticates_first_is_shown_by_its_id() -> None:
     assert drain["messages"] == []
 
 
-def test_a_busy_node_tells_now_and_then_how_its_logs_grow_and_at_once_what_else_becomes_of_them() -> None:
+def test_busy_node_reports_log_growth_only_in_every_nth_update() -> None:
     one, _, recorder = traced()
     one.create_topic("orders")
 
@@ -112,7 +112,7 @@ def test_a_busy_node_tells_now_and_then_how_its_logs_grow_and_at_once_what_else_
     assert told[2] - told[1] == GROWTH_EVERY
 
 
-def test_a_camera_that_fails_is_taken_away_and_the_node_goes_on() -> None:
+def test_failed_recorder_is_removed_without_affecting_the_node() -> None:
     one, node, recorder = traced()
     recorder._reader = None  # type: ignore[assignment]
     client = connection()

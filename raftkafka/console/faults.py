@@ -32,7 +32,7 @@ def routes(console: Console) -> list[Route]:
         body = await read_json_body(request)
         command = command_of(body)
         if console.target.name is None:
-            raise BadRequest("Only the processes of a cluster that was started with `raftkafka cluster up` can be broken from here.")
+            raise BadRequest("Fault injection is available only for clusters that were started with `raftkafka cluster up`.")
         console.watcher.poll_faster()
         with console.event_log.user_action(string_field(body, "what"), **{key: body.get(key) for key in ("node", "from", "to", "delay")}):
             return {"said": await _run(["cluster", command[0], "--name", console.target.name, *command[1:]])}
@@ -52,7 +52,7 @@ def command_of(body: dict[str, Any]) -> Sequence[str]:
     """Returns the command-line arguments for a fault request. `what` names the fault; `node`, or `from` and `to`, name its targets."""
     what = string_field(body, "what")
     if what not in _COMMANDS:
-        raise BadRequest(f"There is no fault {what!r}; there are {', '.join(_COMMANDS)}.")
+        raise BadRequest(f"Unknown fault {what!r}. Use one of: {', '.join(_COMMANDS)}.")
     return _COMMANDS[what](body)
 
 
@@ -72,7 +72,7 @@ def _between(*options: str) -> Callable[[dict[str, Any]], Sequence[str]]:
 def _ids(body: Body, key: str) -> str:
     value = body.get(key)
     if not isinstance(value, list) or not value or not all(type(each) is int for each in value):
-        raise BadRequest(f"`{key}` is a list of node ids.")
+        raise BadRequest(f"`{key}` must be a non-empty list of node ids.")
     return ",".join(map(str, value))
 
 
@@ -94,7 +94,7 @@ async def _run(arguments: Sequence[str]) -> str:
     done = await trio.run_process(program(*arguments), stdin=b"", capture_stdout=True, stderr=subprocess.STDOUT, check=False)
     output = done.stdout.decode(errors="replace").strip()
     if done.returncode:
-        raise BadRequest(output or f"The command ended with exit code {done.returncode}.")
+        raise BadRequest(output or f"The command failed with exit code {done.returncode}.")
     return output
 
 

@@ -125,14 +125,14 @@ async def reset(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
     """
     group_id, to = string_field(body, "group"), string_field(body, "to")
     if to not in RESETS:
-        raise BadRequest(f"`to` is one of {', '.join(RESETS)}.")
+        raise BadRequest(f"`to` must be one of {', '.join(RESETS)}.")
     value = [] if to in _WITHOUT_VALUE else [string_field(body, "value")]
     topic = string_field(body, "topic", "")
     scope = ["--topic", topic] if topic else ["--all-topics"]
     options = PARSER.read(["--reset-offsets", "--group", group_id, *scope, f"--{to}", *value])
     group = await described_group(cluster, group_id)
     if group is not None and group.state != EMPTY:
-        raise BadRequest(f"{group_id} has members that read now. Stop them first: they would go on where they are.")
+        raise BadRequest(f"Cannot reset the offsets of group {group_id} while it has active members. Stop its consumers first.")
     before = await committed_offsets(cluster, group_id)
     plan = await planned_offsets(cluster, options, group_id)
     if body.get("execute") is True:

@@ -128,21 +128,21 @@ def check_request(method: str, headers: Sequence[tuple[bytes, bytes]], policy: A
     hosts = _values(headers, "host")
     if len(hosts) != 1 or _without_port(hosts[0]) not in policy.hosts:
         named = hosts[0] if hosts else "no host"
-        return 421, f"This console does not answer to {named[:200]}. Open it at the address that it printed, or start it with --allow-host."
+        return 421, f"Host not allowed: {named[:200]}. Open the console at the address that it printed, or start it with --allow-host."
     origins = _values(headers, "origin")
     if origins and origins != [f"http://{hosts[0]}"]:
-        return 403, "This request comes from another page than the console's own."
+        return 403, "Cross-origin requests are not allowed."
     if not _is_authenticated(headers, policy):
         return UNAUTHENTICATED
     if method in ("GET", "HEAD"):
         return None
     if method != "POST":
-        return 405, f"{method} is not understood here."
+        return 405, f"The method {method} is not allowed. Use GET or POST."
     if policy.read_only:
         return 403, "This console is read-only: it was started with --read-only."
     tokens = _values(headers, TOKEN_HEADER)
     if len(tokens) != 1 or not hmac.compare_digest(tokens[0].encode(), policy.token.encode()):
-        return 403, "The console was started anew since this page was loaded. Reload it."
+        return 403, "The CSRF token is missing or invalid, probably because the console was restarted. Reload the page."
     return None
 
 

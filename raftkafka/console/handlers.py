@@ -62,13 +62,13 @@ async def read_json_body(request: Request) -> dict[str, Any]:
     async for chunk in request.stream():
         received += chunk
         if len(received) > BODY_LIMIT_BYTES:
-            raise BadRequest(f"That is more than the {BODY_LIMIT_BYTES >> 20} MB that the console takes.")
+            raise BadRequest(f"The request body is larger than the limit of {BODY_LIMIT_BYTES >> 20} MB.")
     try:
         body = json.loads(received or b"{}")
     except ValueError:
-        raise BadRequest("The request is no JSON.") from None
+        raise BadRequest("The request body is not valid JSON.") from None
     if not isinstance(body, dict):
-        raise BadRequest("The request is no JSON object.")
+        raise BadRequest("The request body must be a JSON object.")
     return body
 
 
@@ -76,7 +76,7 @@ def string_field(body: dict[str, Any], key: str, default: str | None = None) -> 
     """Returns a string field of a request body. Raises `BadRequest` if the field is missing and has no default, or is not a string."""
     value = body.get(key, default)
     if not isinstance(value, str):
-        raise BadRequest(f"`{key}` is missing.")
+        raise BadRequest(f"`{key}` is required and must be a string.")
     return value
 
 
@@ -86,5 +86,5 @@ def integer_field(body: dict[str, Any], key: str, default: int | None = None) ->
     if isinstance(value, str) and value.lstrip("-").isdecimal() and len(value) < 20:
         value = int(value)
     if not isinstance(value, int) or isinstance(value, bool):
-        raise BadRequest(f"`{key}` is no whole number.")
+        raise BadRequest(f"`{key}` must be an integer.")
     return value

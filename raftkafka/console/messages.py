@@ -63,7 +63,7 @@ async def browse(cluster: ClusterClient, request: Request) -> dict[str, Any]:
         if chosen == "all" or each.partition_index == _number(chosen)
     ]
     if not partitions:
-        raise BadRequest(f"{topic.name} has no partition {chosen}.")
+        raise BadRequest(f"Topic {topic.name} has no partition {chosen}.")
     search = _Search(cluster, topic, _filter(params.get("text") or "", params.get("key") or ""), limit)
     starts = dict(await log_offsets(cluster, partitions, EARLIEST))
     ends = dict(await log_offsets(cluster, partitions, LATEST))
@@ -86,7 +86,7 @@ async def produce(cluster: ClusterClient, body: dict[str, Any], client_file: str
     raise_for_error((await cluster.metadata([topic])).topics[0].error_code)
     headers = body.get("headers") or []
     if not isinstance(headers, list) or not all(isinstance(each, list) and len(each) == 2 for each in headers):
-        raise BadRequest("`headers` is a list of names and values.")
+        raise BadRequest("`headers` must be a list of [name, value] pairs.")
     partition = ANY_PARTITION if body.get("partition") in (None, "") else integer_field(body, "partition")
     settings = {
         **(read_properties(client_file) if client_file else {}),
@@ -121,7 +121,7 @@ def _write(
         raise BadRequest(error.args[0].str()) from None
     producer.flush()
     if "error" in answers[0]:
-        raise BadRequest(f"It was not written: {answers[0]['error']}.")
+        raise BadRequest(f"Failed to produce the record: {answers[0]['error']}.")
     return answers[0]
 
 
@@ -199,7 +199,7 @@ class _Search:
         for leader_id, its_partitions in by_leader.items():
             found |= await read(self._cluster, leader_id, self._topic.topic_id, its_partitions)
         if not found:
-            raise BadRequest("No leader of this topic gives records now. Try again in a moment.")
+            raise BadRequest("No partition leader of this topic is available. Try again in a moment.")
         return found
 
     def _scan(self, partition: TopicPartition, record: Record) -> None:
@@ -254,7 +254,7 @@ async def _first(
     if begin == "time":
         found = await log_offsets(cluster, list(ends), _number(at))
         return {each: found.get(each, end) for each, end in ends.items()}
-    raise BadRequest(f"`from` is newest, oldest, offset, time or after, not {begin}.")
+    raise BadRequest(f"`from` must be newest, oldest, offset, time or after, not {begin}.")
 
 
 def _filter(text: str, key: str) -> Matches:
@@ -282,7 +282,7 @@ def _offsets(text: str) -> dict[int, int]:
 
 def _number(text: str) -> int:
     if not text.lstrip("-").isdecimal() or len(text) > 19:
-        raise BadRequest(f"{text[:40]!r} is no whole number.")
+        raise BadRequest(f"{text[:40]!r} is not an integer.")
     return int(text)
 
 

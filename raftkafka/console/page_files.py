@@ -38,7 +38,7 @@ class PageFiles:
         path = request.path_params.get("path") or INDEX
         file = self._files.get(path)
         if file is None:
-            return Response("There is no such page.\n", 404, media_type="text/plain")
+            return Response("Page not found.\n", 404, media_type="text/plain")
         return Response(file.read_bytes(), 200, {"cache-control": "no-cache"}, _TYPES[path.rpartition(".")[2]])
 
 

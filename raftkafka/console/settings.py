@@ -52,5 +52,5 @@ async def change(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]
 
 def _kind(text: str) -> str:
     if text not in KINDS:
-        raise BadRequest(f"There are settings of a topic or a broker, not of {text!r}.")
+        raise BadRequest(f"`kind` must be topic or broker, not {text!r}.")
     return KINDS[text]

@@ -55,7 +55,7 @@ async def create(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]
     """Creates a topic. A partition count or replication factor of -1 selects the cluster's default."""
     configs = body.get("settings", {})
     if not isinstance(configs, dict):
-        raise BadRequest("`settings` is no object.")
+        raise BadRequest("`settings` must be a JSON object.")
     topic = CreatableTopic(
         name=string_field(body, "name"),
         num_partitions=integer_field(body, "partitions", -1),
@@ -79,7 +79,7 @@ async def delete(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]
     """Deletes a topic. This cannot be undone, so the request must repeat the topic's name as a confirmation."""
     name = string_field(body, "name")
     if string_field(body, "repeated", "") != name:
-        raise BadRequest("Type the name of the topic to delete it.")
+        raise BadRequest("Type the topic name to confirm the deletion.")
     request = DeleteTopicsRequest(topics=[DeleteTopicState(name=name)], topic_names=[name], timeout_ms=CHANGE_TIMEOUT_MS)
     response = await cluster.send_to_controller(request)
     raise_for_error(response.responses[0].error_code, response.responses[0].error_message)

@@ -76,7 +76,7 @@ def routes(console: Console) -> list[Route]:
         body = await read_json_body(request)
         rate = None if body.get("rate") is None else integer_field(body, "rate")
         if rate is not None and rate not in RATES:
-            raise BadRequest(f"From {RATES[0]} to {RATES[-1]} records a second are possible.")
+            raise BadRequest(f"The rate must be between {RATES[0]} and {RATES[-1]} records per second, not {rate}.")
         workload.set(rate)
         return {}
 

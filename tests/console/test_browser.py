@@ -24,7 +24,7 @@ CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.cluster,
-    pytest.mark.skipif(CHROMIUM is None, reason="there is no Chromium: `apt install chromium`"),
+    pytest.mark.skipif(CHROMIUM is None, reason="Chromium is not installed: `apt install chromium`"),
 ]
 
 NAME = "browsed"
@@ -78,7 +78,7 @@ def page(cluster: Running) -> Iterator[playwright.Page]:
 
 def test_killed_leader_appears_in_event_log_and_trace_can_be_rewound_and_saved(page: playwright.Page, tmp_path: Path) -> None:
     expect = playwright.expect
-    page.get_by_role("link", name="Replication, live").click()
+    page.get_by_role("link", name="Live replication").click()
     viewer = page.frame_locator("iframe")
     expect(viewer.locator("#save")).to_be_visible(timeout=TIMEOUT_MS)
     second = page.context.new_page()
@@ -88,15 +88,15 @@ def test_killed_leader_appears_in_event_log_and_trace_can_be_rewound_and_saved(p
     row = second.locator(".partition", has_text="orders-0")
     leader = row.locator(".chip.lead").inner_text()
     card = second.locator(".node", has_text=f"Node {leader}")
-    card.get_by_role("button", name="kill").click()
+    card.get_by_role("button", name="Kill").click()
     event_log = second.locator(".story")
     expect(event_log).to_contain_text(f"You killed node {leader}.", timeout=TIMEOUT_MS)
-    expect(event_log).to_contain_text(f"Node {leader} is gone.", timeout=TIMEOUT_MS)
+    expect(event_log).to_contain_text(f"Node {leader} is down.", timeout=TIMEOUT_MS)
     expect(row.locator(".chip.out")).to_have_text(leader, timeout=TIMEOUT_MS)
     expect(row.locator(".chip.lead")).not_to_have_text(leader, timeout=TIMEOUT_MS)
     successor = row.locator(".chip.lead").inner_text()
-    card.get_by_role("button", name="start").click()
-    expect(event_log).to_contain_text("Every replica is in sync again", timeout=2 * TIMEOUT_MS)
+    card.get_by_role("button", name="Start").click()
+    expect(event_log).to_contain_text("All replicas are in sync again", timeout=2 * TIMEOUT_MS)
 
     viewer.locator("#search").fill(f"orders-0 LEADS n{successor}")
     line = viewer.locator("#events li", has_text="LEADS in epoch").last
@@ -120,18 +120,18 @@ def test_killed_leader_appears_in_event_log_and_trace_can_be_rewound_and_saved(p
 def test_topic_is_created_and_configured_and_its_messages_are_escaped(page: playwright.Page) -> None:
     expect = playwright.expect
     page.get_by_role("link", name="Topics").click()
-    page.get_by_role("button", name="Create a topic").click()
+    page.get_by_role("button", name="Create topic").click()
     page.locator("dialog input").first.fill("notes")
     page.locator("dialog button.primary").click()
-    page.get_by_role("link", name="messages").click()
-    page.get_by_role("button", name="Write one").click()
+    page.get_by_role("link", name="Messages").click()
+    page.get_by_role("button", name="Produce").click()
     page.locator("dialog textarea").fill('<img src=x onerror="window.broken=1">')
     page.locator("dialog button.primary").click()
     expect(page.locator("td pre")).to_have_text('<img src=x onerror="window.broken=1">', timeout=TIMEOUT_MS)
     assert page.evaluate("window.broken") is None
-    page.get_by_role("link", name="settings").click()
+    page.get_by_role("link", name="Configs").click()
     setting = page.locator("tr", has_text="retention.ms").first
-    setting.get_by_role("button", name="change").click()
+    setting.get_by_role("button", name="Edit").click()
     page.locator("dialog input").fill("soon")
     page.locator("dialog button.primary").click()
     expect(page.locator("dialog .failure")).to_contain_text("retention.ms", timeout=TIMEOUT_MS)
@@ -142,17 +142,17 @@ def test_topic_is_created_and_configured_and_its_messages_are_escaped(page: play
 
 def test_demo_clients_report_counters_and_their_offsets_can_be_reset(page: playwright.Page) -> None:
     expect = playwright.expect
-    page.get_by_role("button", name="Start them").click()
+    page.get_by_role("button", name="Start clients").click()
     figures = page.locator(".figures").first
-    expect(figures).to_contain_text(re.compile(r"[1-9]\d*\s*read|read\s*[1-9]"), timeout=2 * TIMEOUT_MS)
+    expect(figures).to_contain_text(re.compile(r"[1-9]\d*\s*consumed|consumed\s*[1-9]"), timeout=2 * TIMEOUT_MS)
     page.wait_for_timeout(6_000)  # until offsets are committed
-    page.get_by_role("button", name="Stop them").click()
+    page.get_by_role("button", name="Stop clients").click()
     page.get_by_role("link", name="Consumer groups").click()
     page.get_by_role("link", name="console-demo").first.click()
-    page.get_by_role("button", name="New offsets").click()
-    page.locator("dialog button.primary").click()
+    page.get_by_role("button", name="Reset offsets").click()
+    page.get_by_role("button", name="Preview").click()
     expect(page.locator("dialog tbody tr").first).to_contain_text("console-demo", timeout=TIMEOUT_MS)
-    page.locator("dialog button.primary").click()
+    page.get_by_role("button", name="Apply").click()
     expect(page.locator("dialog")).to_have_count(0, timeout=TIMEOUT_MS)
     expect(page.locator("tbody td:nth-child(2)").first).to_have_text("0", timeout=TIMEOUT_MS)
 

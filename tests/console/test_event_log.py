@@ -137,8 +137,8 @@ def test_failed_action_is_neither_logged_nor_treated_as_a_cause() -> None:
     event_log = EventLog(on_change)
     event_log.observe(HEALTHY)
     with pytest.raises(BadRequest), event_log.user_action("kill", node=2):
-        raise BadRequest("Node 2 does not run.")
+        raise BadRequest("Node 2 is not running.")
     assert entries == []
     event_log.observe(attrs.evolve(HEALTHY, at_ms=100_000))
     event_log.observe(attrs.evolve(HEALTHY, at_ms=100_100, partitions=(partition(0, 1), *HEALTHY.partitions[1:])))
-    assert entries[0]["seconds"] == 0.1, "since the picture before, not since what was refused"
+    assert entries[0]["seconds"] == 0.1, "measured from the previous snapshot, not from the failed action"

@@ -49,7 +49,7 @@ async def test_metrics_have_the_names_and_labels_of_kafka_exporter(shared_cluste
     assert f'kafka_consumergroup_lag{{consumergroup="{group}",{place}}} 3\n' in page
     late = re.search(rf'kafka_consumergroup_group_lag_seconds{{group="{group}",{place}}} (\S+)', page)
     assert late is not None
-    assert float(late[1]) > 1_000_000, "the first record that was not read is years old"
+    assert float(late[1]) > 1_000_000, "the first unconsumed record is years old"
 
 
 def test_label_values_are_escaped() -> None:
@@ -62,9 +62,9 @@ async def test_unreachable_cluster_returns_503_with_a_message(monkeypatch: pytes
     console = Console(Target(bootstrap="127.0.0.1:9"))
 
     async def unreachable(_: object) -> object:
-        raise RequestFailed("nobody listens there", definite=True)
+        raise RequestFailed("connection refused", definite=True)
 
     monkeypatch.setattr(console, "with_client", unreachable)
     (route,) = routes(console)
     answer = await route.endpoint(Request({"type": "http", "method": "GET", "path": "/metrics", "headers": []}))
-    assert (answer.status_code, answer.body) == (503, b'{"error":"nobody listens there"}')
+    assert (answer.status_code, answer.body) == (503, b'{"error":"connection refused"}')

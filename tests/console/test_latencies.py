@@ -19,7 +19,7 @@ def test_slowest_broker_is_reported() -> None:
         fetch_later(node, "orders", wait_ms=wait_ms)
         node.run(200)
         pages.append("HTTP/1.1 200 OK\r\n\r\n" + "".join(filter_families(metrics_page(node.node.components, [METRIC]), [METRIC])))
-    assert all("_count" not in page for page in pages), "only what was asked for"
+    assert all("_count" not in page for page in pages), "the page has only the requested metric"
     times = slowest(pages)
     assert list(times) == ["Produce", "FetchConsumer"]
     assert (times["FetchConsumer"]["0.50"], times["Produce"]["0.999"]) == (100, 0)

@@ -23,7 +23,7 @@ def test_skipped_acknowledged_record_counts_as_lost() -> None:
     for number in range(3):
         ledger.was_acknowledged(0, number, 1.0, 1.0)
     ledger.was_read(0, 10, 0)
-    assert ledger.lost == 0, "the next ones may still come"
+    assert ledger.lost == 0, "the consumer may still read the later records"
     ledger.was_read(0, 11, 2)
     assert ledger.lost == 1
 

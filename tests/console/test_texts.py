@@ -5,8 +5,12 @@ from __future__ import annotations
 import ast
 import json
 import re
+import shutil
+import subprocess
 from collections.abc import Iterator
 from pathlib import Path
+
+import pytest
 
 from raftkafka.controller import auto_reassignment, balance_round, load_balance, replica_offloading
 from raftkafka.tools.balance.pages import HOW_TO_MOVE, balance_page
@@ -43,7 +47,7 @@ def texts_in(node: ast.AST) -> Iterator[str]:
 
 
 def values_in(text: str) -> set[str]:
-    return set(re.findall(r"\{(\w+)", text))
+    return set(re.findall(r"\{([a-zA-Z]+)", text))
 
 
 def test_languages_have_the_same_keys_and_placeholders() -> None:
@@ -79,3 +83,16 @@ def test_every_balancer_phrase_has_a_korean_translation() -> None:
     said = [section.sentence.replace(HOW_TO_MOVE, "") for section in sections] + [heading for each in sections for heading in each.headings]
     for phrase in (phrase for text in (*said, *reasons()) for phrase in re.split("; |[.] ", str(text).removesuffix(".")) if phrase):
         assert any(each.fullmatch(phrase) for each in phrases), phrase
+
+
+def test_korean_texts_leave_no_particle_undecided() -> None:
+    for path in (PAGES / "texts/ko.json", PAGES / "balance_words.js"):
+        assert re.findall(r"이\(가\)|을\(를\)|은\(는\)|과\(와\)|\(으\)로", path.read_text(encoding="utf-8")) == []
+
+
+@pytest.mark.skipif(shutil.which("node") is None, reason="Node.js is not installed")
+def test_korean_particles_match_the_preceding_number() -> None:
+    script = (PAGES / "texts.js").read_text(encoding="utf-8")
+    script += 'for (const x of [1, 2, 3, 10, "1 및 4", "orders-6"]) console.log(fill("{x}{이/가} {x}{으로/로}", { x }));'
+    done = subprocess.run(["node", "--input-type=module"], input=script, capture_output=True, encoding="utf-8", check=True)
+    assert done.stdout.splitlines() == ["1이 1로", "2가 2로", "3이 3으로", "10이 10으로", "1 및 4가 1 및 4로", "orders-6이 orders-6으로"]

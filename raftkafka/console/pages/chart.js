@@ -1,14 +1,14 @@
-// A line over the last minutes.
+// A line chart of the last few minutes.
 
 import { afterFrame } from "./dom.js";
 import { clock } from "./texts.js";
 import uPlot from "./uplot/uPlot.esm.js";
 
-const LEAST_SPAN_S = 60; // What is shorter than this would fill the width with a few seconds.
+const MIN_SPAN_S = 60; // Without a minimum, the first few seconds would be stretched over the whole width.
 
-let kept = null; // {plot, theme}: to make one takes as long as a whole view, so it moves from one box to the next.
+let kept = null; // {plot, theme}. Creating a plot takes as long as rendering a whole view, so one plot is reused.
 
-/** Draws points of [seconds, value] into a box, and again whenever there are others: when the rest is on the screen, which need not wait. */
+/** Draws [seconds, value] points into a box. Drawing is deferred until after the next frame, so that it does not delay the rest of the view. */
 export function chart(box, points) {
   if (!box.points) afterFrame(() => box.isConnected && draw(box));
   box.points = points;
@@ -46,13 +46,13 @@ function draw(box) {
   kept = { plot, theme };
 }
 
-/** Room for the longest number of an axis, and its tick. */
+/** Returns the width that an axis needs for its longest label and the tick. */
 function widthOfLabels(_, labels) {
   return 20 + 7 * Math.max(4, ...(labels ?? []).map((label) => label.length));
 }
 
-/** From the first point to the last; a minute at least, and the last one when there is nothing yet. */
+/** Returns the time range from the first point to the last, at least one minute long. Without points it is the last minute. */
 function span(_, first, last) {
   const end = last ?? Date.now() / 1000;
-  return [Math.min(first ?? end, end - LEAST_SPAN_S), end];
+  return [Math.min(first ?? end, end - MIN_SPAN_S), end];
 }

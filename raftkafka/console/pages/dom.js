@@ -1,14 +1,14 @@
-// Elements described as values, and a page changed into what is described. What a view shows is a function of what it knows.
+// A minimal virtual DOM. A view describes its elements as values, and `show` updates the page to match.
 //
-// Invariant: whatever comes from outside becomes a text node or an attribute's value, never markup.
+// Invariant: external data becomes a text node or an attribute value, never markup.
 
-/** Describes an element. Properties that begin with `on` are listeners; `style` is an object; `key` tells one thing from another of its kind;
- * `drawn` is called with the element each time it was shown. Children that are null or false are left out. */
+/** Describes an element. Properties that begin with `on` are listeners, `style` is an object, and `key` identifies an element among its siblings.
+ * `drawn` is called with the element after each render. Children that are null or false are omitted. */
 export function h(tag, properties, ...children) {
   return { tag, properties: properties || {}, children: children.flat(Infinity).filter((child) => child != null && child !== false) };
 }
 
-/** Makes the content of an element what is described, and keeps the elements that are there already: focus, selection and scrolling stay. */
+/** Updates an element's content to match the description. Existing elements are reused, which preserves focus, selection and scroll position. */
 export function show(parent, ...children) {
   const afterwards = [];
   patch(parent, h("", null, ...children).children, afterwards);
@@ -17,7 +17,7 @@ export function show(parent, ...children) {
 
 const FRAME_MS = 16;
 
-/** Does something when what was just shown is on the screen. */
+/** Calls a function after the next frame has been painted. */
 export function afterFrame(work) {
   requestAnimationFrame(() => setTimeout(work, FRAME_MS));
 }

@@ -1,21 +1,21 @@
-// What can be done to a node, each with the command that does the same; how it is undone is said by the command itself.
+// Fault injection and leader moves. Each fault is shown with the equivalent command, whose output says how to undo it.
 
 import { h } from "./dom.js";
 import { partitions } from "./health.js";
-import { ask, command, attempt, make, note } from "./parts.js";
+import { openDialog, command, attempt, make, note } from "./parts.js";
 import { live, post } from "./server.js";
 import { t } from "./texts.js";
 
-const LATE_MS = 100;
-const TOO_LATE_MS = 2500; // A follower that fetches so late leaves the ISR while producers wait for it.
+const LATENCY_MS = 100;
+const OUT_OF_ISR_DELAY_MS = 2500; // A follower with this fetch delay is removed from the ISR when producers are waiting for it.
 
-/** Does it at once, and says what the command said. */
-export async function breakNow(what, values = {}) {
+/** Injects a fault immediately and shows the command's output. */
+export async function injectFault(what, values = {}) {
   await attempt(async () => note((await post("api/faults", { what, ...values })).said));
 }
 
-/** Everything else that can be done to a node. */
-export function breakMenu(node) {
+/** Opens a dialog with the faults that have no button of their own. */
+export function openFaultDialog(node) {
   const others = live.nodes.nodes.map((each) => each.id).filter((id) => id !== node.id);
   const controller = live.nodes.quorum.leader;
   const leaders = others.filter((id) => id !== controller);
@@ -23,11 +23,11 @@ export function breakMenu(node) {
     ["cut", { from: [node.id] }, make("partition", { A: node.id })],
     ["cut-one-way", { from: [node.id], to: others }, make("partition", { A: node.id, B: others, ONE_WAY: 1 }), "mute"],
     ["cut-one-way", { from: others, to: [node.id] }, make("partition", { A: others, B: node.id, ONE_WAY: 1 }), "deaf"],
-    ["cut", { from: [node.id], delay: LATE_MS }, make("partition", { A: node.id, DELAY: LATE_MS }), "late"],
-    node.id !== controller && leaders.length > 0 && ["cut-one-way", { from: [node.id], to: leaders, delay: TOO_LATE_MS }, make("partition", { A: node.id, B: leaders, ONE_WAY: 1, DELAY: TOO_LATE_MS }), "behind"],
+    ["cut", { from: [node.id], delay: LATENCY_MS }, make("partition", { A: node.id, DELAY: LATENCY_MS }), "late"],
+    node.id !== controller && leaders.length > 0 && ["cut-one-way", { from: [node.id], to: leaders, delay: OUT_OF_ISR_DELAY_MS }, make("partition", { A: node.id, B: leaders, ONE_WAY: 1, DELAY: OUT_OF_ISR_DELAY_MS }), "behind"],
     ["wipe", { node: node.id }, make("wipe", { NODE: node.id, KILL: 1 })],
   ].filter(Boolean);
-  ask({
+  openDialog({
     title: t("fault.title", { id: node.id }),
     values: { choice: 0 },
     button: t("fault.do"),
@@ -43,12 +43,12 @@ export function breakMenu(node) {
   });
 }
 
-/** Lets another replica lead a partition. */
+/** Opens a dialog that moves the leadership of a partition to another in-sync replica. */
 export function moveLeader(topic, index) {
   const partition = partitions().find((each) => each.topic === topic && each.index === index);
   const others = partition.isr.filter((id) => id !== partition.leader);
   if (!others.length) return note(t("lead.nobody"), "bad");
-  return ask({
+  return openDialog({
     title: t("lead.title", { partition: `${topic}-${index}` }),
     values: { node: others[0] },
     button: t("lead.do"),

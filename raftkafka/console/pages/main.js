@@ -1,8 +1,8 @@
-// The shell around the views: navigation, the state of the cluster in a word, keys.
+// The page's entry point: the navigation bar, the health indicator, routing and keyboard shortcuts.
 
 import { h, show } from "./dom.js";
 import { health } from "./health.js";
-import { follow, listen, openSession, sayUnreachable, session } from "./server.js";
+import { follow, listen, openSession, setUnreachableMessage, session } from "./server.js";
 import { loadTexts, t } from "./texts.js";
 import { VIEWS } from "./views.js";
 
@@ -11,7 +11,7 @@ const THEMES = ["auto", "light", "dark"];
 let connected = true;
 let chosen = "";
 let close = () => {};
-let turn = 0;
+let generation = 0;
 
 function shell() {
   const state = connected ? health() : { level: "bad", word: t("shell.gone") };
@@ -35,7 +35,7 @@ function shell() {
   );
 }
 
-/** The next frame shows that the click was taken; the view is there a frame or two later. */
+/** Highlights the clicked link in the next frame. The view itself appears one or two frames later. */
 function choose(event, name) {
   if (event.ctrlKey || event.metaKey || event.shiftKey) return;
   chosen = name;
@@ -58,14 +58,14 @@ function useTheme() {
   dispatchEvent(new Event("themechange"));
 }
 
-/** Shows the view that the address names: `#/topics/orders` is the view `topics` with the path ["orders"]. */
+/** Shows the view that the URL names. `#/topics/orders` is the view `topics` with the path ["orders"]. */
 async function go() {
-  const [asked, ...path] = location.hash.replace(/^#\/?/, "").split("/").map(decoded);
-  const name = VIEWS.includes(asked) ? asked : VIEWS[0];
-  turn += 1;
-  const mine = turn;
+  const [requested, ...path] = location.hash.replace(/^#\/?/, "").split("/").map(decoded);
+  const name = VIEWS.includes(requested) ? requested : VIEWS[0];
+  generation += 1;
+  const ownGeneration = generation;
   const module = await import(`./views/${name}.js`);
-  if (mine !== turn) return;
+  if (ownGeneration !== generation) return;
   close();
   const box = document.getElementById("view");
   const root = document.createElement("div");
@@ -87,7 +87,7 @@ function decoded(part) {
   }
 }
 
-/** 1 to 9 choose a view, / goes to the field that filters. */
+/** The digit keys select a view, and / focuses the filter field. */
 function onKey(event) {
   if (event.ctrlKey || event.metaKey || event.altKey || event.target.closest("input, textarea, select, dialog")) return;
   if (VIEWS[Number(event.key) - 1]) location.hash = `#/${VIEWS[Number(event.key) - 1]}`;
@@ -101,11 +101,11 @@ function onKey(event) {
 }
 
 await loadTexts();
-sayUnreachable(t("shell.unreachable"));
+setUnreachableMessage(t("shell.unreachable"));
 useTheme();
 await openSession();
 listen((is) => {
-  // A console that was started anew has another token, and perhaps another cluster.
+  // A restarted console has a new token, and possibly a different cluster.
   if (is && !connected) openSession().then(shell);
   connected = is;
   shell();
@@ -115,4 +115,4 @@ follow(["nodes", "topics"], shell);
 addEventListener("hashchange", go);
 addEventListener("keydown", onKey);
 await go();
-for (const name of VIEWS) import(`./views/${name}.js`); // so that the next view is there at once
+for (const name of VIEWS) import(`./views/${name}.js`); // Preload the views, so that switching is immediate.

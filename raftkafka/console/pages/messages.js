@@ -1,62 +1,62 @@
-// The messages of a topic: newest first, from an offset, a time or the beginning; by key or text; live; and one to be written.
+// The Messages tab: browses, searches and tails the records of a topic, and produces single records.
 
 import { h } from "./dom.js";
 import { partitionsOf } from "./health.js";
-import { ask, command, field, note, tool } from "./parts.js";
+import { openDialog, command, field, note, tool } from "./parts.js";
 import { get, post, session } from "./server.js";
 import { bytes, clock, number, t } from "./texts.js";
 
 const STARTS = ["newest", "oldest", "offset", "time", "live"];
-const KEPT = 500;
+const MAX_LIVE_RECORDS = 500;
 const LIVE_MS = 400;
 
 export function messages(topic) {
-  const asked = { from: "newest", at: "", partition: "all", text: "", key: "" };
+  const requested = { from: "newest", at: "", partition: "all", text: "", key: "" };
   let found = [];
   let next = {};
   let state = "";
   let failure = "";
   let format = "text";
-  let turn = 0;
+  let generation = 0;
   let redraw = () => {};
 
-  /** Where the answer went on from, as the console reads it: `0:120,1:98`. */
+  /** Formats offsets by partition for a request: `0:120,1:98`. */
   const places = (offsets) => Object.entries(offsets).map(([partition, offset]) => `${partition}:${offset}`).join(",");
 
-  const query = (values) => get("api/messages", { topic, partition: asked.partition, text: asked.text, key: asked.key, ...values });
+  const query = (values) => get("api/messages", { topic, partition: requested.partition, text: requested.text, key: requested.key, ...values });
 
-  async function look(more = false) {
-    turn += 1;
-    const mine = turn;
+  async function search(more = false) {
+    generation += 1;
+    const ownGeneration = generation;
     state = "asking";
     failure = "";
     redraw();
     try {
-      if (asked.from === "live") return await listen(mine);
-      const at = asked.from === "time" ? String(new Date(asked.at).getTime()) : asked.at;
-      const on = !more ? {} : asked.from === "newest" ? { before: places(next) } : { from: "after", after: places(next) };
-      const answer = await query({ from: asked.from, at, ...on });
-      if (mine !== turn) return undefined;
-      found = more ? [...found, ...answer.records] : answer.records;
-      next = answer.next;
-      state = t("messages.scanned", { count: answer.scanned });
+      if (requested.from === "live") return await listen(ownGeneration);
+      const at = requested.from === "time" ? String(new Date(requested.at).getTime()) : requested.at;
+      const on = !more ? {} : requested.from === "newest" ? { before: places(next) } : { from: "after", after: places(next) };
+      const result = await query({ from: requested.from, at, ...on });
+      if (ownGeneration !== generation) return undefined;
+      found = more ? [...found, ...result.records] : result.records;
+      next = result.next;
+      state = t("messages.scanned", { count: result.scanned });
     } catch (error) {
-      if (mine !== turn) return undefined;
+      if (ownGeneration !== generation) return undefined;
       failure = error.message;
       state = "";
     }
     return redraw();
   }
 
-  /** What is written from now on, as it comes. */
-  async function listen(mine) {
+  /** Polls for new records until another search starts or the tab closes. */
+  async function listen(ownGeneration) {
     found = [];
     let offsets = places((await get("api/topic", { name: topic }).then(({ partitions }) => Object.fromEntries(Object.entries(partitions).map(([partition, { end }]) => [partition, end ?? 0])))));
-    while (mine === turn) {
-      const answer = await query({ from: "after", after: offsets });
-      if (mine !== turn) return;
-      found = [...answer.records.reverse(), ...found].slice(0, KEPT);
-      offsets = places(answer.reached);
+    while (ownGeneration === generation) {
+      const result = await query({ from: "after", after: offsets });
+      if (ownGeneration !== generation) return;
+      found = [...result.records.reverse(), ...found].slice(0, MAX_LIVE_RECORDS);
+      offsets = places(result.reached);
       state = t("messages.listening");
       redraw();
       await new Promise((resolve) => setTimeout(resolve, LIVE_MS));
@@ -64,25 +64,25 @@ export function messages(topic) {
   }
 
   const set = (name) => (event) => {
-    asked[name] = event.target.value;
+    requested[name] = event.target.value;
     redraw();
-    if (event.type === "change") look();
+    if (event.type === "change") search();
   };
 
   const view = () => [
     h(
       "form",
-      { class: "bar", onsubmit: (event) => { event.preventDefault(); look(); } },
-      h("select", { "aria-label": t("messages.from"), onchange: set("from") }, STARTS.map((each) => h("option", { value: each, selected: each === asked.from }, t(`messages.${each}`)))),
-      asked.from === "offset" && h("input", { inputmode: "numeric", placeholder: t("messages.offset"), value: asked.at, oninput: set("at"), size: 9 }),
-      asked.from === "time" && h("input", { type: "datetime-local", step: 1, value: asked.at, oninput: set("at") }),
-      h("select", { "aria-label": t("topics.partition"), onchange: set("partition") }, h("option", { value: "all" }, t("messages.everywhere")), partitionsOf(topic).map(({ index }) => h("option", { value: index, selected: String(index) === asked.partition }, `${t("topics.partition")} ${index}`))),
-      h("input", { type: "search", placeholder: t("messages.text"), "aria-label": t("messages.text"), value: asked.text, oninput: set("text") }),
-      h("input", { type: "search", placeholder: t("messages.key"), "aria-label": t("messages.key"), value: asked.key, oninput: set("key"), size: 10 }),
+      { class: "bar", onsubmit: (event) => { event.preventDefault(); search(); } },
+      h("select", { "aria-label": t("messages.from"), onchange: set("from") }, STARTS.map((each) => h("option", { value: each, selected: each === requested.from }, t(`messages.${each}`)))),
+      requested.from === "offset" && h("input", { inputmode: "numeric", placeholder: t("messages.offset"), value: requested.at, oninput: set("at"), size: 9 }),
+      requested.from === "time" && h("input", { type: "datetime-local", step: 1, value: requested.at, oninput: set("at") }),
+      h("select", { "aria-label": t("topics.partition"), onchange: set("partition") }, h("option", { value: "all" }, t("messages.everywhere")), partitionsOf(topic).map(({ index }) => h("option", { value: index, selected: String(index) === requested.partition }, `${t("topics.partition")} ${index}`))),
+      h("input", { type: "search", placeholder: t("messages.text"), "aria-label": t("messages.text"), value: requested.text, oninput: set("text") }),
+      h("input", { type: "search", placeholder: t("messages.key"), "aria-label": t("messages.key"), value: requested.key, oninput: set("key"), size: 10 }),
       h("button", { class: "primary" }, t("messages.look")),
       h("span", { class: "spacer" }),
       h("select", { "aria-label": t("messages.format"), onchange: (event) => { format = event.target.value; redraw(); } }, ["text", "json", "hex"].map((each) => h("option", { value: each, selected: each === format }, t(`messages.as.${each}`)))),
-      !session.readOnly && h("button", { type: "button", onclick: () => write(topic, () => look()) }, t("messages.write")),
+      !session.readOnly && h("button", { type: "button", onclick: () => write(topic, () => search()) }, t("messages.write")),
     ),
     failure ? h("p", { class: "failure", role: "alert" }, failure) : h("p", { class: "quiet" }, state === "asking" ? t("health.asking") : state),
     found.length
@@ -97,17 +97,17 @@ export function messages(topic) {
           ),
         )
       : state !== "asking" && !failure && h("p", { class: "empty" }, t("messages.none")),
-    asked.from !== "live" && Object.keys(next).length > 0 && h("p", null, h("button", { onclick: () => look(true) }, t("messages.more"))),
-    h("p", null, command(tool("kafka-console-consumer", "--topic", topic, ...(asked.from === "oldest" ? ["--from-beginning"] : [])))),
+    requested.from !== "live" && Object.keys(next).length > 0 && h("p", null, h("button", { onclick: () => search(true) }, t("messages.more"))),
+    h("p", null, command(tool("kafka-console-consumer", "--topic", topic, ...(requested.from === "oldest" ? ["--from-beginning"] : [])))),
   ];
   return {
     view,
     begin(draw) {
       redraw = draw;
-      look();
+      search();
     },
     end() {
-      turn += 1;
+      generation += 1;
     },
   };
 }
@@ -130,7 +130,7 @@ function shown(data, format) {
     try {
       text = JSON.stringify(JSON.parse(text), null, 2);
     } catch {
-      // It is no JSON: its text says more than an error.
+      // The value is not JSON, so it is shown as text.
     }
   } else if (format === "hex" && !data.hex) {
     text = [...new TextEncoder().encode(text)].map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
@@ -140,7 +140,7 @@ function shown(data, format) {
 }
 
 function write(topic, done) {
-  ask({
+  openDialog({
     title: t("messages.write"),
     values: { key: "", value: "", partition: "", headers: "" },
     button: t("messages.write"),

@@ -1,4 +1,4 @@
-// What several views show in the same way: a command, a node, a note, a dialog that asks before something is changed.
+// Components that several views share: commands, node chips, notifications and dialogs.
 
 import { h, show } from "./dom.js";
 import { nodeColour } from "./health.js";
@@ -7,7 +7,7 @@ import { t } from "./texts.js";
 
 const COPY = h("svg", { viewBox: "0 0 16 16", width: 14, height: 14, fill: "none", stroke: "currentColor", "aria-hidden": "true" }, h("rect", { x: 5.5, y: 5.5, width: 9, height: 9, rx: 1.5 }), h("path", { d: "M3 10.5h-.5a1 1 0 0 1-1-1v-7a1 1 0 0 1 1-1h7a1 1 0 0 1 1 1V3" }));
 
-/** A command for the terminal that does the same, to be copied. */
+/** Shows a terminal command with a copy button. */
 export function command(text) {
   return h(
     "span",
@@ -22,34 +22,34 @@ async function copy(text) {
   note(t("shell.copied"));
 }
 
-/** A call of one of Apache Kafka's tools for this cluster. */
+/** Returns the command line of an Apache Kafka tool for this cluster. */
 export function tool(name, ...words) {
   const program = session.tools ? `${session.tools}${name}.sh` : name;
   return [program, "--bootstrap-server", session.bootstrap.split(",")[0], ...words.map(quoted)].join(" ");
 }
 
-/** A call of make for this cluster. */
+/** Returns a make command line for this cluster. */
 export function make(target, variables = {}) {
   const named = session.cluster === "dev" ? {} : { NAME: session.cluster };
   return ["make", target, ...Object.entries({ ...variables, ...named }).map(([name, value]) => `${name}=${value}`)].join(" ");
 }
 
-/** A word as a shell takes it. */
+/** Quotes a word for the shell if necessary. */
 export function quoted(word) {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${String(word).replaceAll("'", "'\\''")}'`;
 }
 
-/** A node by its number and colour. `how` is lead, insync or out. */
+/** Shows a node's id in its colour. `how` is lead, insync or out. */
 export function chip(id, how = "lead", title = "") {
   return h("span", { class: `chip ${how}`, style: { "--node": nodeColour(id) }, title: title || t("node.title", { id }) }, id);
 }
 
-/** What makes a table of so many columns readable on a telephone: there the last one goes below its row. */
+/** Returns the properties of a table whose last column moves below its row on a narrow screen. */
 export function folded(columns) {
   return { class: "folded", style: { "--columns": columns - 1 } };
 }
 
-/** Says something in the corner for a while. */
+/** Shows a temporary notification in the corner. */
 export function note(text, level = "good") {
   const box = document.createElement("p");
   box.className = `note ${level}`;
@@ -59,7 +59,7 @@ export function note(text, level = "good") {
   setTimeout(() => box.remove(), level === "bad" ? 12000 : 4000);
 }
 
-/** Does something, and says why when it cannot be done. */
+/** Runs an action, and shows a notification if it fails. */
 export async function attempt(work) {
   try {
     await work();
@@ -68,9 +68,9 @@ export async function attempt(work) {
   }
 }
 
-/** A dialog with fields. `describe(values, change)` gives its content anew whenever a value changes; `act(values)` carries it out, and the
- * dialog stays open with the reason when it fails, or when it returns false: there is another step. */
-export function ask({ title, values, describe, act, button, dangerous = false }) {
+/** Opens a form dialog. `describe(values, change)` renders its content whenever a value changes, and `act(values)` submits it. The dialog
+ * stays open if `act` throws, or returns false to continue with another step. `button` is a label, or a function that returns one. */
+export function openDialog({ title, values, describe, act, button, dangerous = false }) {
   const dialog = document.createElement("dialog");
   let failure = "";
   let busy = false;
@@ -88,9 +88,9 @@ export function ask({ title, values, describe, act, button, dangerous = false })
             failure = "";
             draw();
             try {
-              const isOver = (await act(values)) !== false;
+              const isDone = (await act(values)) !== false;
               busy = false;
-              if (isOver) dialog.close();
+              if (isDone) dialog.close();
               else draw();
             } catch (error) {
               failure = error.message;
@@ -109,7 +109,7 @@ export function ask({ title, values, describe, act, button, dangerous = false })
           "p",
           { class: "buttons" },
           h("button", { type: "button", onclick: () => dialog.close() }, t("shell.cancel")),
-          h("button", { class: dangerous ? "danger" : "primary", disabled: busy }, button),
+          h("button", { class: dangerous ? "danger" : "primary", disabled: busy }, typeof button === "function" ? button() : button),
         ),
       ),
     );
@@ -119,7 +119,7 @@ export function ask({ title, values, describe, act, button, dangerous = false })
   dialog.showModal();
 }
 
-/** A labelled field of such a dialog. */
+/** Returns a labelled input field for a dialog. */
 export function field(label, name, values, change, properties = {}) {
   return h("label", { class: "field" }, h("span", null, label), h("input", { value: values[name], oninput: (event) => change(name, event.target.value), ...properties }));
 }

@@ -1,22 +1,22 @@
-// What the page asks of the console, and what the console tells by itself.
+// The client of the console's HTTP API, and the live state that the console pushes to the page.
 
-/** What the console said when the page was opened: cluster, bootstrap, readOnly, token, tools. */
+/** The session data that was loaded at startup: cluster, bootstrap, readOnly, token and tools. */
 export let session = {};
 
 export async function openSession() {
   session = await get("api/session");
 }
 
-/** The answer to a question; an `Error` with the console's sentence when there is none. */
+/** Sends a GET request and returns its JSON response. Throws an `Error` with the console's message if the request fails. */
 export async function get(path, values = {}) {
   const query = new URLSearchParams(Object.entries(values).filter(([, value]) => value != null)).toString();
-  return answerOf(await reach(fetch(query ? `${path}?${query}` : path)));
+  return readJson(await reach(fetch(query ? `${path}?${query}` : path)));
 }
 
-/** Changes something. */
+/** Sends a POST request with the CSRF token and returns its JSON response. */
 export async function post(path, body = {}) {
   const headers = { "content-type": "application/json", "x-console-token": session.token };
-  return answerOf(await reach(fetch(path, { method: "POST", headers, body: JSON.stringify(body) })));
+  return readJson(await reach(fetch(path, { method: "POST", headers, body: JSON.stringify(body) })));
 }
 
 async function reach(response) {
@@ -27,25 +27,25 @@ async function reach(response) {
   }
 }
 
-async function answerOf(response) {
-  const answer = await response.json().catch(() => ({}));
-  if (!response.ok) throw new Error(answer.error || `${response.status} ${response.statusText}`);
-  return answer;
+async function readJson(response) {
+  const result = await response.json().catch(() => ({}));
+  if (!response.ok) throw new Error(result.error || `${response.status} ${response.statusText}`);
+  return result;
 }
 
-let unreachable = () => "The console does not answer.";
+let unreachable = () => "The console is not responding.";
 
-/** The sentence for a console that is gone, in the page's language. */
-export function sayUnreachable(sentence) {
+/** Sets the translated error message for an unreachable console. */
+export function setUnreachableMessage(sentence) {
   unreachable = sentence;
 }
 
-/** The newest state of each subject that the console tells of: nodes, topics, volumes, ... */
+/** The latest state of each subject that the console publishes: nodes, topics, volumes, ... */
 export const live = {};
 const listeners = new Map();
 const changed = new Set();
 
-/** Calls back at once, and whenever one of the subjects has changed; returns what ends that. */
+/** Calls the listener now and whenever one of the subjects changes. Returns a function that unsubscribes it. */
 export function follow(subjects, listener) {
   for (const subject of subjects) {
     if (!listeners.has(subject)) listeners.set(subject, new Set());
@@ -55,14 +55,14 @@ export function follow(subjects, listener) {
   return () => subjects.forEach((subject) => listeners.get(subject).delete(listener));
 }
 
-/** Listeners hear at most once for each frame that the screen shows, however much has changed. */
-function tell() {
+/** Notifies each listener at most once per animation frame, however many subjects have changed. */
+function notifyListeners() {
   const called = new Set([...changed].flatMap((subject) => [...(listeners.get(subject) || [])]));
   changed.clear();
   for (const listener of called) listener();
 }
 
-/** Begins to listen; `onState` hears whether the console is there. */
+/** Opens the event stream. `onState` is called with true when it connects and with false when it disconnects. */
 export function listen(onState) {
   const source = new EventSource("api/live");
   source.onopen = () => onState(true);
@@ -70,7 +70,7 @@ export function listen(onState) {
   source.onmessage = (event) => {
     for (const [subject, state] of Object.entries(JSON.parse(event.data))) {
       live[subject] = state;
-      if (!changed.size) requestAnimationFrame(tell);
+      if (!changed.size) requestAnimationFrame(notifyListeners);
       changed.add(subject);
     }
   };

@@ -1,7 +1,7 @@
-// Settings of a topic or a broker: those that were set first, each changed with the cluster's own validation.
+// The configs of a topic or a broker, with overrides listed first. The cluster validates each change.
 
 import { h } from "./dom.js";
-import { ask, command, field, tool } from "./parts.js";
+import { openDialog, command, field, tool } from "./parts.js";
 import { get, post, session } from "./server.js";
 import { t } from "./texts.js";
 
@@ -20,7 +20,7 @@ export function settings(kind, name) {
     redraw();
   };
   const change = (setting) =>
-    ask({
+    openDialog({
       title: setting.name,
       values: { value: setting.value ?? "" },
       button: t("settings.set"),

@@ -1,44 +1,58 @@
-// The page's words, in the language that the browser prefers; texts/en.json and texts/ko.json have the same keys.
+// Translation and formatting. texts/en.json and texts/ko.json have the same keys. The Korean texts are model-translated.
 
 const LANGUAGES = ["en", "ko"];
 
 let texts = {};
 export let language = "en";
 
-/** Loads the words of the first language of the browser that there is; `?lang=ko` asks for one. */
+/** Loads the texts of the browser's first supported language. `?lang=ko` overrides the choice. */
 export async function loadTexts() {
-  const asked = new URLSearchParams(location.search).get("lang");
-  const wanted = [asked, ...navigator.languages].filter(Boolean).map((each) => each.slice(0, 2).toLowerCase());
+  const requested = new URLSearchParams(location.search).get("lang");
+  const wanted = [requested, ...navigator.languages].filter(Boolean).map((each) => each.slice(0, 2).toLowerCase());
   language = wanted.find((each) => LANGUAGES.includes(each)) || "en";
   document.documentElement.lang = language;
   texts = await (await fetch(`texts/${language}.json`)).json();
 }
 
-/** The words of a key. `{name}` stands for a value; `{count|node|nodes}` for the form that fits a number. */
+/** Returns the text for a key, with the values substituted. */
 export function t(key, values = {}) {
   const text = texts[key];
-  if (text === undefined) return key;
-  return text.replace(/\{(\w+)(?:\|([^|}]*)\|([^}]*))?\}/g, (_, name, one, many) => {
+  return text === undefined ? key : fill(text, values);
+}
+
+/** Substitutes the placeholders of a template. `{name}` is a value, and `{count|node|nodes}` is the singular or the plural. A Korean particle
+ * after a value, as in `{node}{이/가}`, is chosen to match that value. */
+export function fill(template, values) {
+  return template.replace(/\{(\w+)(?:\|([^|}]*)\|([^}]*))?\}(?:\{([가-힣]+)\/([가-힣]+)\})?/g, (_, name, one, many, afterConsonant, afterVowel) => {
     const value = values[name];
     if (one !== undefined) return value === 1 ? one : many;
-    return typeof value === "number" ? number(value) : String(value);
+    const text = typeof value === "number" ? number(value) : String(value);
+    if (!afterConsonant) return text;
+    const sound = finalSound(text);
+    return text + (sound === "vowel" || (sound === "l" && afterConsonant === "으로") ? afterVowel : afterConsonant);
   });
 }
 
-const formats = new Map(); // Making one takes a tenth of a millisecond, and a table has hundreds of numbers.
+/** Returns how a value ends when it is read in Korean: "vowel", "l" (ㄹ) or "consonant". Particles follow only numbers and units here. */
+function finalSound(text) {
+  if (/[178]$/.test(text)) return "l";
+  return /[036]$/.test(text) ? "consonant" : "vowel";
+}
 
-/** A number as people write it in this language. */
+const formats = new Map(); // Cached: creating a format takes 0.1 ms, and a table has hundreds of numbers.
+
+/** Formats a number for the current language. */
 export function number(value, digits = 0) {
   if (!formats.has(digits)) formats.set(digits, new Intl.NumberFormat(language, { maximumFractionDigits: digits }));
   return formats.get(digits).format(value);
 }
 
-/** A rate or another number that nobody reads to the last digit. */
+/** Formats a rate or another approximate number, with one decimal only below 10. */
 export function rounded(value) {
   return number(value, value > 0 && value < 10 ? 1 : 0);
 }
 
-/** Bytes in the unit that fits. */
+/** Formats a size in a suitable unit. */
 export function bytes(value) {
   const units = ["B", "KB", "MB", "GB", "TB"];
   let power = 0;
@@ -49,20 +63,20 @@ export function bytes(value) {
   return `${number(value, power && value < 10 ? 1 : 0)} ${units[power]}`;
 }
 
-/** The time of day to the millisecond. */
+/** Formats the time of day with milliseconds. */
 export function clock(ms) {
   const at = new Date(ms);
   const two = (value) => String(value).padStart(2, "0");
   return `${two(at.getHours())}:${two(at.getMinutes())}:${two(at.getSeconds())}.${String(at.getMilliseconds()).padStart(3, "0")}`;
 }
 
-/** Node ids, topics and the like in one line. */
+/** Formats a list of node ids or names for the current language. */
 export function listed(values) {
   if (!formats.has("list")) formats.set("list", new Intl.ListFormat(language, { type: "conjunction" }));
   return formats.get("list").format(values.map(String));
 }
 
-/** A time span as a person would say it. */
+/** Formats a duration in a single suitable unit. */
 export function duration(ms) {
   const [value, unit] = ms < 1000 ? [0, "second"] : ms < 90_000 ? [ms / 1000, "second"] : ms < 5_400_000 ? [ms / 60_000, "minute"] : ms < 129_600_000 ? [ms / 3_600_000, "hour"] : [ms / 86_400_000, "day"];
   return Math.floor(value).toLocaleString(language, { style: "unit", unit, unitDisplay: "short" });

@@ -1,4 +1,4 @@
-// The views of the console, in the order of the navigation. A view is a module `views/<name>.js` with
-// `open(root, path)`: it fills the element, and returns a function that ends what it began. Its words are in texts/*.json, as `<name>.…`.
+// The views of the console, in navigation order. A view is a module `views/<name>.js` that exports `open(root, path)`, which renders
+// into the element and returns a cleanup function. A view's texts are in texts/*.json, under `<name>.…`.
 
 export const VIEWS = ["overview", "replication", "topics", "groups", "balance"];

@@ -1,19 +1,19 @@
-// Who carries how much, what would move and why; and how far each voter of the metadata quorum is.
+// The Load balance view: the load of each broker, the planned moves with their reasons, and the log end offset of each quorum voter.
 
-import { inWords } from "../balance_words.js";
+import { translate } from "../balance_words.js";
 import { h, show } from "../dom.js";
 import { attempt, chip, command, folded, make, note, tool } from "../parts.js";
 import { follow, get, live, post, session } from "../server.js";
 import { number, t } from "../texts.js";
 
-const EVERY_MS = 2000;
+const POLL_INTERVAL_MS = 2000;
 
 export function open(root) {
   let sections = null;
   let failure = "";
   let timer = 0;
   const draw = () => show(root, h("div", { class: "cards" }, quorum(), load(sections, failure, move)));
-  const look = async () => {
+  const poll = async () => {
     try {
       sections = await get("api/balance");
       failure = "";
@@ -22,11 +22,11 @@ export function open(root) {
     }
     if (timer === null) return;
     draw();
-    timer = setTimeout(look, EVERY_MS);
+    timer = setTimeout(poll, POLL_INTERVAL_MS);
   };
-  const move = () => attempt(async () => note(inWords((await post("api/balance"))[1].sentence)));
+  const move = () => attempt(async () => note(translate((await post("api/balance"))[1].sentence)));
   const end = follow(["nodes"], draw);
-  look();
+  poll();
   return () => {
     clearTimeout(timer);
     timer = null;
@@ -55,7 +55,7 @@ function load(sections, failure, move) {
     h("div", { class: "bar" }, h("h2", null, t("balance.load")), h("span", { class: "spacer" }), !session.readOnly && h("button", { onclick: move }, t("balance.move"))),
     failure && h("p", { class: "failure" }, failure),
     !sections && !failure && h("p", { class: "empty" }, t("health.asking")),
-    (sections || []).map((section, index) => h("div", { key: index }, h("p", null, inWords(section.sentence)), section.rows.length > 0 && table(section))),
+    (sections || []).map((section, index) => h("div", { key: index }, h("p", null, translate(section.sentence)), section.rows.length > 0 && table(section))),
     session.clusterId && h("p", null, command(make("balance"))),
   );
 }
@@ -67,13 +67,13 @@ function table({ headings, rows }) {
     h(
       "table",
       headings.at(-1).isNumber ? null : folded(headings.length),
-      h("thead", null, h("tr", null, headings.map((each) => h("th", { class: each.isNumber ? "number" : null }, inWords(each.text))))),
-      h("tbody", null, rows.map((row) => h("tr", null, row.map((cell, index) => h("td", { class: headings[index].isNumber ? "number" : null }, typeof cell === "string" ? inWords(cell) : bar(cell)))))),
+      h("thead", null, h("tr", null, headings.map((each) => h("th", { class: each.isNumber ? "number" : null }, translate(each.text))))),
+      h("tbody", null, rows.map((row) => h("tr", null, row.map((cell, index) => h("td", { class: headings[index].isNumber ? "number" : null }, typeof cell === "string" ? translate(cell) : bar(cell)))))),
     ),
   );
 }
 
-/** How much of the mean a broker carries; the mark is the mean. */
+/** Draws a broker's load as a bar, with a mark at the mean load. */
 function bar({ filled, mean, heat }) {
   const level = heat > 1.3 ? "bad" : heat > 1.1 ? "warn" : "good";
   return h("svg", { viewBox: "0 0 120 10", width: 120, height: 10, class: level, "aria-hidden": "true" }, h("rect", { x: 0, y: 2, width: 120 * Math.min(1, filled), height: 6, fill: "currentColor" }), h("rect", { x: 120 * mean - 1, y: 0, width: 2, height: 10, fill: "currentColor", opacity: 0.5 }));

@@ -1,7 +1,7 @@
-// Consumer groups: how far behind each is, in records and in time; members; and new offsets, with the plan before they are set.
+// The Consumer groups view: lag in records and in time, members, and offset resets with a preview.
 
 import { h, show } from "../dom.js";
-import { ask, command, field, folded, note, tool } from "../parts.js";
+import { openDialog, command, field, folded, note, tool } from "../parts.js";
 import { follow, get, live, post, session } from "../server.js";
 import { duration, number, t } from "../texts.js";
 
@@ -47,7 +47,7 @@ function openOne(root, name) {
   let group = null;
   let failure = "";
   let timer = 0;
-  const isShared = () => group.protocol === "share"; // What it may do differs: its tool does it.
+  const isShared = () => group.protocol === "share"; // Share groups are reset and deleted with their own tool.
   const draw = () =>
     show(
       root,
@@ -59,7 +59,7 @@ function openOne(root, name) {
         group && [partitions(group), h("h3", null, t("groups.members")), members(group), h("p", null, command(tool(isShared() ? "kafka-share-groups" : "kafka-consumer-groups", "--describe", "--group", name)))],
       ),
     );
-  const look = async () => {
+  const poll = async () => {
     try {
       group = await get("api/group", { name });
       failure = "";
@@ -68,10 +68,10 @@ function openOne(root, name) {
     }
     if (timer === null) return;
     draw();
-    timer = setTimeout(look, 1500);
+    timer = setTimeout(poll, 1500);
   };
   draw();
-  look();
+  poll();
   return () => {
     clearTimeout(timer);
     timer = null;
@@ -108,7 +108,7 @@ function members(group) {
   return h("div", { class: "wide" }, h("table", folded(4), h("tbody", null, group.members.map((each) => h("tr", { key: each.id }, h("td", null, each.client), h("td", { class: "quiet" }, each.host), h("td", { class: "mono" }, each.id), h("td", null, each.partitions.join(", "), moves(each)))))));
 }
 
-/** What the new protocol still moves to or from a member: it gives up first what another one is to get. */
+/** Shows a member's pending assignments and revocations. With the consumer protocol, a partition is revoked before it is reassigned. */
 function moves({ partitions: held, target }) {
   const coming = target.filter((each) => !held.includes(each)).join(", ");
   const going = held.filter((each) => !target.includes(each)).join(", ");
@@ -120,10 +120,10 @@ function reset(name, group) {
   let plan = null;
   const body = (values) => ({ group: name, to: values.to, value: values.value, topic: values.topic });
   const words = (values) => ["--reset-offsets", "--group", name, ...(values.topic ? ["--topic", values.topic] : ["--all-topics"]), `--${values.to}`, ...(WITHOUT_VALUE.includes(values.to) ? [] : [values.value])];
-  ask({
+  openDialog({
     title: t("groups.reset"),
     values: { to: "to-earliest", value: "", topic: "", planned: "" },
-    button: t("groups.planOrSet"),
+    button: () => t(plan ? "groups.apply" : "groups.preview"),
     describe: (values, change) => [
       h("label", { class: "field" }, h("span", null, t("groups.to")), h("select", { onchange: (event) => { plan = null; values.value = EXAMPLES[event.target.value] || ""; change("to", event.target.value); } }, RESETS.map((each) => h("option", { value: each, selected: each === values.to }, t(`groups.${each}`))))),
       !WITHOUT_VALUE.includes(values.to) && field(t("settings.value"), "value", values, (key, value) => { plan = null; change(key, value); }),
@@ -145,7 +145,7 @@ function reset(name, group) {
 }
 
 function remove(name) {
-  ask({
+  openDialog({
     title: t("groups.delete"),
     values: {},
     button: t("groups.delete"),

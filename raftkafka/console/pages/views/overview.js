@@ -1,17 +1,17 @@
-// The cluster at a glance, on the wall of a lecture: nodes with what can be done to them, who leads what, and what has just happened.
+// The Cluster view: the nodes with their fault buttons, the partition leaders, and the event log. It is meant to be readable on a projector.
 
 import { chart } from "../chart.js";
 import { h, show } from "../dom.js";
 import { chip, attempt, make } from "../parts.js";
 import { health, nodeColour, partitions, stateOf } from "../health.js";
-import { breakMenu, breakNow } from "../faults.js";
+import { openFaultDialog, injectFault } from "../faults.js";
 import { follow, live, post, session } from "../server.js";
 import { bytes, clock, listed, number, rounded, t } from "../texts.js";
 
 const MAP_LIMIT = 60;
 
 export function open(root) {
-  const draw = () => show(root, banner(), h("div", { class: "columns" }, h("div", { class: "cards" }, nodes(), map()), h("div", { class: "cards" }, story(), load(), traffic())));
+  const draw = () => show(root, banner(), h("div", { class: "columns" }, h("div", { class: "cards" }, nodes(), map()), h("div", { class: "cards" }, eventLog(), load(), traffic())));
   return follow(["nodes", "topics", "volumes", "rates", "story", "load", "latencies"], draw);
 }
 
@@ -27,7 +27,7 @@ function nodes() {
     "section",
     { "aria-label": t("overview.nodes") },
     disturbed &&
-      h("p", { class: "bar" }, h("span", { class: "warn" }, t("overview.disturbed")), h("button", { onclick: () => breakNow("heal") }, t("fault.heal")), h("code", null, make("heal"))),
+      h("p", { class: "bar" }, h("span", { class: "warn" }, t("overview.disturbed")), h("button", { onclick: () => injectFault("heal") }, t("fault.heal")), h("code", null, make("heal"))),
     h("div", { class: "nodes" }, all.map(node)),
   );
 }
@@ -37,24 +37,24 @@ function node(each) {
   const quorum = live.nodes.quorum;
   const leads = quorum.leader === each.id;
   const isVoter = leads || each.id in quorum.ends;
-  const isThere = state === "up" || state === "fenced";
+  const isRunning = state === "up" || state === "fenced";
   const led = partitions().filter((partition) => partition.leader === each.id).length;
   const buttons = { up: ["kill", "pause", "stop"], fenced: ["kill", "pause", "stop"], silent: ["kill", "pause", "stop"], starting: ["kill"], paused: ["resume", "kill"], down: ["start"] }[state];
   return h(
     "article",
     { key: each.id, class: `node ${state}`, style: { "--node": nodeColour(each.id) } },
     h("header", null, h("b", null, t("node.title", { id: each.id })), h("span", { class: state === "up" ? "good" : "bad" }, t(`node.${state}`))),
-    h("dl", null, isVoter && [h("dt", null, t("node.quorum")), h("dd", null, leads ? t("node.quorumLeader", { epoch: quorum.epoch }) : isThere ? t("node.quorumFollower") : "–")], h("dt", null, t("node.address")), h("dd", { class: "mono" }, each.address), h("dt", null, t("node.leads")), h("dd", null, t("count.partitions", { count: led }))),
+    h("dl", null, isVoter && [h("dt", null, t("node.quorum")), h("dd", null, leads ? t("node.quorumLeader", { epoch: quorum.epoch }) : isRunning ? t("node.quorumFollower") : "–")], h("dt", null, t("node.address")), h("dd", { class: "mono" }, each.address), h("dt", null, t("node.leads")), h("dd", null, t("count.partitions", { count: led }))),
     (each.cut.length > 0 || each.late.length > 0) &&
       h("p", { class: "warn" }, each.cut.length > 0 && t("node.cutFrom", { nodes: listed(each.cut) }), " ", each.late.length > 0 && t("node.lateTo", { nodes: listed(each.late) })),
-    each.process && !session.readOnly && h("footer", null, buttons.map((what) => h("button", { onclick: () => breakNow(what, { node: each.id }), title: make(what, { NODE: each.id }) }, t(`fault.${what}`))), h("button", { onclick: () => breakMenu(each), "aria-label": t("fault.more") }, "…")),
+    each.process && !session.readOnly && h("footer", null, buttons.map((what) => h("button", { onclick: () => injectFault(what, { node: each.id }), title: make(what, { NODE: each.id }) }, t(`fault.${what}`))), h("button", { onclick: () => openFaultDialog(each), "aria-label": t("fault.more") }, "…")),
   );
 }
 
 let ranked = { of: null, all: [] };
 
-/** The partitions that have trouble, then the others, by name. Of the cluster's own only those are there that nobody leads. */
-function byTrouble() {
+/** Returns the partitions, unhealthy ones first and then by name. Partitions of internal topics are included only if they are offline. */
+function unhealthyFirst() {
   const known = partitions();
   if (ranked.of !== known) {
     const rank = (each) => (each.leader < 0 ? 0 : each.isr.length < each.replicas.length ? 1 : 2);
@@ -65,7 +65,7 @@ function byTrouble() {
 }
 
 function map() {
-  const all = byTrouble();
+  const all = unhealthyFirst();
   const shown = all.slice(0, MAP_LIMIT);
   return h(
     "section",
@@ -89,9 +89,9 @@ function partition(each) {
   );
 }
 
-const TROUBLE = ["node.down", "quorum.none", "partitions.offline", "isr.left"];
+const ERROR_EVENTS = ["node.down", "quorum.none", "partitions.offline", "isr.left"];
 
-function story() {
+function eventLog() {
   const lines = [...(live.story || [])].reverse();
   return h(
     "section",
@@ -101,13 +101,13 @@ function story() {
     h(
       "ol",
       { class: "story" },
-      lines.map((line) => h("li", { key: line.id, class: line.key.startsWith("did.") ? "did" : line.key === "whole" ? "whole" : TROUBLE.includes(line.key) ? "trouble" : "" }, h("time", null, clock(line.at)), h("span", null, told(line)))),
+      lines.map((line) => h("li", { key: line.id, class: line.key.startsWith("did.") ? "did" : line.key === "whole" ? "whole" : ERROR_EVENTS.includes(line.key) ? "trouble" : "" }, h("time", null, clock(line.at)), h("span", null, entryText(line)))),
     ),
   );
 }
 
-/** A sentence of the story. */
-function told(line) {
+/** Returns the text of an event log entry. */
+function entryText(line) {
   const values = { ...line, count: line.count ?? (line.nodes || line.from)?.length };
   for (const key of ["nodes", "from", "to"]) if (line[key]) values[key] = listed(line[key]);
   if (line.seconds !== undefined) values.seconds = number(line.seconds, 2);
@@ -115,7 +115,7 @@ function told(line) {
   return line.key.startsWith("did.cut") && line.delay ? t("story.did.delay", values) : sentence;
 }
 
-/** The built-in producer and consumer. */
+/** Shows the demo producer and consumer. */
 function load() {
   const now = live.load;
   const change = (rate) => attempt(() => post("api/load", { rate }));
@@ -149,9 +149,9 @@ function traffic() {
   );
 }
 
-const SHARES = ["0.50", "0.99", "0.999"];
+const QUANTILES = ["0.50", "0.99", "0.999"];
 
-/** How long the brokers took for what clients asked in the last minute. */
+/** Shows the brokers' request latencies over the last minute. */
 function latencies() {
   const rows = live.latencies || [];
   if (!rows.length) return null;
@@ -160,8 +160,8 @@ function latencies() {
     h(
       "table",
       { class: "latencies" },
-      h("thead", null, h("tr", null, h("th", null, t("latency.request")), SHARES.map((share) => h("th", { class: "number" }, t(`latency.${share}`))))),
-      h("tbody", null, rows.map(([name, times]) => h("tr", { key: name }, h("td", null, t(`latency.${name}`)), SHARES.map((share) => h("td", { class: "number" }, t("latency.ms", { ms: times[share] })))))),
+      h("thead", null, h("tr", null, h("th", null, t("latency.request")), QUANTILES.map((share) => h("th", { class: "number" }, t(`latency.${share}`))))),
+      h("tbody", null, rows.map(([name, times]) => h("tr", { key: name }, h("td", null, t(`latency.${name}`)), QUANTILES.map((share) => h("td", { class: "number" }, t("latency.ms", { ms: times[share] })))))),
     ),
     h("p", { class: "quiet" }, t("latency.what")),
   ];

@@ -1,4 +1,4 @@
-// Who leads which log in which epoch, every message, each replica's log: the film of the cluster while it is made.
+// The Live replication view. It embeds the trace viewer, which shows leaders and epochs, messages, and the log of each replica.
 
 import { h, show } from "../dom.js";
 import { session } from "../server.js";

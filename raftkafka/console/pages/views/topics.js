@@ -1,23 +1,23 @@
-// Topics with their size, rate and readers; one topic with its partitions, messages and settings.
+// The Topics view: the list of topics, and one topic with its partitions, messages and configs.
 
 import { afterFrame, h, show } from "../dom.js";
 import { moveLeader } from "../faults.js";
 import { partitionsOf } from "../health.js";
 import { messages } from "../messages.js";
-import { ask, chip, command, field, folded, note, tool } from "../parts.js";
+import { openDialog, chip, command, field, folded, note, tool } from "../parts.js";
 import { follow, get, live, post, session } from "../server.js";
 import { settings } from "../settings.js";
 import { bytes, number, rounded, t } from "../texts.js";
 
-const FIRST_ROWS = 40; // More than a screen shows: the others come when these are there.
+const FIRST_ROWS = 40; // Enough to fill the screen. The remaining rows are added after the first paint.
 const TABS = ["partitions", "messages", "settings"];
 
 export function open(root, [name, tab = TABS[0]]) {
   return name ? openOne(root, name, TABS.includes(tab) ? tab : TABS[0]) : openAll(root);
 }
 
-/** The groups that have read a topic: [name, lag in records]. */
-function readersOf(topic) {
+/** Returns [name, lag in records] for each group that has committed offsets for a topic. */
+function groupsOf(topic) {
   return Object.entries(live.groups || {}).filter(([, group]) => topic in group.lag).map(([name, group]) => [name, group.lag[topic]]);
 }
 
@@ -78,7 +78,7 @@ function table(names) {
             h("td", { class: "number" }, volume ? number(volume.records) : "…"),
             h("td", { class: "number" }, volume ? bytes(volume.bytes) : "…"),
             h("td", { class: "number" }, volume ? rounded(volume.rate) : "…"),
-            h("td", null, readersOf(name).map(([group, lag]) => h("span", { key: group, class: "reader" }, h("a", { href: `#/groups/${encodeURIComponent(group)}` }, group), h("span", { class: lag ? "warn" : "quiet" }, ` ${t("topics.behind", { count: lag })}`)))),
+            h("td", null, groupsOf(name).map(([group, lag]) => h("span", { key: group, class: "reader" }, h("a", { href: `#/groups/${encodeURIComponent(group)}` }, group), h("span", { class: lag ? "warn" : "quiet" }, ` ${t("topics.behind", { count: lag })}`)))),
           );
         }),
       ),
@@ -87,7 +87,7 @@ function table(names) {
 }
 
 function create() {
-  ask({
+  openDialog({
     title: t("topics.create"),
     values: { name: "", partitions: "3", replicas: String(Math.min(3, live.nodes?.nodes.length || 1)) },
     button: t("topics.create"),
@@ -119,7 +119,7 @@ function openOne(root, name, tab) {
           h("h2", null, h("a", { href: "#/topics" }, t("topics.name")), " / ", name),
           TABS.map((each) => h("a", { class: "tab", href: `${place}/${each}`, "aria-current": each === tab ? "page" : null }, t(`topics.${each}`))),
           h("span", { class: "spacer" }),
-          !session.readOnly && [h("button", { onclick: () => enlarge(name) }, t("topics.enlarge")), h("button", { onclick: () => remove(name) }, t("topics.delete"))],
+          !session.readOnly && [h("button", { onclick: () => addPartitions(name) }, t("topics.enlarge")), h("button", { onclick: () => remove(name) }, t("topics.delete"))],
         ),
         live.topics && !live.topics[name] ? h("p", { class: "empty" }, t("topics.gone")) : content.view(),
       ),
@@ -132,7 +132,7 @@ function openOne(root, name, tab) {
   };
 }
 
-/** The partitions of a topic, with offsets and sizes that are asked for every second. */
+/** The Partitions tab. It polls offsets and sizes every second. */
 function partitions(name) {
   let offsets = {};
   let timer = 0;
@@ -169,12 +169,12 @@ function partitions(name) {
   return {
     view,
     begin(draw) {
-      const look = async () => {
+      const poll = async () => {
         offsets = (await get("api/topic", { name }).catch(() => ({ partitions: offsets }))).partitions;
         draw();
-        if (timer !== null) timer = setTimeout(look, 1000);
+        if (timer !== null) timer = setTimeout(poll, 1000);
       };
-      look();
+      poll();
     },
     end() {
       clearTimeout(timer);
@@ -183,9 +183,9 @@ function partitions(name) {
   };
 }
 
-function enlarge(name) {
+function addPartitions(name) {
   const count = partitionsOf(name).length;
-  ask({
+  openDialog({
     title: t("topics.enlarge"),
     values: { partitions: String(count + 1) },
     button: t("topics.enlarge"),
@@ -199,7 +199,7 @@ function enlarge(name) {
 }
 
 function remove(name) {
-  ask({
+  openDialog({
     title: t("topics.delete"),
     values: { repeated: "" },
     button: t("topics.delete"),

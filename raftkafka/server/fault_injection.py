@@ -203,8 +203,8 @@ class FaultInjectingNode:
     def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
         self.node.link_frame(link_id, frame, now_ms)
 
-    def link_closed(self, link_id: LinkId, *, response_body: bool, now_ms: int) -> None:
-        self.node.link_closed(link_id, response_body=response_body, now_ms=now_ms)
+    def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
+        self.node.link_closed(link_id, refused=refused, now_ms=now_ms)
 
     def persisted(self, token: int, now_ms: int) -> None:
         self.node.persisted(token, now_ms)

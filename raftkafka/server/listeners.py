@@ -53,7 +53,7 @@ Identify = Callable[[Connection, memoryview], NodeId | NotAPeer]
 
 
 class AdmissionControl(Protocol):
-    """The node's decision on whether to admit a connection (`broker.network.connection_limits`)."""
+    """The node's decision on whether to admit a connection (`broker.quota.connection_limits`)."""
 
     def admit(self, address: str, *, listener: str, open_count: int, open_from_address: int, now_ms: int) -> Admission: ...
 

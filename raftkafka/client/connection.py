@@ -26,7 +26,7 @@ from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.protocol.registry import APIS, FIRST_PRIVATE_KEY, Api
-from raftkafka.security.exchange import LoginRefused
+from raftkafka.security.exchange import AuthenticationError
 
 MAX_RESPONSE_BYTES = 256 << 20
 DEFAULT_TIMEOUT_S = 10.0
@@ -92,7 +92,7 @@ class BrokerConnection:
             raise AuthenticationFailed(
                 f"{self.address} closed the connection during authentication. Check that the listener uses SASL"
             ) from None
-        except LoginRefused as refusal:
+        except AuthenticationError as refusal:
             raise AuthenticationFailed(f"{self.address} rejected the authentication: {refusal}") from None
 
     async def negotiate(self) -> None:

@@ -11,7 +11,7 @@ from raftkafka.protocol.framing import encode_request, read_message, read_respon
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeRequest
 from raftkafka.protocol.registry import APIS
-from raftkafka.security.exchange import ClientExchange, LoginRefused
+from raftkafka.security.exchange import AuthenticationError, ClientExchange
 
 _VERSION = 1
 """The version of SaslHandshake and SaslAuthenticate. Every broker that current Kafka clients can use supports it."""
@@ -30,16 +30,16 @@ async def authenticate(round_trip: RoundTrip, *, mechanism: str, exchange: Clien
             _, offset = read_response_header(response_frame, api_key, _VERSION)
             return read_message(response_class, _VERSION, response_frame, offset)[0]
         except DecodeError as error:
-            raise LoginRefused(f"the SASL response cannot be decoded: {error}") from None
+            raise AuthenticationError(f"the SASL response cannot be decoded: {error}") from None
 
     response = await exchanged(0, ApiKey.SASL_HANDSHAKE, SaslHandshakeRequest(mechanism=mechanism))
     if response.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
-        raise LoginRefused(f"{mechanism} is not enabled on the listener. Enabled mechanisms: {', '.join(response.mechanisms)}")
+        raise AuthenticationError(f"{mechanism} is not enabled on the listener. Enabled mechanisms: {', '.join(response.mechanisms)}")
     if response.error_code:
-        raise LoginRefused(f"{ErrorCode(response.error_code).name}: the listener does not use SASL")
+        raise AuthenticationError(f"{ErrorCode(response.error_code).name}: the listener does not use SASL")
     token, number = exchange.step(None), 1
     while token is not None:
         response = await exchanged(number, ApiKey.SASL_AUTHENTICATE, SaslAuthenticateRequest(auth_bytes=token))
         if response.error_code:
-            raise LoginRefused(response.error_message or ErrorCode(response.error_code).name)
+            raise AuthenticationError(response.error_message or ErrorCode(response.error_code).name)
         token, number = exchange.step(bytes(response.auth_bytes)), number + 1

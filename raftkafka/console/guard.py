@@ -21,7 +21,7 @@ import trio
 from starlette.requests import ClientDisconnect
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from raftkafka.security.basic import CHALLENGE, is_let_in
+from raftkafka.security.basic import CHALLENGE, has_password
 
 TOKEN_HEADER = "x-console-token"
 LOOPBACK_NAMES = frozenset({"127.0.0.1", "localhost", "[::1]"})
@@ -148,7 +148,7 @@ def check_request(method: str, headers: Sequence[tuple[bytes, bytes]], policy: A
 
 def _is_authenticated(headers: Sequence[tuple[bytes, bytes]], policy: AccessPolicy) -> bool:
     password = policy.password()
-    return password is None or is_let_in(next(iter(_values(headers, "authorization")), None), password)
+    return password is None or has_password(next(iter(_values(headers, "authorization")), None), password)
 
 
 def _values(headers: Sequence[tuple[bytes, bytes]], name: str) -> list[str]:

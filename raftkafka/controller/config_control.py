@@ -46,7 +46,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
-from raftkafka.security.listener_keys import is_security_key, refusal_of_security_key
+from raftkafka.security.listener_keys import is_security_key, security_key_error
 
 MAX_VALUE_BYTES = 32_767
 
@@ -209,7 +209,7 @@ def changed_configs(resource_type: int, current: Mapping[str, str], changes: Ite
 
 def _reject_unknown_security_config(resource_type: int, name: str) -> None:
     """Rejects an unknown security config. Only new values are checked, so a stored typo blocks nothing and can be deleted."""
-    problem = refusal_of_security_key(name) if resource_type == ResourceType.BROKER and is_security_key(name) else None
+    problem = security_key_error(name) if resource_type == ResourceType.BROKER and is_security_key(name) else None
     if problem is not None and dynamic_broker_def(name) is None:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{name}: {problem}")
 

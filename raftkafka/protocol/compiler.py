@@ -24,12 +24,12 @@ from raftkafka.protocol.primitives import (
     Writer,
     array_codec,
     bytes_codec,
-    cut_to_fit,
     fixed_array_codec,
     fixed_codec,
     nullable_struct_codec,
     read_unsigned_varint,
     string_codec,
+    truncating_codec,
     write_unsigned_varint,
 )
 
@@ -83,7 +83,7 @@ def _run_codec(run: Sequence[NamedSpec], version: int, flexible: bool) -> Codec:
     if len(run) == 1:
         ((name, spec),) = run
         codec = _field_codec(spec, version, flexible)
-        return cut_to_fit(codec) if name.endswith("error_message") else codec
+        return truncating_codec(codec) if name.endswith("error_message") else codec
     codes = "".join(spec.wire_type.code for _, spec in run if isinstance(spec.wire_type, schema.Fixed))
     return fixed_codec(codes, run=True)
 

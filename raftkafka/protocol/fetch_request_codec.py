@@ -52,13 +52,13 @@ _PARTITION_V5 = struct.Struct(">iqqi")
 _PARTITION_V9 = struct.Struct(">iiqqi")
 _PARTITION_V12 = struct.Struct(">iiqiqi")
 
-_LONE_VERSION = 18
-_LONE = struct.Struct(">iiib ii B16sB iiqiqi 3sq 6siqB")
+_SINGLE_VERSION = 18
+_SINGLE = struct.Struct(">iiib ii B16sB iiqiqi 3sq 6siqB")
 _BEFORE_HIGH_WATERMARK = b"\x01\x01\x08"
 """The partition has one tagged field, with tag 1 and a size of 8 bytes."""
 _BEFORE_REPLICA = b"\x00\x01\x01\x01\x01\x0d"
 """The topic has no tagged fields, there are no forgotten topics, the rack is empty, and the request has tag 1 with a size of 13 bytes."""
-_LONE_SHAPE = (ONE_ELEMENT, ONE_ELEMENT, _BEFORE_HIGH_WATERMARK, _BEFORE_REPLICA, 0)
+_SINGLE_SHAPE = (ONE_ELEMENT, ONE_ELEMENT, _BEFORE_HIGH_WATERMARK, _BEFORE_REPLICA, 0)
 
 
 @attrs.define
@@ -99,8 +99,8 @@ class FetchRequestData:
 
 def decode_fetch_request(body: memoryview, offset: int, version: int) -> FetchRequestData:
     """Decodes the request that begins at `offset`. It must extend exactly to the end of the buffer."""
-    if len(body) - offset == _LONE.size and version == _LONE_VERSION and (lone := _read_lone(body, offset)) is not None:
-        return lone
+    if len(body) - offset == _SINGLE.size and version == _SINGLE_VERSION and (single := _read_single_partition(body, offset)) is not None:
+        return single
     try:
         request, end = _read_request(body, offset, version)
     except (struct.error, IndexError, UnicodeDecodeError) as error:
@@ -110,7 +110,7 @@ def decode_fetch_request(body: memoryview, offset: int, version: int) -> FetchRe
     return request
 
 
-def _read_lone(body: memoryview, offset: int) -> FetchRequestData | None:
+def _read_single_partition(body: memoryview, offset: int) -> FetchRequestData | None:
     """Decodes a single-partition request on the fast path. Returns None for any other request of the same length."""
     (
         max_wait_ms, min_bytes, max_bytes, isolation_level,
@@ -119,8 +119,8 @@ def _read_lone(body: memoryview, offset: int) -> FetchRequestData | None:
         partition, leader_epoch, fetch_offset, last_epoch, start_offset, partition_max_bytes,
         before_high_watermark, high_watermark,
         before_replica, replica_id, replica_epoch, replica_tags,
-    ) = _LONE.unpack_from(body, offset)  # fmt: skip
-    if (topic_count, partition_count, before_high_watermark, before_replica, replica_tags) != _LONE_SHAPE:
+    ) = _SINGLE.unpack_from(body, offset)  # fmt: skip
+    if (topic_count, partition_count, before_high_watermark, before_replica, replica_tags) != _SINGLE_SHAPE:
         return None
     wanted = FetchPartition(
         None, topic_id, partition, fetch_offset, partition_max_bytes, leader_epoch, last_epoch, start_offset, ZERO_ID, high_watermark
@@ -253,8 +253,8 @@ def encode_fetch_request(version: int, correlation_id: int, client_id: str | Non
     """Returns a complete request frame with its length prefix. Fields that the version lacks are omitted."""
     flexible = version >= FIRST_FLEXIBLE_VERSION
     out = start_request(FETCH_KEY, version, correlation_id, client_id)
-    if version == _LONE_VERSION and (lone := _lone_body(request)) is not None:
-        return finish_frame(out + lone)
+    if version == _SINGLE_VERSION and (single := _single_partition_body(request)) is not None:
+        return finish_frame(out + single)
     if version < 15:
         out += _INT32.pack(request.replica_id)
     out += _LIMITS.pack(request.max_wait_ms, request.min_bytes, request.max_bytes, request.isolation_level)
@@ -278,14 +278,14 @@ def encode_fetch_request(version: int, correlation_id: int, client_id: str | Non
     return finish_frame(out)
 
 
-def _lone_body(request: FetchRequestData) -> bytes | None:
+def _single_partition_body(request: FetchRequestData) -> bytes | None:
     """Encodes the body of a single-partition request on the fast path. Returns None if the request has any other shape."""
     if len(request.partitions) != 1 or request.replica_id < 0 or request.forgotten or request.rack_id or request.cluster_id is not None:
         return None
     (wanted,) = request.partitions
     if wanted.high_watermark == UNKNOWN_HIGH_WATERMARK or wanted.replica_directory_id != ZERO_ID:
         return None
-    return _LONE.pack(
+    return _SINGLE.pack(
         request.max_wait_ms, request.min_bytes, request.max_bytes, request.isolation_level,
         request.session_id, request.session_epoch,
         ONE_ELEMENT, wanted.topic_id, ONE_ELEMENT,
@@ -311,12 +311,12 @@ def _write_partition(out: bytearray, wanted: FetchPartition, version: int) -> No
 
 
 def _write_partition_tags(out: bytearray, wanted: FetchPartition, version: int) -> None:
-    says_directory = version >= 17 and wanted.replica_directory_id != ZERO_ID
-    says_high_watermark = version >= 18 and wanted.high_watermark != UNKNOWN_HIGH_WATERMARK
-    out.append(says_directory + says_high_watermark)
-    if says_directory:
+    has_directory = version >= 17 and wanted.replica_directory_id != ZERO_ID
+    has_high_watermark = version >= 18 and wanted.high_watermark != UNKNOWN_HIGH_WATERMARK
+    out.append(has_directory + has_high_watermark)
+    if has_directory:
         out += b"\x00\x10" + wanted.replica_directory_id
-    if says_high_watermark:
+    if has_high_watermark:
         out += _HIGH_WATERMARK_TAG.pack(1, 8, wanted.high_watermark)
 
 
@@ -336,14 +336,14 @@ def _write_forgotten(out: bytearray, forgotten: Sequence[tuple[str | None, bytes
 
 
 def _write_request_tags(out: bytearray, request: FetchRequestData, version: int) -> None:
-    says_cluster = request.cluster_id is not None
-    says_replica = version >= 15 and (request.replica_id != -1 or request.replica_epoch != -1)
-    out.append(says_cluster + says_replica)
+    has_cluster_id = request.cluster_id is not None
+    has_replica_state = version >= 15 and (request.replica_id != -1 or request.replica_epoch != -1)
+    out.append(has_cluster_id + has_replica_state)
     if request.cluster_id is not None:
         value = bytearray()
         write_string(value, request.cluster_id, True)
         out.append(0)
         write_unsigned_varint(out, len(value))
         out += value
-    if says_replica:
+    if has_replica_state:
         out += _REPLICA_TAG.pack(1, _REPLICA_TAG.size - 2, request.replica_id, request.replica_epoch, 0)

@@ -49,8 +49,8 @@ _RESULT_V12 = struct.Struct(">ihqqqBi")
 _ABORTED = struct.Struct(">qq")
 _EPOCH_END = struct.Struct(">iq")
 
-_LONE_START = struct.Struct(">ihi B16sB ihqqq Bi")
-_LONE_END = bytes(3)
+_SINGLE_START = struct.Struct(">ihi B16sB ihqqq Bi")
+_SINGLE_END = bytes(3)
 """The empty tagged-field sections of the partition, the topic and the response."""
 
 
@@ -103,15 +103,15 @@ def encode_fetch_response(
     flexible = version >= FIRST_FLEXIBLE_VERSION
     head = start_response(FETCH_KEY, version, correlation_id)
     buffers: list[Buffer] = [head]
-    if len(results) == 1 and version >= FIRST_TOPIC_ID_VERSION and not node_endpoints and _is_few_records_only(lone := results[0]):
-        head += _LONE_START.pack(
+    if len(results) == 1 and version >= FIRST_TOPIC_ID_VERSION and not node_endpoints and _has_only_small_records(single := results[0]):
+        head += _SINGLE_START.pack(
             throttle_time_ms, error_code, session_id,
-            ONE_ELEMENT, lone.topic_id, ONE_ELEMENT,
-            lone.partition, lone.error_code, lone.high_watermark, lone.last_stable_offset, lone.log_start_offset,
-            0, lone.preferred_read_replica,
+            ONE_ELEMENT, single.topic_id, ONE_ELEMENT,
+            single.partition, single.error_code, single.high_watermark, single.last_stable_offset, single.log_start_offset,
+            0, single.preferred_read_replica,
         )  # fmt: skip
-        write_count(head, lone.records_size, flexible)
-        head += b"".join((*lone.records, _LONE_END))
+        write_count(head, single.records_size, flexible)
+        head += b"".join((*single.records, _SINGLE_END))
         _INT32.pack_into(head, 0, len(head) - 4)
         return buffers
     head += _RESPONSE_START.pack(throttle_time_ms, error_code, session_id) if version >= 7 else _INT32.pack(throttle_time_ms)
@@ -132,9 +132,9 @@ def encode_fetch_response(
     return buffers
 
 
-def _is_few_records_only(result: FetchPartitionResult) -> bool:
-    has_news = result.aborted_transactions is not None or result.diverging_epoch is not None or result.current_leader is not None
-    return result.records_size < COPY_BELOW_BYTES and not has_news
+def _has_only_small_records(result: FetchPartitionResult) -> bool:
+    has_optional_fields = result.aborted_transactions is not None or result.diverging_epoch is not None or result.current_leader is not None
+    return result.records_size < COPY_BELOW_BYTES and not has_optional_fields
 
 
 def _write_result(head: bytearray, result: FetchPartitionResult, version: int, buffers: list[Buffer]) -> bytearray:
@@ -190,8 +190,8 @@ def _write_result_tags(head: bytearray, result: FetchPartitionResult) -> None:
 def decode_fetch_response(frame: memoryview, offset: int, version: int) -> FetchResponseData:
     """Decodes the response body that extends from `offset` to the end of the buffer. Its records are views into the buffer."""
     try:
-        if version >= FIRST_TOPIC_ID_VERSION and (lone := _read_lone(frame, offset)) is not None:
-            return lone
+        if version >= FIRST_TOPIC_ID_VERSION and (single := _read_single_partition(frame, offset)) is not None:
+            return single
         response, end = _read_response(frame, offset, version)
     except (struct.error, IndexError, UnicodeDecodeError) as error:
         raise DecodeError(f"FetchResponse v{version}: {error}") from None
@@ -200,20 +200,20 @@ def decode_fetch_response(frame: memoryview, offset: int, version: int) -> Fetch
     return response
 
 
-def _read_lone(frame: memoryview, offset: int) -> FetchResponseData | None:
+def _read_single_partition(frame: memoryview, offset: int) -> FetchResponseData | None:
     """Decodes a single-partition response on the fast path. Returns None for any other response."""
-    if len(frame) - offset <= _LONE_START.size:
+    if len(frame) - offset <= _SINGLE_START.size:
         return None
     (
         throttle_time_ms, error_code, session_id,
         topic_count, topic_id, partition_count,
         partition, partition_error_code, high_watermark, last_stable_offset, log_start_offset,
         aborted_count, preferred_read_replica,
-    ) = _LONE_START.unpack_from(frame, offset)  # fmt: skip
+    ) = _SINGLE_START.unpack_from(frame, offset)  # fmt: skip
     if topic_count != ONE_ELEMENT or partition_count != ONE_ELEMENT or aborted_count:
         return None
-    records, offset = read_records(frame, offset + _LONE_START.size, True)
-    if frame[offset:] != _LONE_END:
+    records, offset = read_records(frame, offset + _SINGLE_START.size, True)
+    if frame[offset:] != _SINGLE_END:
         return None
     result = FetchPartitionResult(None, topic_id, partition, partition_error_code, high_watermark, last_stable_offset, log_start_offset)
     result.preferred_read_replica = preferred_read_replica

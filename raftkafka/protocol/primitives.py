@@ -104,13 +104,13 @@ def write_compact_length(out: bytearray, length: int) -> None:
         write_unsigned_varint(out, length + 1)
 
 
-def _refuse_length(length: int, offset: int, what: str) -> DecodeError:
+def _length_error(length: int, offset: int, what: str) -> DecodeError:
     if length == -1:
         return DecodeError(f"null where {what} must not be null, at byte {offset}")
     return DecodeError(f"{what} of length {length} at byte {offset}: negative, or longer than the buffer or the type allows")
 
 
-def _refuse_null(what: str) -> ValueError:
+def _null_error(what: str) -> ValueError:
     return ValueError(f"None where {what} must not be null")
 
 
@@ -127,14 +127,14 @@ def string_codec(*, compact: bool, nullable: bool) -> Codec:
             if length == -1 and nullable:
                 into.append(None)
                 return offset
-            raise _refuse_length(length, offset, "a string")
+            raise _length_error(length, offset, "a string")
         into.append(str(buffer[offset:end], "utf-8"))
         return end
 
     def write(out: bytearray, value: str | None) -> None:
         if value is None:
             if not nullable:
-                raise _refuse_null("a string")
+                raise _null_error("a string")
             write_count(out, -1)
             return
         encoded = value.encode()
@@ -151,7 +151,7 @@ def shortened(text: str, max_bytes: int = MAX_STRING_BYTES) -> str:
     return text.encode()[:max_bytes].decode(errors="ignore")
 
 
-def cut_to_fit(of_string: Codec) -> Codec:
+def truncating_codec(of_string: Codec) -> Codec:
     """Returns a string codec that truncates an oversized text instead of raising an error."""
     return Codec(of_string.read, lambda out, text: of_string.write(out, text and shortened(text)), of_string.min_size_bytes)
 
@@ -171,7 +171,7 @@ def bytes_codec(*, compact: bool, nullable: bool, borrow: bool = False) -> Codec
             if length == -1 and nullable:
                 into.append(None)
                 return offset
-            raise _refuse_length(length, offset, "a bytes field")
+            raise _length_error(length, offset, "a bytes field")
         view = buffer[offset:end]
         into.append(view if borrow else bytes(view))
         return end
@@ -179,7 +179,7 @@ def bytes_codec(*, compact: bool, nullable: bool, borrow: bool = False) -> Codec
     def write(out: bytearray, value: bytes | bytearray | memoryview | None) -> None:
         if value is None:
             if not nullable:
-                raise _refuse_null("a bytes field")
+                raise _null_error("a bytes field")
             write_count(out, -1)
             return
         write_count(out, len(value))
@@ -228,14 +228,14 @@ def fixed_array_codec(code: str, *, compact: bool, nullable: bool) -> Codec:
             if count == -1 and nullable:
                 into.append(None)
                 return offset
-            raise _refuse_length(count, offset, "an array")
+            raise _length_error(count, offset, "an array")
         into.append(list(_fixed_array_struct(code, count).unpack_from(buffer, offset)))
         return end
 
     def write(out: bytearray, values: list[Any] | None) -> None:
         if values is None:
             if not nullable:
-                raise _refuse_null("an array")
+                raise _null_error("an array")
             write_count(out, -1)
             return
         count = len(values)
@@ -245,20 +245,20 @@ def fixed_array_codec(code: str, *, compact: bool, nullable: bool) -> Codec:
     return Codec(read, write, 1 if compact else 4)
 
 
-class Kept(list[T]):
+class CachedArray(list[T]):
     """An array that no longer changes and is sent repeatedly. It caches values derived from it, especially its encoded bytes."""
 
     __slots__ = ("_made",)
 
     def __init__(self, members: Iterable[T]) -> None:
         super().__init__(members)
-        self._made: dict[object, Any] = {}
+        self._cache: dict[object, Any] = {}
 
     def once(self, key: object, make: Callable[[list[T]], R]) -> R:
         """Returns `make(self)`, which is computed only once for each key."""
-        if key not in self._made:
-            self._made[key] = make(self)
-        made: R = self._made[key]
+        if key not in self._cache:
+            self._cache[key] = make(self)
+        made: R = self._cache[key]
         return made
 
 
@@ -275,7 +275,7 @@ def array_codec(element: Codec, *, compact: bool, nullable: bool) -> Codec:
             if count == -1 and nullable:
                 into.append(None)
                 return offset
-            raise _refuse_length(count, offset, "an array")
+            raise _length_error(count, offset, "an array")
         elements: list[Any] = []
         for _ in range(count):
             offset = read_element(buffer, offset, elements)
@@ -285,11 +285,11 @@ def array_codec(element: Codec, *, compact: bool, nullable: bool) -> Codec:
     def write(out: bytearray, values: list[Any] | None) -> None:
         if values is None:
             if not nullable:
-                raise _refuse_null("an array")
+                raise _null_error("an array")
             write_count(out, -1)
             return
         write_count(out, len(values))
-        if values.__class__ is Kept:
+        if values.__class__ is CachedArray:
             out += values.once(write_element, write_elements)
             return
         for value in values:

@@ -149,12 +149,12 @@ def struct(cls: type[T]) -> type[T]:
     """
     specs = {name: value for name, value in vars(cls).items() if isinstance(value, FieldSpec)}
     rest = {name: value for name, value in vars(cls).items() if name not in specs and name not in ("__dict__", "__weakref__")}
-    declared = type(cls.__name__, (), {**rest, "__slots__": tuple(specs), "__init__": _make_first, "__eq__": _equal, "__repr__": _repr})
+    declared = type(cls.__name__, (), {**rest, "__slots__": tuple(specs), "__init__": _lazy_init, "__eq__": _equal, "__repr__": _repr})
     _FIELDS[declared] = specs
     return declared
 
 
-def _make_first(self: Any, **values: Any) -> None:
+def _lazy_init(self: Any, **values: Any) -> None:
     """The initial `__init__` of a struct. It has attrs generate the real `__init__`, and then calls that."""
     cls = type(self)
     fields = {

@@ -25,12 +25,12 @@ import attrs
 from raftkafka.metadata.acls import CLUSTER_NAME, WILDCARD, AclResource, AclsImage, Operation, Pattern, Permission
 from raftkafka.metadata.records import Acl
 
-EVERYBODY = "User:*"
+WILDCARD_PRINCIPAL = "User:*"
 _IMPLIED_BY: Mapping[int, frozenset[int]] = {
     Operation.DESCRIBE: frozenset((Operation.READ, Operation.WRITE, Operation.DELETE, Operation.ALTER)),
     Operation.DESCRIBE_CONFIGS: frozenset((Operation.ALTER_CONFIGS,)),
 }
-MAX_REMEMBERED = 20_000
+MAX_CACHED_DECISIONS = 20_000
 """The decision cache is cleared at this size, so that a client cannot exhaust memory by requesting new resource names."""
 
 
@@ -41,32 +41,32 @@ class Authorizer:
         self._acls = acls
         self._super_users = frozenset(super_users)
         self._allow_if_no_acl = allow_if_no_acl
-        self._seen: AclsImage | None = None
-        self._answers: dict[tuple[str, str, int, int, str], bool] = {}
+        self._cached_acls: AclsImage | None = None
+        self._decisions: dict[tuple[str, str, int, int, str], bool] = {}
 
     def allows(self, principal: str, host: str, operation: int, resource_type: int, name: str) -> bool:
         """Returns whether the principal may perform the operation on the resource. `host` is the client's IP address."""
-        self._look()
-        question = (principal, host, operation, resource_type, name)
-        answer = self._answers.get(question)
-        if answer is None:
-            if len(self._answers) >= MAX_REMEMBERED:
-                self._answers.clear()
-            answer = self._answers[question] = self._decide(principal, canonical_host(host), operation, resource_type, name)
-        return answer
+        self._invalidate_if_acls_changed()
+        key = (principal, host, operation, resource_type, name)
+        decision = self._decisions.get(key)
+        if decision is None:
+            if len(self._decisions) >= MAX_CACHED_DECISIONS:
+                self._decisions.clear()
+            decision = self._decisions[key] = self._decide(principal, canonical_host(host), operation, resource_type, name)
+        return decision
 
     def allows_any(self, principal: str, host: str, operation: int, resource_type: int) -> bool:
         """Returns whether the principal may perform the operation on at least one resource of this type (KIP-679).
 
         This is the case if there is an ALLOW ACL whose resources are not all covered by one DENY ACL.
         """
-        self._look()
+        self._invalidate_if_acls_changed()
         if principal in self._super_users:
             return True
         host = canonical_host(host)
 
         def rules(permission: Permission) -> Iterator[Acl]:
-            for name in (principal, EVERYBODY):
+            for name in (principal, WILDCARD_PRINCIPAL):
                 acls = self._acls().rules.of_principal(name, resource_type=resource_type, permission=permission)
                 yield from (acl for acl in acls if _is_for_host(acl, host))
 
@@ -84,11 +84,11 @@ class Authorizer:
     def is_super_user(self, principal: str) -> bool:
         return principal in self._super_users
 
-    def _look(self) -> None:
+    def _invalidate_if_acls_changed(self) -> None:
         acls = self._acls()
-        if acls is not self._seen:
-            self._seen = acls
-            self._answers.clear()
+        if acls is not self._cached_acls:
+            self._cached_acls = acls
+            self._decisions.clear()
 
     def _decide(self, principal: str, host: str, operation: int, resource_type: int, name: str) -> bool:
         if principal in self._super_users:
@@ -96,7 +96,7 @@ class Authorizer:
         found = allowed = False
         for by_principal in self._acls().rules.applying_to(resource_type, name):
             found = True
-            for acl in (*(by_principal.get(principal) or ()), *(by_principal.get(EVERYBODY) or ())):
+            for acl in (*(by_principal.get(principal) or ()), *(by_principal.get(WILDCARD_PRINCIPAL) or ())):
                 if not _is_for_host(acl, host):
                     continue
                 if acl.permission == Permission.DENY:
@@ -122,7 +122,7 @@ def authorizer_of(keys: Mapping[str, str], acls: Callable[[], AclsImage]) -> Aut
 
 def may_act_for_cluster(authorizer: Authorizer | None, principal: str, host: str) -> bool:
     """Returns whether the principal may act as a node (CLUSTER_ACTION). Without an authorizer, every connected principal may."""
-    return authorizer is None or Client(authorizer, principal, host).may_of_cluster(Operation.CLUSTER_ACTION)
+    return authorizer is None or Client(authorizer, principal, host).may_on_cluster(Operation.CLUSTER_ACTION)
 
 
 @attrs.frozen
@@ -136,10 +136,10 @@ class Client:
     def may(self, operation: int, resource_type: int, name: str) -> bool:
         return self.authorizer.allows(self.principal, self.host, operation, resource_type, name)
 
-    def may_of_cluster(self, operation: int) -> bool:
+    def may_on_cluster(self, operation: int) -> bool:
         return self.may(operation, AclResource.CLUSTER, CLUSTER_NAME)
 
-    def may_of_any(self, operation: int, resource_type: int) -> bool:
+    def may_on_any(self, operation: int, resource_type: int) -> bool:
         return self.authorizer.allows_any(self.principal, self.host, operation, resource_type)
 
     def operations(self, possible: Collection[int], resource_type: int, name: str) -> int:

@@ -13,7 +13,7 @@ def authorization(user: str, password: str) -> str:
     return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
 
 
-def is_let_in(header: str | None, password: str) -> bool:
+def has_password(header: str | None, password: str) -> bool:
     """Returns whether an `Authorization` header contains the password. The user name is ignored."""
     scheme, _, credentials = (header or "").strip().partition(" ")
     try:

@@ -8,11 +8,11 @@ from typing import Protocol
 import attrs
 
 
-class LoginRefused(Exception):
+class AuthenticationError(Exception):
     """Authentication failed. The message is only for the local log; the peer gets the same error for every kind of wrong credential."""
 
 
-class LoginDeferred(Exception):
+class AuthenticationDeferred(Exception):
     """The credential cannot be checked yet. The caller passes the same token again once `is_ready` returns true."""
 
     def __init__(self, reason: str, is_ready: Callable[[], bool]) -> None:
@@ -21,7 +21,7 @@ class LoginDeferred(Exception):
 
 
 @attrs.frozen
-class Known:
+class AuthenticatedUser:
     """The result of a successful authentication: the user name, and the credential's expiry in wall-clock time if it has one."""
 
     name: str
@@ -31,8 +31,8 @@ class Known:
 class ServerExchange(Protocol):
     """The server side of one authentication."""
 
-    def step(self, token: bytes, wall_ms: int) -> tuple[bytes, Known | None]:
-        """Returns the response to a token, and the user once authenticated. Raises `LoginRefused` or `LoginDeferred`."""
+    def step(self, token: bytes, wall_ms: int) -> tuple[bytes, AuthenticatedUser | None]:
+        """Returns the response to a token, and the user once authenticated. Raises `AuthenticationError` or `AuthenticationDeferred`."""
 
 
 class ClientExchange(Protocol):
@@ -41,5 +41,5 @@ class ClientExchange(Protocol):
     def step(self, token: bytes | None) -> bytes | None:
         """Returns the next token to send, or None when the exchange is complete. Pass None first, and then each response of the server.
 
-        Raises `LoginRefused` if the server fails to prove that it knows the password.
+        Raises `AuthenticationError` if the server fails to prove that it knows the password.
         """

@@ -44,7 +44,7 @@ class JaasError(ValueError):
 
 
 @attrs.frozen
-class JaasLine:
+class JaasConfig:
     """A login module and its options."""
 
     module: str
@@ -63,7 +63,7 @@ class _Token(NamedTuple):
     symbol: str | None = None
 
 
-def parse_jaas(text: str, *, mechanism: str, is_client: bool = False) -> JaasLine:
+def parse_jaas(text: str, *, mechanism: str, is_client: bool = False) -> JaasConfig:
     """Parses a JAAS config and checks that its login module supports the mechanism. Raises `JaasError`."""
     tokens, end = _tokens(text), _Token(len(text))
     module, flag = next(tokens, end).text, next(tokens, end).text
@@ -87,7 +87,7 @@ def parse_jaas(text: str, *, mechanism: str, is_client: bool = False) -> JaasLin
         options[name.text] = value.text
     if (extra := next(tokens, None)) is not None:
         raise JaasError(f"unexpected text after the ; at character {extra.position + 1}. Only one login module is allowed.")
-    return JaasLine(module, options)
+    return JaasConfig(module, options)
 
 
 def module_of(mechanism: str) -> str:

@@ -87,7 +87,7 @@ def prefix_of(listener: str) -> str:
     return f"{LISTENER_PREFIX}{listener.lower()}."
 
 
-def refusal_of_security_key(key: str) -> str | None:
+def security_key_error(key: str) -> str | None:
     """Returns the error message for a security key with an unknown name, or None if the name is known."""
     if not key.startswith(LISTENER_PREFIX):
         known = (*_SSL_AND_SASL_KEYS, *AUTHORIZER_KEYS, MAX_REAUTH_MS)

@@ -15,7 +15,7 @@ from typing import Any
 
 import attrs
 
-from raftkafka.security.exchange import Known, LoginDeferred, LoginRefused
+from raftkafka.security.exchange import AuthenticatedUser, AuthenticationDeferred, AuthenticationError
 
 _RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
 _ALGORITHM_OF_CURVE = {"P-256": "ES256", "P-384": "ES384", "P-521": "ES512", "Ed25519": "EdDSA", "Ed448": "EdDSA"}
@@ -102,29 +102,29 @@ class OAuthServer:
         self._reason = ""
         self._has_waited = False
 
-    def step(self, token: bytes, wall_ms: int) -> tuple[bytes, Known | None]:
+    def step(self, token: bytes, wall_ms: int) -> tuple[bytes, AuthenticatedUser | None]:
         if self._reason:
-            raise LoginRefused(self._reason)  # the client has acknowledged the error response
+            raise AuthenticationError(self._reason)  # the client has acknowledged the error response
         found = _MESSAGE.fullmatch(token)
         if found is None:
-            raise LoginRefused("the message of OAUTHBEARER cannot be read")
+            raise AuthenticationError("the message of OAUTHBEARER cannot be read")
         try:
-            known = self._judge(found[2].decode(), wall_ms)
-            if found[1] and found[1].decode("utf-8", "replace") != known.name:
-                raise LoginRefused(f"{known.name!r} wants to be {found[1]!r}")
-        except LoginRefused as refusal:
-            self._reason = str(refusal)
+            authenticated = self._validate(found[2].decode(), wall_ms)
+            if found[1] and found[1].decode("utf-8", "replace") != authenticated.name:
+                raise AuthenticationError(f"{authenticated.name!r} wants to be {found[1]!r}")
+        except AuthenticationError as error:
+            self._reason = str(error)
             return _INVALID, None
-        return b"", known
+        return b"", authenticated
 
-    def _judge(self, token: str, wall_ms: int) -> Known:
+    def _validate(self, token: str, wall_ms: int) -> AuthenticatedUser:
         import jwt
 
         rules = self._rules
         try:
             header = jwt.get_unverified_header(token)
             if header.get("alg") not in ALGORITHMS:
-                raise LoginRefused(f"a token is signed with {header.get('alg')!r:.100}, which proves nothing here")
+                raise AuthenticationError(f"a token is signed with {header.get('alg')!r:.100}, which proves nothing here")
             key = self._key(header.get("kid"), header["alg"])
             claims = jwt.decode(
                 token,
@@ -143,33 +143,33 @@ class OAuthServer:
             )
             expires_s, issued_s, begins_s = float(claims["exp"]), float(claims["iat"]), float(claims.get("nbf", 0))
         except (jwt.PyJWTError, TypeError, ValueError, OverflowError, RecursionError) as error:
-            raise LoginRefused(f"a token is refused: {error!s:.200}") from None
+            raise AuthenticationError(f"a token is refused: {error!s:.200}") from None
         if not all(map(math.isfinite, (expires_s, issued_s, begins_s))):
-            raise LoginRefused("the claims exp, iat and nbf of a token must be finite numbers")
+            raise AuthenticationError("the claims exp, iat and nbf of a token must be finite numbers")
         now_s = wall_ms / 1_000
         if now_s > expires_s + rules.clock_skew_s:
-            raise LoginRefused("a token has expired")
+            raise AuthenticationError("a token has expired")
         if max(issued_s, begins_s) > now_s + rules.clock_skew_s:
-            raise LoginRefused("a token is of the future")
+            raise AuthenticationError("a token is of the future")
         name = claims[rules.name_claim]
         if not isinstance(name, str) or not name or name.encode(errors="replace").decode() != name:
-            raise LoginRefused(f"the claim {rules.name_claim} of a token names nobody")
-        return Known(name, int(min(expires_s, _MAX_TIME_S) * 1_000))
+            raise AuthenticationError(f"the claim {rules.name_claim} of a token names nobody")
+        return AuthenticatedUser(name, int(min(expires_s, _MAX_TIME_S) * 1_000))
 
     def _key(self, key_id: str | None, algorithm: str) -> Any:
         keys = self._keys
         if not keys.by_id:
-            raise LoginDeferred("the JWKS has not been fetched yet", lambda: bool(keys.by_id))
+            raise AuthenticationDeferred("the JWKS has not been fetched yet", lambda: bool(keys.by_id))
         if key_id is None and len(keys.by_id) == 1:
             key_id = next(iter(keys.by_id))
         if key_id not in keys.by_id:
             if not self._has_waited:
                 keys.wanted = self._has_waited = True
                 if keys.can_refresh:
-                    raise LoginDeferred("the JWKS is being fetched again", lambda: key_id in keys.by_id or not keys.can_refresh)
-            raise LoginRefused(f"the JWKS does not contain the key {key_id!r:.100} of a token")
+                    raise AuthenticationDeferred("the JWKS is being fetched again", lambda: key_id in keys.by_id or not keys.can_refresh)
+            raise AuthenticationError(f"the JWKS does not contain the key {key_id!r:.100} of a token")
         if algorithm not in keys.by_id[key_id]:
-            raise LoginRefused(f"a token is refused: the key {key_id!r:.100} is not for {algorithm}")
+            raise AuthenticationError(f"a token is refused: the key {key_id!r:.100} is not for {algorithm}")
         return keys.by_id[key_id][algorithm]
 
 

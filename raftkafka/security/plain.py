@@ -8,7 +8,7 @@ from __future__ import annotations
 import hmac
 from collections.abc import Mapping
 
-from raftkafka.security.exchange import Known, LoginRefused
+from raftkafka.security.exchange import AuthenticatedUser, AuthenticationError
 
 
 class PlainServer:
@@ -17,24 +17,24 @@ class PlainServer:
     def __init__(self, passwords: Mapping[str, str]) -> None:
         self._passwords = passwords
 
-    def step(self, token: bytes, wall_ms: int) -> tuple[bytes, Known | None]:
+    def step(self, token: bytes, wall_ms: int) -> tuple[bytes, AuthenticatedUser | None]:
         parts = token.split(b"\0")
         if len(parts) != 3:
-            raise LoginRefused("a PLAIN token has three parts")
+            raise AuthenticationError("a PLAIN token has three parts")
         try:
             authorization_id, user, password = (part.decode() for part in parts)
         except UnicodeDecodeError:
-            raise LoginRefused("a PLAIN token is UTF-8") from None
+            raise AuthenticationError("a PLAIN token is UTF-8") from None
         if not user or not password:
-            raise LoginRefused("a PLAIN token without user or password")
+            raise AuthenticationError("a PLAIN token without user or password")
         if authorization_id not in ("", user):
-            raise LoginRefused(f"{user!r} wants to be {authorization_id!r}")
+            raise AuthenticationError(f"{user!r} wants to be {authorization_id!r}")
         expected = self._passwords.get(user)
         # Always compare, so that an unknown user takes as long as a wrong password.
         same = hmac.compare_digest((expected or "").encode(), password.encode())
         if expected is None or not same:
-            raise LoginRefused(f"wrong user or password for {user!r}")
-        return b"", Known(user)
+            raise AuthenticationError(f"wrong user or password for {user!r}")
+        return b"", AuthenticatedUser(user)
 
 
 class PlainClient:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 import attrs
 
 from raftkafka.security.exchange import ClientExchange, ServerExchange
-from raftkafka.security.jaas import JaasError, JaasLine, module_of, parse_jaas
+from raftkafka.security.jaas import JaasConfig, JaasError, module_of, parse_jaas
 from raftkafka.security.listener_keys import MECHANISMS
 from raftkafka.security.oauth import OAuthServer, TokenKeys, TokenRules
 from raftkafka.security.plain import PlainClient, PlainServer
@@ -52,7 +52,7 @@ class SaslSettings:
     """The SASL settings of one listener."""
 
     mechanisms: tuple[str, ...]
-    lines: Mapping[str, JaasLine] = attrs.field(repr=False)
+    lines: Mapping[str, JaasConfig] = attrs.field(repr=False)
     """The JAAS config of each mechanism that has one."""
     token_rules: TokenRules
     token_keys_url: str

@@ -18,7 +18,7 @@ from collections.abc import Callable, Mapping
 
 import attrs
 
-from raftkafka.security.exchange import Known, LoginRefused
+from raftkafka.security.exchange import AuthenticatedUser, AuthenticationError
 from raftkafka.security.scram_decoys import Decoys
 
 MECHANISM_CODES: Mapping[str, int] = {"SCRAM-SHA-256": 1, "SCRAM-SHA-512": 2}
@@ -65,44 +65,44 @@ class ScramServer:
         self._credential: ScramCredential | None = None
         self._exists = False
 
-    def step(self, token: bytes, wall_ms: int) -> tuple[bytes, Known | None]:
+    def step(self, token: bytes, wall_ms: int) -> tuple[bytes, AuthenticatedUser | None]:
         return self._final(token) if self._signed else (self._first(token), None)
 
     def _first(self, token: bytes) -> bytes:
         found = _FIRST.fullmatch(token)
         if found is None:
-            raise LoginRefused("the first message of SCRAM cannot be read")
+            raise AuthenticationError("the first message of SCRAM cannot be read")
         authorization_id, bare, name, nonce = found.groups()
         self._user = _unescaped(name)
         if authorization_id and _unescaped(authorization_id) != self._user:
-            raise LoginRefused(f"{self._user!r} wants to be {_unescaped(authorization_id)!r}")
+            raise AuthenticationError(f"{self._user!r} wants to be {_unescaped(authorization_id)!r}")
         salt, iterations = self._decoys.of(self._user)  # also for a real user, so that both take the same time
         no_key = bytes(hashlib.new(_HASHES[self._mechanism]).digest_size)
         decoy, real = ScramCredential(salt, no_key, no_key, iterations), self._credential_of(self._user)
         self._exists = real is not None
         self._credential = credential = real or decoy
         self._nonce = nonce + self._nonce
-        answer = b"r=%s,s=%s,i=%d" % (self._nonce, base64.b64encode(credential.salt), credential.iterations)
-        self._signed = bare + b"," + answer
-        return answer
+        server_first = b"r=%s,s=%s,i=%d" % (self._nonce, base64.b64encode(credential.salt), credential.iterations)
+        self._signed = bare + b"," + server_first
+        return server_first
 
-    def _final(self, token: bytes) -> tuple[bytes, Known]:
+    def _final(self, token: bytes) -> tuple[bytes, AuthenticatedUser]:
         found, credential = _FINAL.fullmatch(token), self._credential
         assert credential is not None
         if found is None:
-            raise LoginRefused("the last message of SCRAM cannot be read")
+            raise AuthenticationError("the last message of SCRAM cannot be read")
         unproved, channel, nonce, proof = found.groups()
         if nonce != self._nonce:
-            raise LoginRefused(f"the nonce is not that of this login of {self._user!r}")
+            raise AuthenticationError(f"the nonce is not that of this login of {self._user!r}")
         if not _is_without_channel(channel, self._user):
-            raise LoginRefused("SCRAM with channel binding is not served")
+            raise AuthenticationError("SCRAM with channel binding is not served")
         signed = self._signed + b"," + unproved
         signature = _sign(self._mechanism, credential.stored_key, signed)
         client_key = _xor(_decoded(proof), signature)
         proved = hmac.compare_digest(hashlib.new(_HASHES[self._mechanism], client_key).digest(), credential.stored_key)
         if not proved or not self._exists:
-            raise LoginRefused(f"wrong user or password for {self._user!r}")
-        return b"v=" + base64.b64encode(_sign(self._mechanism, credential.server_key, signed)), Known(self._user)
+            raise AuthenticationError(f"wrong user or password for {self._user!r}")
+        return b"v=" + base64.b64encode(_sign(self._mechanism, credential.server_key, signed)), AuthenticatedUser(self._user)
 
 
 class ScramClient:
@@ -121,7 +121,7 @@ class ScramClient:
         if not self._expected:
             return self._prove(token)
         if not hmac.compare_digest(token, self._expected):
-            raise LoginRefused("the server does not know the password itself: it may be another one")
+            raise AuthenticationError("the server does not know the password itself: it may be another one")
         return None
 
     def _prove(self, server_first: bytes) -> bytes:
@@ -134,7 +134,7 @@ class ScramClient:
             or len(iterations) > 6
             or int(iterations) < MIN_ITERATIONS
         ):
-            raise LoginRefused("the server's first message of SCRAM is none")
+            raise AuthenticationError("the server's first message of SCRAM is none")
         salted = salted_password(self._mechanism, self._password, salt, int(iterations))
         unproved = b"c=%s,r=%s" % (_NO_CHANNEL, nonce)
         signed = b",".join((self._bare, server_first, unproved))
@@ -151,7 +151,7 @@ def _sign(mechanism: str, key: bytes, data: bytes) -> bytes:
 
 def _xor(left: bytes, right: bytes) -> bytes:
     if len(left) != len(right):
-        raise LoginRefused("a proof of another length than its mechanism has")
+        raise AuthenticationError("a proof of another length than its mechanism has")
     return bytes(a ^ b for a, b in zip(left, right, strict=True))
 
 
@@ -159,7 +159,7 @@ def _decoded(text: bytes) -> bytes:
     try:
         return base64.b64decode(text, validate=True)
     except ValueError:
-        raise LoginRefused("what should be base64 is not") from None
+        raise AuthenticationError("what should be base64 is not") from None
 
 
 def _is_without_channel(channel: bytes, user: str) -> bool:
@@ -170,5 +170,5 @@ def _is_without_channel(channel: bytes, user: str) -> bool:
 
 def _unescaped(name: bytes) -> str:
     if re.search(rb"=(?!2C|3D)", name):
-        raise LoginRefused("a name has = in it that stands for nothing")
+        raise AuthenticationError("a name has = in it that stands for nothing")
     return name.replace(b"=2C", b",").replace(b"=3D", b"=").decode("utf-8", "replace")

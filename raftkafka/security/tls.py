@@ -105,7 +105,7 @@ def server_context(settings: TlsSettings) -> ssl.SSLContext:
     """Returns the context for accepting connections. Raises `TlsError`."""
     require_complete(settings)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    _complete(context, settings)
+    _configure(context, settings)
     context.verify_mode = settings.client_auth
     return context
 
@@ -116,7 +116,7 @@ def client_context(settings: TlsSettings) -> ssl.SSLContext:
     context.check_hostname = settings.check_host_name
     if settings.trusted is None:
         context.load_default_certs()
-    _complete(context, settings)
+    _configure(context, settings)
     return context
 
 
@@ -139,7 +139,7 @@ def check_trusts_itself(settings: TlsSettings) -> None:
                 raise TlsError(f"two nodes with these settings would not understand each other: {error.reason}.") from None
 
 
-def _complete(context: ssl.SSLContext, settings: TlsSettings) -> None:
+def _configure(context: ssl.SSLContext, settings: TlsSettings) -> None:
     context.options |= ssl.OP_NO_RENEGOTIATION
     try:
         settings.versions.restrict(context)

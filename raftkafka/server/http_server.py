@@ -27,7 +27,7 @@ import h11
 import trio
 
 from raftkafka.broker.config.listeners import HostPort
-from raftkafka.security.basic import CHALLENGE, is_let_in
+from raftkafka.security.basic import CHALLENGE, has_password
 from raftkafka.server.log import ServerLog
 
 LISTEN_AGAIN_SECONDS = 5.0
@@ -195,7 +195,7 @@ class HttpServer:
             await exchange.respond("Here one can only look: GET and HEAD.\n", status=HTTPStatus.METHOD_NOT_ALLOWED)
         elif request.host is not None and not _is_own_name(request.host, self._names):
             await exchange.respond(f"{request.host!r} is not this node. Ask by its address.\n", status=HTTPStatus.MISDIRECTED_REQUEST)
-        elif self._password is not None and not is_let_in(request.authorization, self._password):
+        elif self._password is not None and not has_password(request.authorization, self._password):
             challenge = ("WWW-Authenticate", CHALLENGE)
             await exchange.respond("This node wants a password.\n", status=HTTPStatus.UNAUTHORIZED, headers=[challenge])
         elif route is None:

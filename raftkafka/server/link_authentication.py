@@ -9,7 +9,7 @@ import trio
 from raftkafka.broker.effects import LinkId
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
 from raftkafka.client.login import authenticate
-from raftkafka.security.exchange import ClientExchange, LoginRefused
+from raftkafka.security.exchange import AuthenticationError, ClientExchange
 from raftkafka.server.stream import LENGTH_BYTES, StreamSocket
 
 MAX_RESPONSE_BYTES = 64 * 1024
@@ -19,7 +19,7 @@ ExchangeOf = Callable[[LinkId], tuple[str, ClientExchange] | None]
 
 
 async def authenticate_link(sock: StreamSocket, link_id: LinkId, exchange_of: ExchangeOf) -> None:
-    """Authenticates if the listener requires it. Raises `LoginRefused`, or `OSError` from the socket."""
+    """Authenticates if the listener requires it. Raises `AuthenticationError`, or `OSError` from the socket."""
     wanted = exchange_of(link_id)
     if wanted is None:
         return
@@ -29,7 +29,7 @@ async def authenticate_link(sock: StreamSocket, link_id: LinkId, exchange_of: Ex
         await _send(sock, frame)
         size_bytes = int.from_bytes(await _receive(sock, LENGTH_BYTES), "big")
         if size_bytes > MAX_RESPONSE_BYTES:
-            raise LoginRefused(f"an answer of {size_bytes} bytes to a login: that is no broker")
+            raise AuthenticationError(f"an answer of {size_bytes} bytes to a login: that is no broker")
         return await _receive(sock, size_bytes)
 
     await authenticate(round_trip, mechanism=mechanism, exchange=exchange, client_id=NODE_CLIENT_ID)
@@ -54,6 +54,6 @@ async def _receive(sock: StreamSocket, size_bytes: int) -> bytes:
             await trio.lowlevel.wait_readable(sock)
             continue
         if not count:
-            raise LoginRefused("the other node has closed the connection during the login")
+            raise AuthenticationError("the other node has closed the connection during the login")
         received += count
     return bytes(data)

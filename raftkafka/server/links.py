@@ -21,7 +21,7 @@ import trio
 from raftkafka.base.errors import DecodeError, PeerError
 from raftkafka.broker.effects import LinkId, OpenLink, SendOnLink
 from raftkafka.operating_system import set_unacknowledged_timeout
-from raftkafka.security.exchange import LoginRefused
+from raftkafka.security.exchange import AuthenticationError
 from raftkafka.server.driver import NodeDriver
 from raftkafka.server.faults import Faults
 from raftkafka.server.log import ServerLog
@@ -180,7 +180,7 @@ class Links:
                 await authenticate_link(sock, link.link_id, self._exchange_of)
         except BaseException as error:
             sock.close()
-            if not isinstance(error, LoginRefused):
+            if not isinstance(error, AuthenticationError):
                 raise
             if self._tls is not None:
                 self._tls.refused(link.link_id)

@@ -27,7 +27,7 @@ import trio
 from raftkafka.base.disk import Buffer
 from raftkafka.broker.effects import LinkId
 from raftkafka.security.certificate_names import subject_of
-from raftkafka.security.exchange import LoginRefused
+from raftkafka.security.exchange import AuthenticationError
 from raftkafka.security.listener_keys import prefix_of
 from raftkafka.security.tls import TlsError, TlsSettings, check_trusts_itself, client_context, server_context
 from raftkafka.server.log import ServerLog
@@ -41,7 +41,7 @@ _HELLO = b"\x16"
 _PLAINTEXT_PEER_REASONS = ("HTTP_REQUEST", "WRONG_VERSION_NUMBER", "HTTPS_PROXY_REQUEST", "UNKNOWN_PROTOCOL", "PACKET_LENGTH_TOO_LONG")
 
 
-class HandshakeFailed(LoginRefused):
+class HandshakeFailed(AuthenticationError):
     """The TLS handshake failed. The message gives the reason."""
 
 

@@ -12,9 +12,11 @@ TOPIC = AclResource.TOPIC
 READ, WRITE, DESCRIBE, ALL = Operation.READ, Operation.WRITE, Operation.DESCRIBE, Operation.ALL
 
 
-def rule(name: str, operation: int = READ, *, who: str = "User:alice", denies: bool = False, prefix: bool = False, host: str = "*") -> Acl:
+def rule(
+    name: str, operation: int = READ, *, principal: str = "User:alice", denies: bool = False, prefix: bool = False, host: str = "*"
+) -> Acl:
     pattern = Pattern.PREFIXED if prefix else Pattern.LITERAL
-    return Acl(TOPIC, name, pattern, who, host, operation, Permission.DENY if denies else Permission.ALLOW)
+    return Acl(TOPIC, name, pattern, principal, host, operation, Permission.DENY if denies else Permission.ALLOW)
 
 
 class Rules:
@@ -24,14 +26,14 @@ class Rules:
         self.image = AclsImage(rules=dict.fromkeys(rules))
         self.authorizer = Authorizer(acls=lambda: self.image, super_users=["User:root"], allow_if_no_acl=allow_if_no_acl)
 
-    def may(self, operation: int, name: str, who: str = "alice", host: str = "/10.0.0.1") -> bool:
-        return Client(self.authorizer, f"User:{who}", host).may(operation, TOPIC, name)
+    def may(self, operation: int, name: str, principal: str = "alice", host: str = "/10.0.0.1") -> bool:
+        return Client(self.authorizer, f"User:{principal}", host).may(operation, TOPIC, name)
 
 
 def test_only_super_users_are_allowed_without_acls() -> None:
     rules = Rules()
     assert not rules.may(READ, "orders")
-    assert rules.may(READ, "orders", who="root")
+    assert rules.may(READ, "orders", principal="root")
 
 
 @pytest.mark.parametrize("prefix_first", [True, False])
@@ -60,8 +62,8 @@ def test_allow_implies_describe_but_deny_does_not() -> None:
 def test_first_acl_ends_default_access_to_its_topic_only() -> None:
     rules = Rules(rule("t"), allow_if_no_acl=True)
     assert rules.may(READ, "t")
-    assert not rules.may(READ, "t", who="bob")
-    assert rules.may(READ, "other", who="bob")
+    assert not rules.may(READ, "t", principal="bob")
+    assert rules.may(READ, "other", principal="bob")
 
 
 def test_host_addresses_are_normalized() -> None:
@@ -75,7 +77,7 @@ def test_host_addresses_are_normalized() -> None:
 
 def test_write_permission_on_any_topic_allows_idempotent_writes() -> None:
     def any_topic(*rules: Acl) -> bool:
-        return Client(Rules(*rules).authorizer, "User:alice", "/::1").may_of_any(WRITE, TOPIC)
+        return Client(Rules(*rules).authorizer, "User:alice", "/::1").may_on_any(WRITE, TOPIC)
 
     assert not any_topic()
     assert not any_topic(rule("t", READ))

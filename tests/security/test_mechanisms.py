@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftkafka.security.exchange import ClientExchange, Known, LoginRefused, ServerExchange
+from raftkafka.security.exchange import AuthenticatedUser, AuthenticationError, ClientExchange, ServerExchange
 from raftkafka.security.jaas import JaasError, parse_jaas
 from raftkafka.security.oauth import OAuthClient, OAuthServer, TokenKeys, TokenRules
 from raftkafka.security.plain import PlainClient, PlainServer
@@ -24,14 +24,14 @@ NOW_MS = 1_700_000_000_000
 SALT = b"0123456789abcdef"
 
 
-def log_in(client: ClientExchange, server: ServerExchange) -> Known | None:
+def authenticate(client: ClientExchange, server: ServerExchange) -> AuthenticatedUser | None:
     """Runs the exchange to its end, and returns the authenticated user."""
     token = client.step(None)
-    known = None
+    authenticated = None
     while token is not None:
-        answer, known = server.step(token, NOW_MS)
-        token = client.step(answer)
-    return known
+        response, authenticated = server.step(token, NOW_MS)
+        token = client.step(response)
+    return authenticated
 
 
 def credential(mechanism: str, password: str, iterations: int = 4096) -> ScramCredential:
@@ -54,24 +54,26 @@ def test_scram_matches_rfc_example() -> None:
     assert challenge == b"r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
     final = client.step(challenge)
     assert final == (b"c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=")
-    assert server.step(final, NOW_MS) == (b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=", Known("user"))
+    assert server.step(final, NOW_MS) == (b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=", AuthenticatedUser("user"))
 
 
 @pytest.mark.parametrize("mechanism", ["SCRAM-SHA-256", "SCRAM-SHA-512"])
 @pytest.mark.parametrize("name", ["alice", "a,b", "a=b", "=2C,"])
 def test_scram_accepts_only_the_correct_password(mechanism: str, name: str) -> None:
     users = {name: credential(mechanism, "secret")}
-    assert log_in(ScramClient(mechanism, name, "secret", nonce=b"client"), scram_server(mechanism, users)) == Known(name)
+    assert authenticate(ScramClient(mechanism, name, "secret", nonce=b"client"), scram_server(mechanism, users)) == AuthenticatedUser(name)
     for user, password in ((name, "Secret"), ("nobody", "secret")):
-        with pytest.raises(LoginRefused, match="wrong user or password"):
-            log_in(ScramClient(mechanism, user, password, nonce=b"client"), scram_server(mechanism, users))
+        with pytest.raises(AuthenticationError, match="wrong user or password"):
+            authenticate(ScramClient(mechanism, user, password, nonce=b"client"), scram_server(mechanism, users))
 
 
 def test_unknown_user_gets_a_consistent_decoy_salt() -> None:
     def challenge(user: str) -> bytes:
-        answer, known = scram_server("SCRAM-SHA-256", {"alice": credential("SCRAM-SHA-256", "x")}).step(f"n,,n={user},r=c".encode(), NOW_MS)
-        assert known is None
-        return answer
+        response, authenticated = scram_server("SCRAM-SHA-256", {"alice": credential("SCRAM-SHA-256", "x")}).step(
+            f"n,,n={user},r=c".encode(), NOW_MS
+        )
+        assert authenticated is None
+        return response
 
     assert challenge("nobody") == challenge("nobody") != challenge("another")
     assert [part[:2] for part in challenge("nobody").split(b",")] == [part[:2] for part in challenge("alice").split(b",")]
@@ -81,7 +83,7 @@ def test_unknown_user_gets_a_consistent_decoy_salt() -> None:
 def test_nonce_of_another_exchange_is_rejected(nonce: bytes) -> None:
     server = scram_server("SCRAM-SHA-256", {"alice": credential("SCRAM-SHA-256", "secret")})
     server.step(b"n,,n=alice,r=client", NOW_MS)
-    with pytest.raises(LoginRefused, match="nonce"):
+    with pytest.raises(AuthenticationError, match="nonce"):
         server.step(b"c=biws,r=" + nonce + b",p=" + base64.b64encode(bytes(32)), NOW_MS)
 
 
@@ -89,7 +91,7 @@ def test_client_rejects_wrong_server_signature() -> None:
     client = ScramClient("SCRAM-SHA-256", "alice", "secret", nonce=b"client")
     client.step(None)
     client.step(b"r=clientserver,s=" + base64.b64encode(SALT) + b",i=4096")
-    with pytest.raises(LoginRefused, match="does not know the password"):
+    with pytest.raises(AuthenticationError, match="does not know the password"):
         client.step(b"v=" + base64.b64encode(bytes(32)))
 
 
@@ -102,18 +104,18 @@ def test_random_tokens_never_authenticate(first: bytes, second: bytes) -> None:
     ]
     for server in servers:
         try:
-            _, known = server.step(first, NOW_MS)
-            if known is None:
-                _, known = server.step(second, NOW_MS)
-        except LoginRefused:
+            _, authenticated = server.step(first, NOW_MS)
+            if authenticated is None:
+                _, authenticated = server.step(second, NOW_MS)
+        except AuthenticationError:
             continue
-        assert known is None
+        assert authenticated is None
 
 
 def test_plain() -> None:
     server = PlainServer({"alice": "secret", "empty": ""})
-    assert log_in(PlainClient("alice", "secret"), server) == Known("alice")
-    assert server.step(b"alice\0alice\0secret", NOW_MS) == (b"", Known("alice"))
+    assert authenticate(PlainClient("alice", "secret"), server) == AuthenticatedUser("alice")
+    assert server.step(b"alice\0alice\0secret", NOW_MS) == (b"", AuthenticatedUser("alice"))
     for token in (
         b"admin\0alice\0secret",
         b"\0alice\0wrong",
@@ -124,7 +126,7 @@ def test_plain() -> None:
         b"\0\xff\0x",
         b"\0a\0b\0c",
     ):
-        with pytest.raises(LoginRefused):
+        with pytest.raises(AuthenticationError):
             server.step(token, NOW_MS)
 
 
@@ -138,16 +140,16 @@ class Issuer:
         self.keys.load({"keys": [{**public, "kid": "one", "alg": "ES256", "use": "sig"}]})
 
     def token(self, *, kid: str = "one", key: Any = None, algorithm: str = "ES256", **claims: Any) -> str:
-        said = {"sub": "alice", "iat": NOW_MS // 1000, "exp": NOW_MS // 1000 + 60, "iss": "us", "aud": "kafka"} | claims
-        given = {name: value for name, value in said.items() if value is not None}
+        defaults = {"sub": "alice", "iat": NOW_MS // 1000, "exp": NOW_MS // 1000 + 60, "iss": "us", "aud": "kafka"} | claims
+        given = {name: value for name, value in defaults.items() if value is not None}
         return jwt.encode(given, key or self.key, algorithm=algorithm, headers={"kid": kid})
 
 
 def test_valid_jwt_authenticates_its_subject() -> None:
     issuer = Issuer()
     rules = TokenRules(issuer="us", audience=("kafka", "other"))
-    known = log_in(OAuthClient(issuer.token()), OAuthServer(issuer.keys, rules))
-    assert known == Known("alice", NOW_MS + 60_000)
+    authenticated = authenticate(OAuthClient(issuer.token()), OAuthServer(issuer.keys, rules))
+    assert authenticated == AuthenticatedUser("alice", NOW_MS + 60_000)
 
 
 @pytest.mark.parametrize(
@@ -168,18 +170,18 @@ def test_valid_jwt_authenticates_its_subject() -> None:
 def test_invalid_jwt_is_rejected(claims: dict[str, Any], reason: str) -> None:
     issuer = Issuer()
     server = OAuthServer(issuer.keys, TokenRules(issuer="us", audience=("kafka",)))
-    with pytest.raises(LoginRefused, match=reason):
-        log_in(OAuthClient(issuer.token(**claims)), server)
+    with pytest.raises(AuthenticationError, match=reason):
+        authenticate(OAuthClient(issuer.token(**claims)), server)
 
 
 def test_unsigned_jwt_is_rejected_and_unknown_key_requests_jwks_refresh() -> None:
     issuer = Issuer()
     unsigned = jwt.encode({"sub": "admin", "iat": 1, "exp": int(time.time()) + 9}, None, algorithm="none")
-    with pytest.raises(LoginRefused, match="proves nothing here"):
-        log_in(OAuthClient(unsigned), OAuthServer(issuer.keys, TokenRules()))
+    with pytest.raises(AuthenticationError, match="proves nothing here"):
+        authenticate(OAuthClient(unsigned), OAuthServer(issuer.keys, TokenRules()))
     assert not issuer.keys.wanted
-    with pytest.raises(LoginRefused):
-        log_in(OAuthClient(issuer.token(kid="new")), OAuthServer(issuer.keys, TokenRules()))
+    with pytest.raises(AuthenticationError):
+        authenticate(OAuthClient(issuer.token(kid="new")), OAuthServer(issuer.keys, TokenRules()))
     assert issuer.keys.wanted
 
 
@@ -189,9 +191,9 @@ def test_a_key_without_alg_verifies_every_algorithm_of_its_type() -> None:
     public = json.loads(jwt.algorithms.RSAAlgorithm.to_jwk(key.public_key()))
     issuer.keys.load({"keys": [{**public, "kid": "any"}, {**public, "kid": "fixed", "alg": "RS256"}]})
     for algorithm in ("RS512", "PS256"):
-        assert log_in(OAuthClient(issuer.token(kid="any", key=key, algorithm=algorithm)), OAuthServer(issuer.keys, TokenRules()))
-        with pytest.raises(LoginRefused, match="is not for"):
-            log_in(OAuthClient(issuer.token(kid="fixed", key=key, algorithm=algorithm)), OAuthServer(issuer.keys, TokenRules()))
+        assert authenticate(OAuthClient(issuer.token(kid="any", key=key, algorithm=algorithm)), OAuthServer(issuer.keys, TokenRules()))
+        with pytest.raises(AuthenticationError, match="is not for"):
+            authenticate(OAuthClient(issuer.token(kid="fixed", key=key, algorithm=algorithm)), OAuthServer(issuer.keys, TokenRules()))
 
 
 def test_unusable_entries_of_a_jwks_do_not_hide_its_usable_keys() -> None:
@@ -209,14 +211,14 @@ def test_unusable_entries_of_a_jwks_do_not_hide_its_usable_keys() -> None:
     ]
     issuer.keys.load({"keys": entries})
     assert list(issuer.keys.by_id) == ["one"]
-    assert log_in(OAuthClient(issuer.token()), OAuthServer(issuer.keys, TokenRules()))
+    assert authenticate(OAuthClient(issuer.token()), OAuthServer(issuer.keys, TokenRules()))
 
 
 @pytest.mark.parametrize("claims", [{"exp": float("nan")}, {"exp": float("inf")}, {"exp": 10**400}, {"sub": "\ud800"}], ids=range(4))
 def test_a_signed_token_with_absurd_claims_is_rejected(claims: dict[str, Any]) -> None:
     issuer = Issuer()
-    with pytest.raises(LoginRefused):
-        log_in(OAuthClient(issuer.token(**claims)), OAuthServer(issuer.keys, TokenRules()))
+    with pytest.raises(AuthenticationError):
+        authenticate(OAuthClient(issuer.token(**claims)), OAuthServer(issuer.keys, TokenRules()))
 
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule"
@@ -250,5 +252,5 @@ def test_invalid_jaas_config_is_rejected(text: str, reason: str) -> None:
 
 def test_only_the_first_auth_of_a_message_is_tried() -> None:
     """Otherwise the time to reject a message would grow with the square of its length."""
-    with pytest.raises(LoginRefused, match="cannot be read"):
+    with pytest.raises(AuthenticationError, match="cannot be read"):
         OAuthServer(TokenKeys(), TokenRules()).step(b"n,,\x01auth=none\x01auth=Bearer a\x01\x01", 0)

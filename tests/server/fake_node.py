@@ -21,7 +21,7 @@ WORK = b"w"
 """The node responds after `work_s` of CPU time."""
 GROW = b"g"
 """The next four bytes give the size of the response."""
-NONSENSE = b"n"
+MALFORMED = b"n"
 CLOSE = b"c"
 HALT = b"h"
 BUG = b"b"
@@ -85,7 +85,7 @@ class FakeNode:
             self._special(conn, kind)
 
     def _special(self, conn: Connection, kind: bytes) -> None:
-        if kind == NONSENSE:
+        if kind == MALFORMED:
             raise DecodeError("nonsense")
         if kind == BUG:
             raise AssertionError("a bug")

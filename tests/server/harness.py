@@ -41,7 +41,7 @@ class RecordingLog(ServerLog):
 
 
 @attrs.define(eq=False)
-class Served:
+class RunningServer:
     """A running server."""
 
     node: FakeNode
@@ -60,7 +60,7 @@ def node_two_by_name(connection: Connection, frame: memoryview) -> NodeId | NotA
 
 
 @contextlib.asynccontextmanager
-async def served(
+async def running_server(
     directory: Path,
     *,
     node: FakeNode | None = None,
@@ -68,7 +68,7 @@ async def served(
     identify: Identify = node_two_by_name,
     tls: ListenerTls | None = None,
     **settings: Any,
-) -> AsyncIterator[Served]:
+) -> AsyncIterator[RunningServer]:
     """Runs a server during the `async with` block. If the server fails, its exception is raised."""
     node = node or FakeNode()
     log = RecordingLog()
@@ -97,7 +97,7 @@ async def served(
     async with trio.open_nursery() as nursery:
         nursery.start_soon(run)
         await ready.wait()
-        yield Served(node, log, bound[0].port, directory, disk)
+        yield RunningServer(node, log, bound[0].port, directory, disk)
         nursery.cancel_scope.cancel()
 
 
@@ -117,7 +117,7 @@ class Client:
             (size_bytes,) = struct.unpack(">i", await self._exactly(4))
             return await self._exactly(size_bytes)
 
-    async def ask(self, payload: bytes) -> bytes:
+    async def round_trip(self, payload: bytes) -> bytes:
         await self.send(payload)
         return await self.receive()
 

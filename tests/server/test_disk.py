@@ -58,7 +58,7 @@ def test_append_finishes_a_short_write(disk: PosixDisk, monkeypatch: pytest.Monk
 
 
 @contextlib.contextmanager
-def free_port_range(size_bytes: int) -> Iterator[None]:
+def file_size_limit(size_bytes: int) -> Iterator[None]:
     """Limits the size of files. The kernel then does a short write, as on a nearly full disk."""
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (size_bytes, hard))
@@ -77,7 +77,7 @@ def test_replaced_file_keeps_old_content_when_disk_is_full(disk: PosixDisk, tmp_
             disk.replace_file("snapshot", data)
 
     write(b"old")
-    with free_port_range(4096), pytest.raises(DiskError, match="snapshot"):
+    with file_size_limit(4096), pytest.raises(DiskError, match="snapshot"):
         write(b"new" * 4096)
     assert disk.read_file("snapshot") == b"old"
     assert os.listdir(tmp_path) == ["snapshot"], "what was begun takes up space"
@@ -97,7 +97,7 @@ def test_replacement_finishes_short_writes(disk: PosixDisk, monkeypatch: pytest.
 def test_bytes_of_failed_append_are_never_read(disk: PosixDisk, tmp_path: Path, buffers: list[bytes]) -> None:
     file = disk.open("log", create=True)
     file.append([b"before"])
-    with free_port_range(4096), pytest.raises(DiskError, match="log"):
+    with file_size_limit(4096), pytest.raises(DiskError, match="log"):
         file.append(buffers)
     assert file.read(0, 10_000) == b"before"
     assert (tmp_path / "log").read_bytes() == b"before", "the next process would take it for records"
@@ -112,7 +112,7 @@ def test_bytes_of_failed_append_are_hidden_until_truncated(disk: PosixDisk, monk
     file = disk.open("log", create=True)
     with monkeypatch.context() as patched:
         patched.setattr(disk_module.os, "ftruncate", refuse)
-        with free_port_range(4096), pytest.raises(DiskError):
+        with file_size_limit(4096), pytest.raises(DiskError):
             file.append([b"x" * 8192])
         assert file.read(0, 10_000) == b""
         with pytest.raises(DiskError):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import trio
 
-from .harness import Client, framed, served
+from .harness import Client, framed, running_server
 
 FRAME = b"e" + b"x" * 1_500_000
 HALF = len(FRAME) // 2
@@ -18,7 +18,7 @@ async def begin(client: Client) -> None:
 
 
 async def test_a_frame_beyond_the_limit_waits_until_another_is_done(tmp_path: Path) -> None:
-    async with served(tmp_path, in_flight_bytes=1_000_000) as server:
+    async with running_server(tmp_path, in_flight_bytes=1_000_000) as server:
         first, second = await server.connect(), await server.connect()
         await begin(first)
         async with trio.open_nursery() as nursery:
@@ -32,15 +32,15 @@ async def test_a_frame_beyond_the_limit_waits_until_another_is_done(tmp_path: Pa
 
 
 async def test_closed_connection_releases_its_partial_frame(tmp_path: Path) -> None:
-    async with served(tmp_path, in_flight_bytes=1_000_000) as server:
+    async with running_server(tmp_path, in_flight_bytes=1_000_000) as server:
         first, second = await server.connect(), await server.connect()
         await begin(first)
         await first.stream.aclose()
-        assert await second.ask(FRAME) == FRAME
+        assert await second.round_trip(FRAME) == FRAME
 
 
 async def test_small_requests_are_served_while_large_ones_wait(tmp_path: Path) -> None:
-    async with served(tmp_path, in_flight_bytes=1_000_000) as server:
+    async with running_server(tmp_path, in_flight_bytes=1_000_000) as server:
         large, small = await server.connect(), await server.connect()
         await begin(large)
-        assert await small.ask(b"e") == b"e"
+        assert await small.round_trip(b"e") == b"e"

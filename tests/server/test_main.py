@@ -47,9 +47,9 @@ def test_metadata_of_newer_format_is_rejected_and_left_unchanged(tmp_path: Path,
     vote.write_bytes(b"".join(encode_frame([2, 7, 1, "later"])))
     before = {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()}
     assert run_broker(config) == 1
-    said = capsys.readouterr().err
-    assert f"raftkafka: {vote} was written by a newer version of raftkafka (format 2; this one reads up to 1)" in said
-    assert "Traceback" not in said
+    output = capsys.readouterr().err
+    assert f"raftkafka: {vote} was written by a newer version of raftkafka (format 2; this one reads up to 1)" in output
+    assert "Traceback" not in output
     (tmp_path / "data" / LOCK_FILE).unlink()
     assert {path: path.read_bytes() for path in tmp_path.rglob("*") if path.is_file()} == before
 

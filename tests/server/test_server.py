@@ -27,7 +27,7 @@ from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.stream import SHARED_BYTES
 
 from .fake_node import FakeNode
-from .harness import RecordingLog, eventually, framed, served
+from .harness import RecordingLog, eventually, framed, running_server
 
 
 async def test_fragmented_frames_are_reassembled(tmp_path: Path) -> None:
@@ -35,7 +35,7 @@ async def test_fragmented_frames_are_reassembled(tmp_path: Path) -> None:
     sizes = [0, 1, 3, 4, 100, SHARED_BYTES - 5, SHARED_BYTES - 4, SHARED_BYTES, 300_000, *(rng.randrange(5000) for _ in range(300))]
     payloads = [b"e" + rng.randbytes(size) for size in sizes]
     rng.shuffle(payloads)
-    async with served(tmp_path) as server, trio.open_nursery() as nursery:
+    async with running_server(tmp_path) as server, trio.open_nursery() as nursery:
         client = await server.connect()
 
         async def send_in_pieces() -> None:
@@ -54,7 +54,7 @@ async def test_fragmented_frames_are_reassembled(tmp_path: Path) -> None:
 
 async def test_delayed_responses_keep_request_order(tmp_path: Path) -> None:
     node = FakeNode()
-    async with served(tmp_path, node=node) as server:
+    async with running_server(tmp_path, node=node) as server:
         client = await server.connect()
         await client.send(b"later")
         await client.send(b"e1")
@@ -66,7 +66,7 @@ async def test_delayed_responses_keep_request_order(tmp_path: Path) -> None:
 
 
 async def test_writer_task_sends_large_response(tmp_path: Path) -> None:
-    async with served(tmp_path) as server:
+    async with running_server(tmp_path) as server:
         client = await server.connect()
         size_bytes = 30_000_000
         await client.send(b"g" + struct.pack(">i", size_bytes))
@@ -76,7 +76,7 @@ async def test_writer_task_sends_large_response(tmp_path: Path) -> None:
 
 
 async def test_reading_pauses_while_too_many_bytes_are_unsent(tmp_path: Path) -> None:
-    async with served(tmp_path, pause_above_bytes=1_000_000) as server:
+    async with running_server(tmp_path, pause_above_bytes=1_000_000) as server:
         client = await server.connect()
         for _ in range(200):
             await client.send(b"g" + struct.pack(">i", 1_000_000))
@@ -89,7 +89,7 @@ async def test_reading_pauses_while_too_many_bytes_are_unsent(tmp_path: Path) ->
 
 async def test_reading_pauses_at_pending_request_limit_and_resumes(tmp_path: Path) -> None:
     node = FakeNode()
-    async with served(tmp_path, node=node, max_pending_requests=10) as server:
+    async with running_server(tmp_path, node=node, max_pending_requests=10) as server:
         client = await server.connect()
         for _ in range(15):
             await client.send(b"later")
@@ -105,21 +105,21 @@ async def test_reading_pauses_at_pending_request_limit_and_resumes(tmp_path: Pat
 
 async def test_the_timer_ticks_at_the_deadline_and_is_moved_by_an_earlier_one(tmp_path: Path) -> None:
     node = FakeNode()
-    async with served(tmp_path, node=node) as server:
+    async with running_server(tmp_path, node=node) as server:
         client = await server.connect()
-        await client.ask(b"e")
+        await client.round_trip(b"e")
         base_ms = driver_module.NodeClock().now_ms()
         node.deadline_ms = base_ms + 60_000
-        await client.ask(b"e")
+        await client.round_trip(b"e")
         node.deadline_ms = base_ms + 30
-        await client.ask(b"e")
+        await client.round_trip(b"e")
         await eventually(lambda: node.ticks)
         assert base_ms + 30 <= node.ticks[0] < base_ms + 500
 
 
 @pytest.mark.slow
 async def test_event_loop_stall_is_logged(tmp_path: Path) -> None:
-    async with served(tmp_path) as server:
+    async with running_server(tmp_path) as server:
         await trio.sleep(0.05)
         time.sleep(1.7)  # noqa: ASYNC251 - the point is that nothing else runs
         await trio.sleep(0.05)
@@ -129,37 +129,37 @@ async def test_event_loop_stall_is_logged(tmp_path: Path) -> None:
 
 
 async def test_past_deadline_is_not_logged_as_stall(tmp_path: Path) -> None:
-    async with served(tmp_path) as server:
+    async with running_server(tmp_path) as server:
         server.node.deadline_ms = 0
-        await (await server.connect()).ask(b"e")
+        await (await server.connect()).round_trip(b"e")
         await eventually(lambda: server.node.ticks)
         assert "held-up" not in [event for event, _ in server.log.lines]
 
 
 async def test_response_is_sent_after_persist_completes(tmp_path: Path) -> None:
-    async with served(tmp_path) as server:
+    async with running_server(tmp_path) as server:
         server.disk.open("log", create=True).append([b"x"])
         client = await server.connect()
-        assert await client.ask(b"plog") == b"persisted"
+        assert await client.round_trip(b"plog") == b"persisted"
 
 
 async def test_failed_persist_is_reported_to_the_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    async with served(tmp_path) as server:
+    async with running_server(tmp_path) as server:
 
         def fail(persist: Persist) -> None:
             raise DiskError(persist.syncs[0], "the disk is full")
 
         monkeypatch.setattr(server.disk, "persist", fail)
         client = await server.connect()
-        assert await client.ask(b"plog") == b"failed log"
+        assert await client.round_trip(b"plog") == b"failed log"
 
 
 async def test_sigterm_triggers_graceful_shutdown(tmp_path: Path) -> None:
     node = FakeNode()
     with trio.fail_after(5):
-        async with served(tmp_path, node=node) as server:
+        async with running_server(tmp_path, node=node) as server:
             client = await server.connect()
-            await client.ask(b"e")
+            await client.round_trip(b"e")
             os.kill(os.getpid(), signal.SIGTERM)
             assert await client.closed_by_server()
     assert "begin_shutdown" in node.calls
@@ -186,7 +186,7 @@ async def test_shutdown_times_out_only_without_progress(autojump_clock: trio.tes
 @pytest.mark.parametrize(("payload", "kind"), [(b"halt", NodeHalted), (b"bug", AssertionError)])
 async def test_halt_and_bugs_end_the_server(tmp_path: Path, payload: bytes, kind: type[Exception]) -> None:
     async def serve_until_it_ends() -> None:
-        async with served(tmp_path) as server:
+        async with running_server(tmp_path) as server:
             await (await server.connect()).send(payload)
             await trio.sleep_forever()
 

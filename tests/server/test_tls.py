@@ -20,7 +20,7 @@ from raftkafka.security.tls import TlsError, TlsSettings, tls_settings
 from raftkafka.server.log import ServerLog
 from raftkafka.server.tls import ListenerTls, TlsSocket, _joined
 
-from .harness import Client, Served, eventually, framed, served
+from .harness import Client, RunningServer, eventually, framed, running_server
 
 LISTENER = "PLAINTEXT"  # the name of the harness's only listener; it does not imply a protocol
 AUTHORITY = CertificateAuthority.make("tests")
@@ -56,7 +56,7 @@ def tls(keys: dict[str, str]) -> ListenerTls:
     )
 
 
-async def greeted(server: Served, *, certificate: bytes | None = None, tmp_path: Path, trusted: bytes | None = None) -> Client:
+async def connect_tls(server: RunningServer, *, certificate: bytes | None = None, tmp_path: Path, trusted: bytes | None = None) -> Client:
     context = ssl.create_default_context(cadata=(trusted or AUTHORITY.trusted()).decode())
     if certificate is not None:
         (tmp_path / "client.pem").write_bytes(certificate)
@@ -68,24 +68,24 @@ async def greeted(server: Served, *, certificate: bytes | None = None, tmp_path:
 
 
 async def test_frames_of_any_size_arrive_whole_and_in_order(tmp_path: Path, keys: dict[str, str]) -> None:
-    async with served(tmp_path, tls=tls(keys)) as server:
-        client = await greeted(server, tmp_path=tmp_path)
+    async with running_server(tmp_path, tls=tls(keys)) as server:
+        client = await connect_tls(server, tmp_path=tmp_path)
         for size_bytes in (1, 5, 16_383, 16_384, 16_385, 131_072, 131_073, 3_000_000):
             payload = b"e" + os.urandom(size_bytes)
-            assert await client.ask(payload) == payload
+            assert await client.round_trip(payload) == payload
         many = [b"e" + bytes([number]) * number for number in range(200)]
         await client.stream.send_all(b"".join(map(framed, many)))
         assert [await client.receive() for _ in many] == many
 
 
 async def test_slow_reader_gets_all_bytes_and_blocks_no_other_client(tmp_path: Path, keys: dict[str, str]) -> None:
-    async with served(tmp_path, tls=tls(keys)) as server:
-        slow, other = await greeted(server, tmp_path=tmp_path), await greeted(server, tmp_path=tmp_path)
+    async with running_server(tmp_path, tls=tls(keys)) as server:
+        slow, other = await connect_tls(server, tmp_path=tmp_path), await connect_tls(server, tmp_path=tmp_path)
         payload = b"e" + os.urandom(12_000_000)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(slow.send, payload)
             await eventually(lambda: server.node.frame_count == 1)
-            assert await other.ask(b"e quick") == b"e quick"
+            assert await other.round_trip(b"e quick") == b"e quick"
             assert await slow.receive() == payload
 
 
@@ -105,7 +105,7 @@ async def test_a_reset_before_accept_ends_only_that_connection(
     def fail(*arguments: object) -> None:
         raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
 
-    async with served(tmp_path, tls=tls(keys) if with_tls else None) as server:
+    async with running_server(tmp_path, tls=tls(keys) if with_tls else None) as server:
         with socket.create_connection(("127.0.0.1", server.port)) as impatient:
             impatient.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         with monkeypatch.context() as patch:
@@ -113,16 +113,16 @@ async def test_a_reset_before_accept_ends_only_that_connection(
             if failing in ("setsockopt", "getpeername"):
                 patch.setattr(socket.socket, failing, fail)
             await eventually(lambda: accepted and accepted[0].fileno() < 0)
-        client = await greeted(server, tmp_path=tmp_path) if with_tls else await server.connect()
-        assert await client.ask(b"e") == b"e"
+        client = await connect_tls(server, tmp_path=tmp_path) if with_tls else await server.connect()
+        assert await client.round_trip(b"e") == b"e"
 
 
 async def test_client_certificate_sets_the_principal(tmp_path: Path, keys: dict[str, str]) -> None:
-    async with served(tmp_path, tls=tls({**keys, "ssl.client.auth": "requested"})) as server:
-        client = await greeted(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("alice"))
-        assert await client.ask(b"e") == b"e"
-        nobody = await greeted(server, tmp_path=tmp_path)
-        assert await nobody.ask(b"e") == b"e"
+    async with running_server(tmp_path, tls=tls({**keys, "ssl.client.auth": "requested"})) as server:
+        client = await connect_tls(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("alice"))
+        assert await client.round_trip(b"e") == b"e"
+        nobody = await connect_tls(server, tmp_path=tmp_path)
+        assert await nobody.round_trip(b"e") == b"e"
         assert [each.principal for each in server.node.connections] == ["User:CN=alice", "User:ANONYMOUS"]
 
 
@@ -137,10 +137,12 @@ async def test_client_certificate_sets_the_principal(tmp_path: Path, keys: dict[
 async def test_missing_or_invalid_client_certificate_is_rejected(
     tmp_path: Path, keys: dict[str, str], certificate: bytes | None, reason: str
 ) -> None:
-    async with served(tmp_path, tls=tls({**keys, "ssl.client.auth": "required"})) as server:
-        client = await greeted(server, tmp_path=tmp_path, certificate=certificate)  # in TLS 1.3 the server verifies it after this returns
+    async with running_server(tmp_path, tls=tls({**keys, "ssl.client.auth": "required"})) as server:
+        client = await connect_tls(
+            server, tmp_path=tmp_path, certificate=certificate
+        )  # in TLS 1.3 the server verifies it after this returns
         with pytest.raises((trio.BrokenResourceError, trio.EndOfChannel)):
-            await client.ask(b"e")
+            await client.round_trip(b"e")
         await eventually(lambda: reason in " ".join(server.log.reasons()))
         assert server.node.connections == []
 
@@ -152,35 +154,35 @@ async def test_a_certificate_that_cannot_be_parsed_fails_only_its_connection(
         raise ValueError("invalid ASN.1")
 
     monkeypatch.setattr(TlsSocket, "subject", unparsable)
-    async with served(tmp_path, tls=tls({**keys, "ssl.client.auth": "required"})) as server:
-        client = await greeted(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("alice"))
+    async with running_server(tmp_path, tls=tls({**keys, "ssl.client.auth": "required"})) as server:
+        client = await connect_tls(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("alice"))
         await eventually(lambda: "invalid ASN.1" in " ".join(server.log.reasons()))
         assert server.node.connections == []
         await trio.aclose_forcefully(client.stream)
 
 
 async def test_tls_mismatch_closes_connection_and_is_logged(tmp_path: Path, keys: dict[str, str]) -> None:
-    async with served(tmp_path, tls=tls(keys)) as server:
+    async with running_server(tmp_path, tls=tls(keys)) as server:
         plain = await server.connect()
         await plain.send(b"e")
         assert await plain.closed_by_server()
         await eventually(lambda: "it does not speak TLS" in " ".join(server.log.reasons()))
-    async with served(tmp_path) as server:
+    async with running_server(tmp_path) as server:
         with pytest.raises((trio.BrokenResourceError, OSError)):
-            await greeted(server, tmp_path=tmp_path)
+            await connect_tls(server, tmp_path=tmp_path)
         await eventually(lambda: "the other side speaks TLS, and this port does not" in " ".join(server.log.reasons()))
 
 
 async def test_renewed_certificate_applies_to_new_connections_and_corrupt_file_is_ignored(tmp_path: Path, keys: dict[str, str]) -> None:
-    async with served(tmp_path, tls=tls(keys)) as server:
-        old = await greeted(server, tmp_path=tmp_path)
+    async with running_server(tmp_path, tls=tls(keys)) as server:
+        old = await connect_tls(server, tmp_path=tmp_path)
         successor = CertificateAuthority.make("successor")
         (tmp_path / "server.pem").write_bytes(successor.issue("n1", hosts=LOCAL_HOSTS))
-        new = await greeted(server, tmp_path=tmp_path, trusted=successor.trusted())
+        new = await connect_tls(server, tmp_path=tmp_path, trusted=successor.trusted())
         (tmp_path / "server.pem").write_bytes(b"nonsense")
-        third = await greeted(server, tmp_path=tmp_path, trusted=successor.trusted())
+        third = await connect_tls(server, tmp_path=tmp_path, trusted=successor.trusted())
         for client in (old, new, third):
-            assert await client.ask(b"e still there") == b"e still there"
+            assert await client.round_trip(b"e still there") == b"e still there"
 
 
 def test_dynamic_configs_are_validated(tmp_path: Path, keys: dict[str, str]) -> None:
@@ -210,13 +212,13 @@ def test_dynamic_configs_are_validated(tmp_path: Path, keys: dict[str, str]) -> 
 async def test_link_to_tls_listener_uses_mutual_tls(tmp_path: Path, keys: dict[str, str]) -> None:
     link = LinkId("control/2")
     secured = tls({**keys, "ssl.client.auth": "required"})
-    async with served(tmp_path, tls=secured) as server:
+    async with running_server(tmp_path, tls=secured) as server:
         server.node.effects.append(OpenLink(link, "127.0.0.1", server.port))
-        await (await greeted(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("a"))).ask(b"e")
+        await (await connect_tls(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("a"))).round_trip(b"e")
         await eventually(lambda: "link_opened control/2" in server.node.calls)
         await eventually(lambda: "User:CN=n1" in [each.principal for each in server.node.connections])  # the node's own certificate
         server.node.effects.append(SendOnLink(link, (framed(b"e over"), framed(b"e there"))))
-        await (await greeted(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("b"))).ask(b"e")
+        await (await connect_tls(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("b"))).round_trip(b"e")
         await eventually(lambda: server.node.link_frames == [b"e over", b"e there"])
         server.node.effects.append(CloseLink(link))
 

@@ -38,8 +38,8 @@ def test_request_and_response_are_recorded() -> None:
     node.connection_opened(client)
     node.frame_received(client, request(1), one.now_ms)
     node.process_pending(one.now_ms)
-    told = [(row[1], row[2], row[4], row[5], row[7]) for row in recorder.drain()["messages"] if row[7] == "Metadata"]
-    assert told == [("a client", "n1", "client", False, "Metadata"), ("n1", "a client", "client", True, "Metadata")]
+    recorded = [(row[1], row[2], row[4], row[5], row[7]) for row in recorder.drain()["messages"] if row[7] == "Metadata"]
+    assert recorded == [("a client", "n1", "client", False, "Metadata"), ("n1", "a client", "client", True, "Metadata")]
     assert client.out, "the answer is there for the shell"
 
 
@@ -96,7 +96,7 @@ def test_busy_node_reports_log_growth_only_in_every_nth_update() -> None:
     one, _, recorder = traced()
     one.create_topic("orders")
 
-    def told_after(values: Sequence[bytes]) -> list[int]:
+    def recorded_after(values: Sequence[bytes]) -> list[int]:
         """Produces one record before each update, and returns the indexes of the updates that include the replica."""
         found = []
         for number, value in enumerate(values):
@@ -107,9 +107,9 @@ def test_busy_node_reports_log_growth_only_in_every_nth_update() -> None:
         return found
 
     recorder.drain()
-    told = told_after([b"x"] * (2 * GROWTH_EVERY + 1))
-    assert len(told) == 3, told
-    assert told[2] - told[1] == GROWTH_EVERY
+    recorded = recorded_after([b"x"] * (2 * GROWTH_EVERY + 1))
+    assert len(recorded) == 3, recorded
+    assert recorded[2] - recorded[1] == GROWTH_EVERY
 
 
 def test_failed_recorder_is_removed_without_affecting_the_node() -> None:

@@ -90,7 +90,7 @@ def require_on_cluster(*operations: Operation) -> AclCheck:
     """Returns a check that requires at least one of these operations on the cluster."""
 
     def check(incoming: AuthorizationRequest) -> AuthorizationResult:
-        if not any(incoming.client.may_of_cluster(operation) for operation in operations):
+        if not any(incoming.client.may_on_cluster(operation) for operation in operations):
             raise authorization_error(AclResource.CLUSTER)
         return AuthorizationResult(incoming.request)
 

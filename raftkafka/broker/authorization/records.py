@@ -58,7 +58,7 @@ def reject_unauthorized_follower(
 
     The leader must not trust the log position in such a request (CVE-2018-1288).
     """
-    if _client(services, context).may_of_cluster(Operation.CLUSTER_ACTION):
+    if _client(services, context).may_on_cluster(Operation.CLUSTER_ACTION):
         return None
     return [
         FetchPartitionResult(each.topic, each.topic_id, each.partition, error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED)

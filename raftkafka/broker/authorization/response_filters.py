@@ -41,7 +41,7 @@ def keep_describable(field: str, resource_type: AclResource, name: str) -> Respo
 
 def filter_listed_groups(client: Client, response: Any) -> None:
     """Filters a ListGroups response. A client with DESCRIBE on the cluster sees all groups."""
-    if not client.may_of_cluster(Operation.DESCRIBE):
+    if not client.may_on_cluster(Operation.DESCRIBE):
         keep_describable("groups", AclResource.GROUP, "group_id")(client, response)
 
 
@@ -70,7 +70,7 @@ def filter_described_groups(client: Client, response: Any) -> None:
 def fill_authorized_operations(client: Client, response: Any) -> None:
     """Fills the `authorized_operations` fields that the client requested with its actual permissions."""
     if getattr(response, "cluster_authorized_operations", NOT_REQUESTED) != NOT_REQUESTED:
-        knows = client.may_of_cluster(Operation.DESCRIBE)
+        knows = client.may_on_cluster(Operation.DESCRIBE)
         response.cluster_authorized_operations = client.operations(CLUSTER_POSSIBLE, AclResource.CLUSTER, CLUSTER_NAME) if knows else 0
     for topic in getattr(response, "topics", ()):
         if topic.topic_authorized_operations != NOT_REQUESTED:

@@ -30,7 +30,7 @@ def metadata(incoming: AuthorizationRequest) -> AuthorizationResult:
             response.topics = [topic for topic in response.topics if client.may(Operation.DESCRIBE, AclResource.TOPIC, topic.name or "")]
 
         return AuthorizationResult(request, finish=finish)
-    creates = incoming.creates_topics and request.allow_auto_topic_creation and not client.may_of_cluster(Operation.CREATE)
+    creates = incoming.creates_topics and request.allow_auto_topic_creation and not client.may_on_cluster(Operation.CREATE)
 
     def may(topic: Any) -> bool:
         name = incoming.topic_name(topic)
@@ -52,7 +52,7 @@ def find_coordinator(incoming: AuthorizationRequest) -> AuthorizationResult:
 
     def may(key: str) -> bool:
         if request.key_type == _SHARE_KEY:
-            return client.may_of_cluster(Operation.CLUSTER_ACTION)
+            return client.may_on_cluster(Operation.CLUSTER_ACTION)
         return client.may(Operation.DESCRIBE, kind, key)
 
     kind = AclResource.TRANSACTIONAL_ID if request.key_type == _TRANSACTIONAL_KEY else AclResource.GROUP
@@ -66,7 +66,7 @@ def find_coordinator(incoming: AuthorizationRequest) -> AuthorizationResult:
 
 def create_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
     client = incoming.client
-    if client.may_of_cluster(Operation.CREATE):
+    if client.may_on_cluster(Operation.CREATE):
         return AuthorizationResult(incoming.request)
     return split(
         incoming.request,
@@ -78,7 +78,7 @@ def create_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
 
 def delete_topics(incoming: AuthorizationRequest) -> AuthorizationResult:
     client = incoming.client
-    if client.may_of_cluster(Operation.DELETE):
+    if client.may_on_cluster(Operation.DELETE):
         return AuthorizationResult(incoming.request)
 
     def may(topic: Any) -> bool:
@@ -94,7 +94,7 @@ def init_producer_id(incoming: AuthorizationRequest) -> AuthorizationResult:
     if transactional_id is not None:
         if not client.may(Operation.WRITE, AclResource.TRANSACTIONAL_ID, transactional_id):
             raise authorization_error(AclResource.TRANSACTIONAL_ID)
-    elif not client.may_of_cluster(Operation.IDEMPOTENT_WRITE) and not client.may_of_any(Operation.WRITE, AclResource.TOPIC):
+    elif not client.may_on_cluster(Operation.IDEMPOTENT_WRITE) and not client.may_on_any(Operation.WRITE, AclResource.TOPIC):
         raise authorization_error(AclResource.CLUSTER)
     return AuthorizationResult(incoming.request)
 
@@ -103,7 +103,7 @@ def add_partitions_to_txn(incoming: AuthorizationRequest) -> AuthorizationResult
     """Authorizes AddPartitionsToTxn. Only brokers send version 4 and later. In older versions, one denied topic fails the whole request."""
     client, request = incoming.client, incoming.request
     if incoming.version >= 4:
-        if not client.may_of_cluster(Operation.CLUSTER_ACTION):
+        if not client.may_on_cluster(Operation.CLUSTER_ACTION):
             raise authorization_error(AclResource.CLUSTER)
         return AuthorizationResult(request)
     if not client.may(Operation.WRITE, AclResource.TRANSACTIONAL_ID, request.v3_and_below_transactional_id):
@@ -133,7 +133,7 @@ def configs(operation: Operation) -> Any:
 
         def may(resource: Any) -> bool:
             if kind(resource) == AclResource.CLUSTER:
-                return client.may_of_cluster(operation)
+                return client.may_on_cluster(operation)
             return client.may(operation, kind(resource), resource.resource_name)
 
         resources = incoming.request.resources

@@ -28,7 +28,7 @@ from raftkafka.security.listener_keys import (
     is_security_key,
     keys_of_listener,
     prefix_of,
-    refusal_of_security_key,
+    security_key_error,
     split_key,
 )
 from raftkafka.security.sasl import enabled_mechanisms
@@ -93,7 +93,7 @@ def is_security_setting(key: str) -> bool:
 
 def setting_error(key: str, value: str) -> str | None:
     """Returns the reason why no node can enforce this security setting, or None if a node with suitable listeners can."""
-    if is_security_key(key) and (unknown := refusal_of_security_key(key)):
+    if is_security_key(key) and (unknown := security_key_error(key)):
         return unknown
     scoped = split_key(key)
     if key == AUTHORIZER_KEY and value not in ("", STANDARD_AUTHORIZER):

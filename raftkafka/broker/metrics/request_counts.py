@@ -18,7 +18,7 @@ from functools import cache
 from typing import Any, Protocol
 
 from raftkafka.broker.network.connection import Connection
-from raftkafka.protocol.primitives import Kept
+from raftkafka.protocol.primitives import CachedArray
 from raftkafka.protocol.schema import Array, field_specs
 
 FOLLOWERS_FETCH = -1
@@ -123,7 +123,7 @@ def error_codes(message: Any) -> Iterable[int]:
             yield int(code)
     for name in lists:
         members = getattr(message, name)
-        if members.__class__ is Kept:
+        if members.__class__ is CachedArray:
             yield from members.once(error_codes, _codes_of_all)
         elif members:
             yield from _codes_of_all(members)

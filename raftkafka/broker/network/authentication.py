@@ -30,7 +30,7 @@ from raftkafka.protocol.framing import RequestHeader, encode_response, read_requ
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateResponse
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeResponse
 from raftkafka.protocol.registry import APIS
-from raftkafka.security.exchange import LoginDeferred, LoginRefused
+from raftkafka.security.exchange import AuthenticationDeferred, AuthenticationError
 from raftkafka.security.oauth import TokenKeys
 from raftkafka.security.sasl import CredentialOf, SaslSettings
 from raftkafka.security.scram_decoys import Decoys
@@ -210,13 +210,13 @@ class Authenticator:
             principal = f"User:{known.name}" if known is not None else ""
             if known is not None and sasl.principal not in ("", principal):
                 raise PeerError(f"the client authenticated as {sasl.principal} and cannot re-authenticate as {principal}")
-        except LoginDeferred as deferred:
+        except AuthenticationDeferred as deferred:
             self._deferrals[connection] = _Deferral(
                 header=header, token=token, reason=str(deferred), is_ready=deferred.is_ready, expires_ms=now_ms + MAX_DEFERRAL_MS
             )
             self._poll_ms = min(self._poll_ms, now_ms + DEFERRAL_POLL_MS)
             return
-        except LoginRefused as failure:
+        except AuthenticationError as failure:
             sasl.exchange = None
             self._reject(connection, header, _failed(sasl.mechanism), str(failure), now_ms)
             return

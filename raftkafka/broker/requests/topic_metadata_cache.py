@@ -13,7 +13,7 @@ from raftkafka.base.ids import NodeId, TopicId
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.topics import TopicImage
 from raftkafka.protocol.messages.metadata import MetadataResponsePartition
-from raftkafka.protocol.primitives import Kept
+from raftkafka.protocol.primitives import CachedArray
 
 MIN_CACHED_PARTITIONS, MAX_CACHED_TOPICS = 50, 16
 """The minimum number of partitions of a cached topic, and the maximum number of cached topics."""
@@ -23,7 +23,7 @@ class _CacheEntry(NamedTuple):
     topic: TopicImage
     brokers: Mapping[NodeId, BrokerRegistration]
     reachable: Set[int]
-    partitions: Kept[MetadataResponsePartition]
+    partitions: CachedArray[MetadataResponsePartition]
 
 
 class TopicMetadataCache:
@@ -50,5 +50,5 @@ class TopicMetadataCache:
             self._cache.pop(key, None)
             if len(self._cache) == MAX_CACHED_TOPICS:
                 del self._cache[next(iter(self._cache))]
-            kept = self._cache[key] = _CacheEntry(topic, brokers, reachable, Kept(describe()))
+            kept = self._cache[key] = _CacheEntry(topic, brokers, reachable, CachedArray(describe()))
         return kept.partitions

@@ -1,4 +1,4 @@
-"""What all tests share: repeatable Hypothesis profiles, free ports, processes that hear SIGINT, and the `linux` marker."""
+"""Setup for all tests: deterministic Hypothesis profiles, free ports, SIGINT handling for child processes, and the `linux` marker."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.fixture(scope="session", autouse=True)
 def _notes_of_clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
-    """What `raftkafka cluster list` knows of the user's clusters is not the tests' to change."""
+    """Keeps the tests from changing the user's cluster registry, which `raftkafka cluster list` reads."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))
         yield
@@ -40,14 +40,14 @@ def _notes_of_clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Non
 
 @pytest.fixture
 def free_ports() -> Callable[[int], list[int]]:
-    """A function that finds this many ports nobody listens on, all different."""
+    """A function that returns a given number of distinct unused ports."""
 
     return unused_ports
 
 
 @pytest.fixture
 def interruptible() -> Iterator[None]:
-    """Processes in the background of a shell are born deaf to SIGINT, and hand that on."""
+    """Restores the SIGINT handler. A shell starts background processes with SIGINT ignored, and their children inherit that."""
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     yield
     signal.signal(signal.SIGINT, before)

@@ -1,4 +1,4 @@
-"""One broker that lets in only who has a password, ours or Apache Kafka's, with the same settings."""
+"""A single broker that requires SASL authentication: ours or Apache Kafka's, with the same configs."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ SMALL_HEAP = ("-Xms128m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel
 
 
 def client_keys(user: str, password: str | None = None) -> dict[str, str]:
-    """The security keys of a client of this user."""
+    """Returns the security configs for a client that authenticates as `user`."""
     return {
         "security.protocol": "SASL_PLAINTEXT",
         "sasl.mechanism": "PLAIN",
@@ -47,7 +47,7 @@ def settings(number: int, port: int, controller_port: int) -> Mapping[str, objec
         "sasl.enabled.mechanisms": "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
         "listener.name.sasl_plaintext.plain.sasl.jaas.config": f'{_PLAIN} username="{ADMIN}" password="{PASSWORDS[ADMIN]}" {users};',
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "super.users": f"User:{ADMIN};User:ANONYMOUS",  # on the open listener of the controller
+        "super.users": f"User:{ADMIN};User:ANONYMOUS",  # ANONYMOUS is the principal on the controller's plaintext listener
         "offsets.topic.num.partitions": 2,
         "transaction.state.log.num.partitions": 2,
         "auto.create.topics.enable": "false",
@@ -56,7 +56,10 @@ def settings(number: int, port: int, controller_port: int) -> Mapping[str, objec
 
 @contextlib.contextmanager
 def closed_system(kind: str, directory: Path, **more: object) -> Iterator[systems.System]:
-    """A broker that runs and answers its administrator; `kind` is "ours" or "apache", `more` are settings with _ for their dots."""
+    """Starts a broker and yields it once it responds to the admin user.
+
+    `kind` is "ours" or "apache". `more` holds extra configs, with underscores in place of dots.
+    """
 
     def all_settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
         return {**settings(number, port, controller_port), **{key.replace("_", "."): value for key, value in more.items()}}
@@ -87,7 +90,7 @@ def answers(system: systems.System) -> bool:
 
 
 def as_user(system: systems.System, user: str, work: Any, *, timeout_s: float = 15) -> Any:
-    """What `work` returns, given a client of this user."""
+    """Calls `work` with a client that is authenticated as `user`, and returns the result."""
 
     async def run() -> Any:
         security = ClientSecurity.of(client_keys(user))
@@ -98,7 +101,7 @@ def as_user(system: systems.System, user: str, work: Any, *, timeout_s: float = 
 
 
 async def allow(client: ClusterClient, user: str, operation: int, resource_type: AclResource, name: str, **other: Any) -> None:
-    """Gives a user a right; `other` are further fields of the rule."""
+    """Creates an ALLOW ACL for a user. `other` holds further fields of the ACL."""
     rule = {"principal": f"User:{user}", "host": "*", "operation": operation, "permission_type": Permission.ALLOW, **other}
     creation = AclCreation(resource_type=resource_type, resource_name=name, **rule)
     response = await client.send_to_controller(CreateAclsRequest(creations=[creation]))
@@ -106,7 +109,7 @@ async def allow(client: ClusterClient, user: str, operation: int, resource_type:
 
 
 async def forbid_all(client: ClusterClient, user: str) -> None:
-    """Takes all rules of a user away."""
+    """Deletes all ACLs of a user."""
     wanted = DeleteAclsFilter(
         resource_type_filter=1, pattern_type_filter=1, principal_filter=f"User:{user}", operation=1, permission_type=1
     )

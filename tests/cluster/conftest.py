@@ -1,4 +1,4 @@
-"""Clusters for the tests: one that all tests share and nobody may break, and as many of one's own as a test likes to break."""
+"""Cluster fixtures: a shared cluster that no test may break, and private clusters for tests that inject faults."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.cluster.real_cluster import RealCluster
 
 @pytest.fixture(scope="session")
 def shared_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    """Three brokers for every test that breaks nothing."""
+    """A three-broker cluster, shared by all tests that inject no faults."""
     cluster = RealCluster(tmp_path_factory.mktemp("shared"))
     try:
         cluster.up()

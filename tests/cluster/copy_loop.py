@@ -1,4 +1,4 @@
-"""Copies a topic to another exactly once, until it is killed: `python -m tests.cluster.copy_loop BOOTSTRAP FROM TO`."""
+"""Copies one topic to another exactly once, until it is killed: `python -m tests.cluster.copy_loop BOOTSTRAP FROM TO`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 
 def copy(bootstrap: str, source: str, target: str) -> None:
-    """Consumes, sends, and commits the consumed offsets with what was sent."""
+    """Runs a consume-transform-produce loop that commits the consumed offsets in the same transaction as the produced records."""
     producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": f"copy-{source}", "transaction.timeout.ms": 10_000})
     consumer = Consumer(
         {"bootstrap.servers": bootstrap, "group.id": f"copy-{source}", "auto.offset.reset": "earliest", "enable.auto.commit": False}

@@ -1,8 +1,8 @@
-"""A cluster of real broker processes in a temporary directory, on ports of its own, for one test or for all.
+"""A test cluster of real broker processes, in a temporary directory and on its own ports.
 
 Invariants
-- Only processes that this object started are ever signalled, and none is left behind by `close`.
-- Before a test may write, every broker has answered with this cluster's id: a foreign cluster on the same ports is never touched.
+- This object signals only the processes that it started, and `close` leaves none of them running.
+- Every broker has reported this cluster's id before a test may write, so a test never touches another cluster on the same ports.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ T = TypeVar("T")
 
 
 def eventually(probe: Callable[[], T | None], *, timeout_s: float = 20.0, what: str) -> T:
-    """The first answer of `probe` that is true; fails the test, saying what did not happen and the last answer, when none comes in time."""
+    """Polls `probe` and returns its first truthy result. On timeout, fails the test with `what` and the last result."""
     deadline = time.monotonic() + timeout_s
     while True:
         answer = probe()
@@ -50,7 +50,7 @@ def eventually(probe: Callable[[], T | None], *, timeout_s: float = 20.0, what: 
 
 
 class RealCluster:
-    """`node_count` brokers that are controllers too, with `settings` added to what `make cluster` writes."""
+    """A cluster of `node_count` combined broker-controller nodes. `settings` are added to the configs that `make cluster` writes."""
 
     def __init__(self, directory: Path, *, node_count: int = 3, settings: Mapping[str, str] | None = None, secured: bool = False) -> None:
         self._home = directory
@@ -66,7 +66,7 @@ class RealCluster:
 
     @classmethod
     def of_folder(cls, home: Path) -> RealCluster:
-        """The cluster `test` that lies in a folder of clusters already."""
+        """Returns the existing cluster named `test` in the clusters directory `home`."""
         cluster = cls.__new__(cls)
         cluster._home = home
         with cluster._as_home():
@@ -84,10 +84,10 @@ class RealCluster:
     def node(self, node_id: int) -> NodeLayout:
         return self.layout.node(node_id)
 
-    # --- life and death
+    # --- starting, stopping and fault injection
 
     def up(self, start_node: Callable[[NodeLayout], object] | None = None) -> None:
-        """Starts all nodes at once and returns when every broker is unfenced and says that it belongs to this cluster."""
+        """Starts all nodes, and returns when every broker is unfenced and reports this cluster's id."""
         if start_node is None:
             start_together(self.layout.nodes)
         else:
@@ -117,7 +117,7 @@ class RealCluster:
                 )
 
     def kill(self, *node_ids: int) -> None:
-        """SIGKILL, to all of them before waiting for any."""
+        """Sends SIGKILL to all of these nodes, then waits for them to exit."""
         for node_id in node_ids:
             send_signal(self.node(node_id), signal.SIGKILL)
         for node_id in node_ids:
@@ -137,14 +137,14 @@ class RealCluster:
         send_signal(self.node(node_id), signal.SIGCONT)
 
     def partition(self, *node_ids: int, one_way: bool = False) -> None:
-        """Cuts these nodes off from the others."""
+        """Isolates these nodes from the others with a network partition."""
         with self._as_home():
             commands.partition(name="test", from_ids=node_ids, to_ids=[], one_way=one_way)
 
-    # --- other nodes
+    # --- scaling and maintenance
 
     def scale_out(self, *, roles: Sequence[str] = ("broker",)) -> int:
-        """Adds a node, which gets its share; its id."""
+        """Adds a node, moves its share of the replicas to it, and returns its id."""
         with self._as_home(), self._changing():
             elastic.scale_out(name="test", roles=roles)
         return self.node_ids[-1]
@@ -155,7 +155,7 @@ class RealCluster:
             elastic.scale_in(name="test", node_id=node_id)
 
     def reload(self) -> None:
-        """Takes over what a command that this object did not call has made of the nodes."""
+        """Reloads the layout after an external command has added or removed nodes."""
         with self._as_home(), self._changing():
             pass
 
@@ -171,7 +171,7 @@ class RealCluster:
 
     @contextlib.contextmanager
     def _changing(self) -> Iterator[None]:
-        """What starts is this object's to end, also when the command fails."""
+        """Reloads the layout after a command, even one that fails, so that `close` stops every node that the command started."""
         try:
             yield
         finally:
@@ -185,7 +185,7 @@ class RealCluster:
         return [node for node in self.layout.nodes if process_state(node) is ProcessState.RUNNING]
 
     def close(self) -> None:
-        """Ends what is left of the cluster."""
+        """Kills all nodes that have not exited."""
         left = [node for node in self.layout.nodes if process_state(node) is not ProcessState.STOPPED]
         for node in left:
             send_signal(node, signal.SIGKILL)
@@ -193,15 +193,15 @@ class RealCluster:
             wait_until_exited(node, timeout_s=5)
 
     def create_topic(self, name: str, *, partitions: int = 1, replicas: int = 1, config: Mapping[str, str] | None = None) -> None:
-        """Creates a topic; it can be used at once."""
+        """Creates a topic, which is usable as soon as this returns."""
         admin = AdminClient({"bootstrap.servers": self.bootstrap})
         wanted = NewTopic(name, num_partitions=partitions, replication_factor=replicas, config=dict(config or {}))
         admin.create_topics([wanted])[name].result(15)
 
-    # --- what it says about itself
+    # --- cluster state
 
     def wait_ready(self) -> None:
-        """Until every running broker sees every running broker unfenced."""
+        """Waits until every running broker sees every running broker as unfenced."""
         running = self.running()
         ready = trio.run(lambda: wait_until_ready(self.layout, running, timeout_s=READY_TIMEOUT_S))
         assert ready, f"not ready in {READY_TIMEOUT_S:.0f} s:\n" + "\n".join(
@@ -209,12 +209,12 @@ class RealCluster:
         )
 
     def view(self) -> ClusterView | None:
-        """What the cluster says, taken from the node that knows best; None when nobody answers."""
+        """Returns the cluster state from the most up-to-date node, or None if no node responds."""
         running = self.running()
         return best_view(trio.run(lambda: all_views(running)))
 
     def controller_id(self) -> int:
-        """The node that is the active controller."""
+        """Waits for an active controller and returns its node id."""
         return eventually(lambda: (view := self.view()) and view.quorum.leader_id > 0 and view.quorum.leader_id, what="a controller")
 
     def partition_view(self, topic: str, partition: int = 0) -> PartitionView | None:
@@ -223,14 +223,14 @@ class RealCluster:
         return found[0] if found else None
 
     def leader_of(self, topic: str, partition: int = 0) -> int:
-        """The node that leads a partition, once there is one."""
+        """Waits until the partition has a leader, and returns the leader's node id."""
         return eventually(
             lambda: (found := self.partition_view(topic, partition)) and found.leader_id > 0 and found.leader_id,
             what=f"a leader of {topic}-{partition}",
         )
 
     def wait_healed(self, *, timeout_s: float = 40.0) -> None:
-        """Until every node is unfenced, and every partition has a leader and all its replicas in sync."""
+        """Waits until every node is unfenced, and every partition has a leader and a full ISR."""
 
         def healed() -> bool:
             view = self.view()
@@ -242,7 +242,7 @@ class RealCluster:
             raise AssertionError(f"{error}\n{self.view()}") from None
 
     def log_of(self, node_id: int) -> str:
-        """What a node has logged so far."""
+        """Returns the text that a node has logged so far."""
         return self.node(node_id).log_path.read_text(errors="replace")
 
     async def _require_own_cluster(self) -> None:
@@ -255,7 +255,7 @@ class RealCluster:
 
     @contextlib.contextmanager
     def _as_home(self) -> Iterator[None]:
-        """The cluster commands look for clusters in $RAFTKAFKA_HOME."""
+        """Points $RAFTKAFKA_HOME, where the cluster commands look for clusters, at this cluster's home directory."""
         before = os.environ.get("RAFTKAFKA_HOME")
         os.environ["RAFTKAFKA_HOME"] = str(self._home)
         try:
@@ -268,7 +268,7 @@ class RealCluster:
 
 
 def free_first_port(node_count: int) -> int:
-    """A first port with room for a cluster; where to look first is drawn, so that suites that run at the same time do not meet."""
+    """Returns the first port of a free range. The search order is random, so that concurrent test runs do not collide."""
     choices = list(range(13_000, 22_000, 10))
     random.SystemRandom().shuffle(choices)
     for first in choices:

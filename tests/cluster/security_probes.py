@@ -140,7 +140,7 @@ def may_describe(sock: socket.socket, topic: str) -> bool:
 
 
 def authenticate(sock: socket.socket, mechanism: str, message: bytes) -> int | None:
-    """The session lifetime in ms after a one-message exchange; None if the broker rejects it."""
+    """Runs a one-message SASL exchange. Returns the session lifetime in ms, or None if the broker rejects the client."""
     if call(sock, SaslHandshakeRequest(mechanism=mechanism), 1).error_code:
         return None
     response = call(sock, SaslAuthenticateRequest(auth_bytes=message), 2)
@@ -148,7 +148,7 @@ def authenticate(sock: socket.socket, mechanism: str, message: bytes) -> int | N
 
 
 def bearer(issuer: str = "staff", *, issued_in_s: int = 0, **claims: str) -> bytes:
-    """An OAUTHBEARER message. All issuers use the same key id, so only the signature tells them apart."""
+    """Returns an OAUTHBEARER message. All issuers use the same key id, so only the signature tells them apart."""
     now = int(time.time())
     payload = {"sub": "bob", "iat": now + issued_in_s, "exp": now + 86_400, **claims}
     return f"n,,\x01auth=Bearer {jwt.encode(payload, ISSUERS[issuer], 'ES256', headers={'kid': 'key'})}\x01\x01".encode()
@@ -187,7 +187,7 @@ class JwksServer:
 
 @attrs.frozen
 class Attempt:
-    """How a broker tried to authenticate. The fields after `certificate` are empty if it ended the TLS handshake."""
+    """A broker's attempt to authenticate. The fields after `certificate` are empty if the broker aborted the TLS handshake."""
 
     certificate: str
     tls_version: str = ""

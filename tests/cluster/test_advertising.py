@@ -1,4 +1,4 @@
-"""Clusters that other machines reach by a name or an address, with a client that knows nothing else."""
+"""Tests clusters that advertise a host name or an address, with a client that knows only the advertised listener."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_a_client_is_served_by_the_advertised_host_alone(host: str, tmp_path: Pa
         assert sorted(f"{each.host}:{each.port}" for each in brokers) == sorted(advertised)
         producer = Producer(bootstrap)
         for partition in range(10):
-            producer.produce(f"topic-{partition}", value=str(partition))  # led by either broker
+            producer.produce(f"topic-{partition}", value=str(partition))  # ten topics, so that both brokers lead some
         assert producer.flush(20) == 0
         consumer = Consumer({**bootstrap, "group.id": "group", "auto.offset.reset": "earliest"})
         consumer.subscribe(["^topic-"])

@@ -1,4 +1,4 @@
-"""aiokafka against real brokers: a client of old protocol versions (Metadata 5, Produce 8, Fetch 11, OffsetFetch 3)."""
+"""Tests real brokers with aiokafka, which uses old protocol versions (Metadata 5, Produce 8, Fetch 11, OffsetFetch 3)."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Names = Callable[[str], str]
 
 
 def run(work: Coroutine[object, object, None], *, timeout_s: float = 60) -> None:
-    """Runs a coroutine on a loop of its own, with a deadline."""
+    """Runs a coroutine in a new event loop, with a timeout."""
 
     async def limited() -> None:
         await asyncio.wait_for(work, timeout_s)

@@ -1,7 +1,7 @@
-"""Apache Kafka 4.3.1's own command-line tools against real brokers, their output held to what they print against Apache Kafka itself.
+"""Runs the command-line tools of Apache Kafka 4.3.1 against real brokers, and expects the output that they print against Apache Kafka.
 
-Every call starts a JVM (one to four seconds), so a test here tells a whole story and topics are made with another client where the tool is
-not what is tested. What the tools print against Apache Kafka 4.3.1 was recorded once; the exact sentences below are from those transcripts.
+Every call starts a JVM (one to four seconds). So each test covers a whole scenario, and creates its topics with another client unless it
+tests topic creation. The expected text comes from transcripts that were recorded once against Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def topic(shared_cluster: RealCluster, fresh_name: Names) -> str:
 
 @pytest.fixture
 def filled_topic(shared_cluster: RealCluster, topic: str) -> str:
-    """That topic with three, two and one record in its partitions."""
+    """The `topic` fixture, with three, two and one records in its partitions."""
     client = Producer({"bootstrap.servers": shared_cluster.bootstrap, "acks": "all"})
     for partition, count in ((0, 3), (1, 2), (2, 1)):
         for number in range(count):
@@ -68,7 +68,7 @@ def group(shared_cluster: RealCluster, filled_topic: str, fresh_name: Names) -> 
 
 
 def table(result: ToolResult) -> list[list[str]]:
-    """The rows of a table, split at blanks, without the heading."""
+    """Returns the rows of a printed table, split at whitespace, without the header."""
     return [line.split() for line in result.lines[1:]]
 
 
@@ -238,7 +238,7 @@ def test_broker_configs_are_altered_described_and_deleted(tool: Tool, shared_clu
     assert tool("kafka-configs", "--broker", "1", "--describe").lines == ["Dynamic configs for broker 1 are:"]
 
 
-# --- what the cluster says of itself
+# --- tools that describe the cluster
 
 
 def test_versions_that_are_advertised_are_those_that_apache_s_client_can_use(tool: Tool, shared_cluster: RealCluster) -> None:
@@ -285,11 +285,11 @@ def test_get_offsets_finds_the_ends_the_beginnings_and_the_newest(tool: Tool, fi
             assert [int(line.rsplit(":", 1)[1]) for line in lines] == list(offsets)
 
 
-# --- kafka-dump-log on what we wrote
+# --- kafka-dump-log on our log files
 
 
 def test_dump_log_reads_our_segments_and_indexes(shared_cluster: RealCluster, tool: Tool, topic: str) -> None:
-    """Of a segment that is complete: the indexes of the one that is being written are in memory until they are due."""
+    """Dumps a closed segment, because the indexes of the active segment are buffered in memory."""
     tool("kafka-configs", "--topic", topic, "--alter", "--add-config", "segment.bytes=1048576")
     client = Producer({"bootstrap.servers": shared_cluster.bootstrap, "enable.idempotence": True, "batch.size": 8000, "linger.ms": 5})
     for number in range(3000):
@@ -333,6 +333,6 @@ def test_dump_log_decodes_committed_offsets_and_groups(shared_cluster: RealClust
 
 
 def _all_segments(cluster: RealCluster, prefix: str) -> list[Path]:
-    """The segments of one node that are not empty, of topics that begin like this."""
+    """Returns node 1's non-empty segment files, for the partitions whose names start with `prefix`."""
     directories = [each for each in cluster.node(1).data_dir.iterdir() if each.name.startswith(prefix)]
     return [log for directory in directories for log in sorted(directory.glob("*.log")) if log.stat().st_size]

@@ -1,4 +1,4 @@
-"""Bad bytes, bad files and bad settings: each has its clear effect, and the broker goes on for everybody else."""
+"""Tests malformed requests, corrupt files and invalid configs. Each has a defined effect, and the broker keeps serving other clients."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
 
 
 class Raw:
-    """A bare connection."""
+    """A raw TCP connection to the broker."""
 
     def __init__(self, cluster: RealCluster) -> None:
         self.socket = socket.create_connection(("127.0.0.1", cluster.node(1).port), timeout=TIMEOUT_S)
@@ -54,12 +54,12 @@ class Raw:
         self.socket.sendall(data)
 
     def receive_frame(self) -> memoryview:
-        """The next frame, without its length."""
+        """Returns the next frame, without its length prefix."""
         (size,) = struct.unpack(">i", self._exactly(4))
         return memoryview(self._exactly(size))
 
     def is_closed_by_peer(self) -> bool:
-        """Whether the broker ends the connection, in the time given, without another word."""
+        """Returns whether the broker closes the connection without sending more data."""
         try:
             return self.socket.recv(1) == b""
         except ConnectionResetError:
@@ -76,7 +76,7 @@ class Raw:
 
 @pytest.fixture
 def bystander(broker: RealCluster) -> Iterator[Raw]:
-    """A well-behaved connection that was there before: it must be served before and after."""
+    """A well-behaved connection that the broker must serve both before and after the test."""
     connection = Raw(broker)
     assert_served(connection)
     yield connection
@@ -125,7 +125,7 @@ def test_bad_frame_closes_its_connection_with_a_reason_in_the_log(broker: RealCl
     data, reason = BAD_FRAMES[name]
     if name == "body cut in the middle":
         data = framed(data[4:])
-    time.sleep(0.11)  # A broker writes ten such lines a second at most: a hostile peer must not fill its disk.
+    time.sleep(0.11)  # The broker logs at most ten such lines a second, so that a hostile peer cannot fill its disk.
     known = len(broker.log_of(1))
     connection = Raw(broker)
     port = connection.socket.getsockname()[1]
@@ -163,7 +163,7 @@ def test_garbage_in_a_body_is_answered_or_ends_its_connection_only(broker: RealC
 
 
 def test_unknown_version_of_api_versions_is_answered_so_that_the_client_can_ask_again(broker: RealCluster, bystander: Raw) -> None:
-    """KIP-511."""
+    """The response lists the supported versions, so that the client can retry (KIP-511)."""
     connection = Raw(broker)
     connection.send(framed(header(18, 99)))
     frame = connection.receive_frame()
@@ -197,7 +197,7 @@ BAD_BATCHES = {
 
 
 def produce(connection: Raw, records: bytes) -> int:
-    """Produces these bytes as they are; the error code."""
+    """Sends these bytes as the records of a Produce request, and returns the error code."""
     data = [TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(index=0, records=records)])]
     connection.send(encode_request(0, PRODUCE_VERSION, 1, "bad", ProduceRequest(acks=-1, timeout_ms=5000, topic_data=data)))
     frame = connection.receive_frame()
@@ -226,12 +226,12 @@ def end_offset(broker: RealCluster) -> int:
         client.close()
 
 
-# --- settings
+# --- configs
 
 
 @attrs.frozen(kw_only=True)
 class BadStart:
-    """Lines for the properties file, or what else is wrong; what is said then."""
+    """An invalid configuration: the lines to add to the properties file, the expected exit code, and a fragment of the expected error."""
 
     lines: str = ""
     exit_code: int = 1
@@ -336,7 +336,7 @@ def test_torn_tail_of_a_segment_is_cut_and_the_rest_is_served(own_cluster: Calla
 
 
 def fill(cluster: RealCluster, topic: str) -> None:
-    """Fifty records, each in a batch of its own."""
+    """Creates the topic and produces fifty records, each in its own batch."""
     cluster.create_topic(topic)
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all", "batch.num.messages": 1})
     for number in range(50):
@@ -345,7 +345,7 @@ def fill(cluster: RealCluster, topic: str) -> None:
 
 
 def damage_batch(path: Path, *, index: int, position: int) -> None:
-    """Flips a byte, so far from its beginning, in the batch with this index."""
+    """Inverts the byte at `position` within batch number `index`."""
     data = bytearray(path.read_bytes())
     start = [start for start, _ in batches(data)][index]
     data[start + position] ^= 0xFF
@@ -353,7 +353,7 @@ def damage_batch(path: Path, *, index: int, position: int) -> None:
 
 
 def read_values(cluster: RealCluster, topic: str, *, patience_s: float = 10.0) -> list[bytes]:
-    """The values of a topic's one partition, up to fifty, as far as they come in time."""
+    """Returns the values of partition 0 that arrive before the timeout, at most fifty."""
     client = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody"})
     try:
         client.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])

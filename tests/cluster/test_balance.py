@@ -1,4 +1,7 @@
-"""Balance on real processes: a skewed load is spread within seconds and nobody is disturbed; leaders go home when their broker is back."""
+"""Tests load balancing on real brokers.
+
+A skewed load is balanced within seconds without client errors, and a restarted broker gets its preferred leaderships back.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ REPLICAS_S = 60.0
 
 
 def test_a_skewed_load_is_spread_and_followed_without_oscillating(own_cluster: Callable[..., RealCluster]) -> None:
-    """24 partitions, all led by broker 1, two of them with 40 % of the load; then it shifts to what one broker leads."""
+    """Broker 1 leads all 24 partitions, and two of them have 40 % of the load. Later the load shifts to the partitions of one broker."""
     cluster = own_cluster()
     create_topic_with_one_leader(cluster.bootstrap)
     load = SkewedLoad(cluster.bootstrap, TOPIC, zipf(PARTITIONS), bytes_per_second=BYTES_PER_SECOND)
@@ -58,7 +61,9 @@ def test_a_skewed_load_is_spread_and_followed_without_oscillating(own_cluster: C
 
 
 def test_replicas_move_where_leaders_cannot(own_cluster: Callable[..., RealCluster]) -> None:
-    """Each partition has one replica, all on broker 1: copies are made, throttled, one at a time, and nothing of the throttle is left."""
+    """Each partition has one replica, on broker 1. The balancer moves replicas one at a time under a throttle, then removes
+    the throttle.
+    """
     cluster = own_cluster()
     create_topic_with_one_leader(cluster.bootstrap, partitions=12, replicas=[1])
     load = SkewedLoad(cluster.bootstrap, TOPIC, zipf(12), bytes_per_second=2 * BYTES_PER_SECOND)
@@ -80,7 +85,7 @@ def test_replicas_move_where_leaders_cannot(own_cluster: Callable[..., RealClust
 
 
 def test_leaders_go_home_when_their_broker_is_back(own_cluster: Callable[..., RealCluster]) -> None:
-    """Without waiting for a timer, and all of them at once."""
+    """All leaderships move back at once, without waiting for a periodic check."""
     cluster = own_cluster()
     cluster.create_topic("homes", partitions=30, replicas=3, config={"min.insync.replicas": "2"})
     cluster.kill(2)
@@ -94,7 +99,10 @@ def test_leaders_go_home_when_their_broker_is_back(own_cluster: Callable[..., Re
 
 
 def _at_rest(cluster: RealCluster) -> BalanceClusterResponse | None:
-    """The controller's account when nothing has moved because of load for long, nor is to move. What goes home changes little."""
+    """Returns the controller's balance report if no load-based move is recent or planned, else None.
+
+    Preferred leader elections are ignored, because they change the load very little.
+    """
     balance = ask(cluster.bootstrap)
     moves = [*balance.moves, *(move for move in balance.recent if move.age_ms < 1_000 * STEADY_S)]
     return balance if balance.settled and all(_goes_home(move.reason) for move in moves) else None
@@ -109,7 +117,7 @@ def _wait_until(sampler: LoadSampler, at_s: float) -> None:
 
 
 def _throttles(cluster: RealCluster) -> list[str]:
-    """The settings of throttles that brokers and topic have."""
+    """Returns the names of the replication throttle configs that are set on the brokers and the topic."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     resources = [ConfigResource(ConfigResource.Type.BROKER, str(node_id)) for node_id in cluster.node_ids]
     resources.append(ConfigResource(ConfigResource.Type.TOPIC, TOPIC))
@@ -123,6 +131,6 @@ def _leaders(cluster: RealCluster, topic: str) -> Counter[int]:
 
 
 def _in_logs(cluster: RealCluster) -> Counter[int]:
-    """The moves of each partition that brokers have logged."""
+    """Returns the number of logged leader moves for each partition."""
     text = "\n".join(cluster.log_of(node_id) for node_id in cluster.node_ids)
     return Counter(int(number) for number in re.findall(rf" leader-moved partition={TOPIC}-(\d+) ", text))

@@ -1,4 +1,4 @@
-"""A compacted topic on real brokers: what consumers read of it, what Apache Kafka's kafka-dump-log reads, and what a copy of it is."""
+"""Tests a compacted topic on real brokers, as read by consumers and by Apache Kafka's kafka-dump-log, on more than one replica."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ Table = dict[bytes, bytes]
 
 
 def write_round(cluster: RealCluster, number: int, *, deleted: range) -> Table:
-    """Writes every key, and deletes some; what is left after it."""
+    """Produces a value for every key, or a tombstone for the keys in `deleted`. Returns the live keys and their values."""
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all", "linger.ms": 5, "compression.type": "lz4"})
     table: Table = {}
     for key in range(KEYS):
@@ -48,7 +48,7 @@ def write_round(cluster: RealCluster, number: int, *, deleted: range) -> Table:
 
 
 def read_all(cluster: RealCluster) -> tuple[Table, list[int]]:
-    """The last value of each key, and the offsets of the records that there are."""
+    """Returns the latest value of each key, and the offsets of all remaining records."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody", "enable.auto.commit": False})
     try:
         _, end_offset = consumer.get_watermark_offsets(TopicPartition(TOPIC, 0), timeout=10)
@@ -71,7 +71,7 @@ def read_all(cluster: RealCluster) -> tuple[Table, list[int]]:
 
 
 def dumped(cluster: RealCluster, *node_ids: int) -> list[str]:
-    """What Apache's tool prints of the segments of some nodes, with their indexes checked."""
+    """Returns the output of kafka-dump-log for the segments and indexes of these nodes."""
     files: list[Path] = []
     for node_id in node_ids:
         directory = cluster.node(node_id).data_dir / f"{TOPIC}-0"

@@ -1,4 +1,4 @@
-"""confluent-kafka (librdkafka) against real brokers: what its users do every day, and clear answers to what is not served."""
+"""Tests real brokers with confluent-kafka (librdkafka): common operations, and the errors for invalid requests."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def consumer(cluster: RealCluster, group: str, **settings: object) -> Iterator[C
 
 
 def produce_all(client: Producer, topic: str, values: list[bytes], **more: object) -> list[Message]:
-    """Produces and returns the acknowledged messages; fails on the first that was refused."""
+    """Produces the values and returns the acknowledged messages. Fails on the first delivery error."""
     done: list[Message] = []
 
     def delivered(error: KafkaError | None, message: Message) -> None:
@@ -67,7 +67,7 @@ def produce_all(client: Producer, topic: str, values: list[bytes], **more: objec
 
 
 def read(client: Consumer, count: int, *, timeout_s: float = 20) -> list[Message]:
-    """This many messages, in the order in which they came."""
+    """Returns the next `count` messages, in order of arrival."""
     messages: list[Message] = []
     deadline = time.monotonic() + timeout_s
     while len(messages) < count:
@@ -80,7 +80,7 @@ def read(client: Consumer, count: int, *, timeout_s: float = 20) -> list[Message
 
 
 def read_partition(cluster: RealCluster, topic: str, partition: int, count: int) -> list[Message]:
-    """The first messages of a partition, read without joining a group."""
+    """Returns the first `count` messages of a partition, without joining a group."""
     with consumer(cluster, "nobody") as client:
         client.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
         return read(client, count)

@@ -1,4 +1,4 @@
-"""Consumer groups of KIP-848 with real clients: librdkafka and Apache Kafka's Java consumer, while members die and brokers do."""
+"""Tests KIP-848 consumer groups with librdkafka and Apache Kafka's Java consumer, while members and brokers are killed."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ Start = Callable[..., RealCluster]
 
 
 class Readers:
-    """A topic that is written all the time, and consumers of one group that are asked in turn."""
+    """A topic with a continuous producer, and the consumers of one group, which are polled in turn."""
 
     def __init__(self, cluster: RealCluster, group: str = "readers") -> None:
         self.cluster, self.group, self.topic = cluster, group, f"{group}-topic"
@@ -59,7 +59,7 @@ class Readers:
             self.stop(consumer)
 
     def go_on(self, seconds: float) -> None:
-        """Writes some, and lets everybody read."""
+        """Produces records and polls every consumer for this many seconds."""
         until = time.monotonic() + seconds
         while time.monotonic() < until:
             number = next(self.numbers)
@@ -75,7 +75,7 @@ class Readers:
                 self.read[int(message.value() or b"")] += 1
 
     def wait_for(self, *shares: int) -> None:
-        """Until the partitions are shared like this."""
+        """Waits until the consumers' assignments have these sizes, in any order."""
 
         def shared() -> Sequence[int] | None:
             self.go_on(0.1)
@@ -85,7 +85,7 @@ class Readers:
         eventually(shared, timeout_s=40, what=f"shares of {shares}")
 
     def read_all(self, others: frozenset[int] = frozenset()) -> None:
-        """Until everything that was written has been read by somebody."""
+        """Waits until every produced record has been consumed. `others` holds the records that external consumers have read."""
         assert self.producer.flush(20) == 0
 
         def all_read() -> bool:
@@ -95,7 +95,9 @@ class Readers:
         eventually(all_read, timeout_s=30, what="every record read")
 
     def wait_for_commits(self) -> None:
-        """Until the group has the end of each partition as its offset. Members commit by their timers, some time after they have read."""
+        """Waits until the group has committed the end offset of each partition. Auto-commit runs on a timer, so it lags
+        behind consumption.
+        """
         ends = Counter(number % PARTITIONS for number in range(self.written))
 
         def all_committed() -> bool:
@@ -144,7 +146,7 @@ def test_members_share_go_and_come_while_their_coordinator_dies(own_cluster: Sta
 @apache_kafka.requires_java
 @pytest.mark.parametrize("protocol", ["consumer", "classic"])
 def test_a_java_consumer_that_is_killed_leaves_its_part_to_the_others(own_cluster: Start, readers_of: ReadersOf, protocol: str) -> None:
-    """Also when their coordinator has died before."""
+    """The group coordinator is killed first."""
     cluster = own_cluster(settings=QUICK)
     readers = readers_of(cluster)
     session = {"session.timeout.ms": 6000} if protocol == "classic" else {}
@@ -169,7 +171,7 @@ def test_a_java_consumer_that_is_killed_leaves_its_part_to_the_others(own_cluste
 
 @pytest.mark.parametrize("strategy", ["range", "cooperative-sticky"])
 def test_a_group_changes_its_protocol_member_by_member_under_load(own_cluster: Start, readers_of: ReadersOf, strategy: str) -> None:
-    """Nothing is skipped, and nothing is read twice: each member commits what it has read before it gives a partition away."""
+    """No record is skipped or consumed twice, because each member commits its offsets before it gives up a partition."""
     readers = readers_of(own_cluster(node_count=1, settings={"group.initial.rebalance.delay.ms": "0"}))
     admin = AdminClient({"bootstrap.servers": readers.cluster.bootstrap})
 
@@ -181,7 +183,7 @@ def test_a_group_changes_its_protocol_member_by_member_under_load(own_cluster: S
     readers.wait_for(2, 2, 2)
     assert kind() == "CLASSIC"
     readers.go_on(0.5)
-    first = readers.written  # what was read while the classic group was still forming is not this test's matter
+    first = readers.written  # records consumed while the classic group was still forming are not checked
     new = []
     for member in old:
         readers.stop(member)

@@ -1,4 +1,4 @@
-"""A broker process whose own code fails at some requests answers them, tells of it, and serves on."""
+"""Tests that a broker survives a bug in a request handler: it returns an error, logs the exception and keeps serving."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Brokers are killed, frozen, cut off, stopped under load: nothing acknowledged is lost, repeated or out of order; the cluster heals.
+"""Kills, pauses, isolates and stops brokers under load. No acknowledged record is lost, duplicated or reordered, and the cluster recovers.
 
-The load is an idempotent acks=all producer and a group consumer (`workload.py`), on a topic of three partitions, three replicas each and
-`min.insync.replicas=2`. Times without an acknowledgement are held to loose bounds here; `make bench` measures them.
+The load is an idempotent acks=all producer and a group consumer (`workload.py`). The topic has three partitions, three replicas and
+`min.insync.replicas=2`. These tests put only loose bounds on the gaps between acknowledgements; `make bench` measures them.
 """
 
 from __future__ import annotations
@@ -26,8 +26,9 @@ KILL_GAP_S = 5.0
 STOP_GAP_S = 3.0
 
 IMPATIENT = {"request.timeout.ms": 3000, "socket.timeout.ms": 5000, "topic.metadata.refresh.interval.ms": 1000}
-"""For faults that leave connections open: the client must find out on its own, which takes librdkafka minutes by default. (A leader that
-is cut off from the controllers does not know that it leads no more; nor does it with Apache Kafka.)"""
+"""Short client timeouts, for faults that leave connections open. The client must detect such a fault itself, which takes librdkafka minutes
+by default. (As in Apache Kafka, a leader that is isolated from the controllers does not know that it has been replaced.)
+"""
 
 
 def leader_that_is_not_the_controller(cluster: RealCluster, topic: str) -> int:
@@ -36,7 +37,7 @@ def leader_that_is_not_the_controller(cluster: RealCluster, topic: str) -> int:
 
 
 def kill_and_heal(cluster: RealCluster, load: Load, node_id: int) -> None:
-    """Kills a node, requires that all partitions go on without it, and starts it again."""
+    """Kills a node, checks that all partitions stay available, and restarts the node."""
     killed_at = time.monotonic()
     cluster.kill(node_id)
     load.writer.wait_for_acks()
@@ -86,13 +87,13 @@ def test_all_nodes_killed_at_once_and_started_again(own_cluster: Start) -> None:
 
 
 def test_two_of_three_killed_leave_no_false_acknowledgement_and_all_heals(own_cluster: Start) -> None:
-    """The quorum is gone with them and nobody shrinks the ISR; the leader that is left knows that its followers are gone, and says so."""
+    """Without a quorum the ISR cannot shrink. The surviving leader still knows that its followers are down, and rejects writes."""
     cluster = own_cluster()
     with load_on(cluster, **IMPATIENT) as load:
         survivor = cluster.leader_of(load.topic, 0)
         others = [node_id for node_id in cluster.node_ids if node_id != survivor]
         cluster.kill(*others)
-        time.sleep(0.5)  # What was replicated before the kill may still be on its way to the producer.
+        time.sleep(0.5)  # Acknowledgements of records that were replicated before the kill may still be in flight.
         acknowledged, seen = load.writer.ack_count, len(load.reader.seen[0])
         time.sleep(3)
         assert load.writer.ack_count == acknowledged
@@ -108,7 +109,7 @@ def test_two_of_three_killed_leave_no_false_acknowledgement_and_all_heals(own_cl
 
 
 def test_two_of_three_replicas_killed_refuse_producers_while_reads_go_on(own_cluster: Start) -> None:
-    """Among five nodes the quorum stays: the ISR shrinks to the one replica left, below `min.insync.replicas`."""
+    """With five nodes the quorum survives, so the ISR shrinks to the one remaining replica, below `min.insync.replicas`."""
     cluster = own_cluster(node_count=5)
     cluster.create_topic("guarded", replicas=3, config={"min.insync.replicas": "2"})
     assert produce_one(cluster, "guarded", b"before") is None
@@ -130,7 +131,7 @@ def test_two_of_three_replicas_killed_refuse_producers_while_reads_go_on(own_clu
 
 
 def produce_one(cluster: RealCluster, topic: str, value: bytes, *, partition: int = -1, **settings: object) -> KafkaError | None:
-    """Produces one record with acks=all; the error if it was refused."""
+    """Produces one record with acks=all. Returns the delivery error, or None."""
     errors: list[KafkaError | None] = []
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all"} | settings)
     producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: errors.append(error))
@@ -139,8 +140,9 @@ def produce_one(cluster: RealCluster, topic: str, value: bytes, *, partition: in
 
 
 def read_values(cluster: RealCluster, topic: str, *, count: int, patience_s: float = 10.0) -> list[bytes]:
-    """The first values of a topic's first partition, as far as they come in time."""
-    # It must not commit: where the group's coordinator is dead, closing would wait for that longer than other groups' sessions last.
+    """Returns the first values of partition 0 that arrive before the timeout."""
+    # Auto-commit must be off. If this group's coordinator is down, close() would block on the commit until the sessions of other groups
+    # expire.
     client = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody", "enable.auto.commit": False})
     try:
         client.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
@@ -162,7 +164,7 @@ def test_killed_group_coordinator_keeps_the_members_and_their_committed_offsets(
                 assert message.error() is None, message.error()
                 seen.append((message.partition(), message.offset()))
             everything_is_read = {partition for partition, _ in seen} == set(range(PARTITIONS)) and len(seen) > 1000
-            # Both read in this round: a member that has only just joined has nothing to commit yet.
+            # Both members must consume in this round, because a member that has only just joined has nothing to commit.
             return everything_is_read and all(batches) and sorted(len(member.assignment()) for member in members) == [1, 2]
 
         eventually(read_on, what="both members read")
@@ -189,7 +191,7 @@ def member_of(cluster: RealCluster, group: str, topic: str) -> Consumer:
 
 
 def committed_offsets(members: list[Consumer]) -> dict[int, int]:
-    """What the members have committed for the partitions they hold."""
+    """Returns the committed offsets of the members' assigned partitions."""
     return {each.partition: each.offset for member in members for each in member.committed(member.assignment(), timeout=10)}
 
 
@@ -240,7 +242,7 @@ def test_frozen_leader_loses_its_partitions_and_comes_back_without_harm(own_clus
 
 @pytest.mark.parametrize("one_way", [False, True], ids=["both ways", "one way"])
 def test_leader_cut_off_from_the_others(own_cluster: Start, one_way: bool) -> None:
-    """Clients still reach it: it must not acknowledge what the others do not have."""
+    """Clients can still reach the old leader, which must not acknowledge records that the other replicas lack."""
     cluster = own_cluster()
     with load_on(cluster, **IMPATIENT) as load:
         leader = cluster.leader_of(load.topic, 0)

@@ -1,4 +1,4 @@
-"""The page of each node of a real cluster has every series that dashboards ask for."""
+"""Tests that the metrics page of each node of a real cluster has every series that the dashboards query."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.broker.dashboard_metrics import missing
 pytestmark = pytest.mark.cluster
 
 ROUNDS = 5
-"""Some series begin with the first request of their kind."""
+"""The maximum number of client workload rounds. Some series appear only after the first request of their kind."""
 
 
 def test_every_series_of_the_dashboards_is_on_the_page_of_each_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -44,7 +44,7 @@ def test_every_series_of_the_dashboards_is_on_the_page_of_each_node(tmp_path: Pa
 
 
 def work(servers: str) -> None:
-    """A producer and a group that reads: each node leads something after a while."""
+    """Runs a producer and a consumer group against a topic whose partitions are spread over all nodes."""
     producer = Producer({"bootstrap.servers": servers})
     for number in range(300):
         producer.produce("orders", str(number), partition=number % 3)

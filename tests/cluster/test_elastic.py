@@ -1,6 +1,6 @@
-"""A cluster that grows and shrinks under load: nodes come and go, one loses its disk, all are restarted, and clients lose nothing.
+"""Tests scaling under load: nodes are added and removed, one loses its disk, all are restarted, and clients lose no records.
 
-Each story runs under the load of `workload`: an idempotent producer with acks=all, and the only member of a group.
+The load comes from `workload`: an idempotent producer with acks=all, and a consumer group with one member.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 BOTH = ("broker", "controller")
 MOVED_WITHIN_S = 1.0
-"""A leadership that is handed over is gone for less: well below what an election by time-out would take."""
+"""The longest allowed gap during a leadership handover. It is well below the time that a failover by timeout would take."""
 
 
 def voters(cluster: RealCluster) -> list[int]:
@@ -40,7 +40,7 @@ def test_all_three_nodes_are_replaced_by_new_ones_under_load(
     load = Load(cluster, topic="load", config={"min.insync.replicas": "2"})
     load.writer.wait_for_acks()
 
-    # A node in place of each: the new one comes with its share and a vote, the old one goes with nothing left.
+    # Replace each node. The new node gets its share of the replicas and becomes a voter; the old node is drained and removed.
     for old in (1, 2, 3):
         new = cluster.scale_out(roles=BOTH)
         assert new == old + 3
@@ -63,7 +63,7 @@ def test_all_three_nodes_are_replaced_by_new_ones_under_load(
     assert load.writer.errors == []
     assert load.reader.errors == []
 
-    # Without spare brokers nothing can be drained, and nothing has been begun.
+    # Without a spare broker, draining fails before it changes anything.
     with pytest.raises(ClusterError, match=r"Broker 4 cannot be drained: .* has 3 replicas, and there would be only 2 other live brokers"):
         cluster.scale_in(4)
     assert cluster.layout.in_state(NodeState.LEAVING) == ()
@@ -100,7 +100,7 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
 
     pids = {node.node_id: node.pid_path.read_text() for node in cluster.layout.nodes}
     leader = cluster.controller_id()
-    # An interrupted roll goes on: node 1, or 2, was done already.
+    # Simulate an interrupted rolling restart in which node 1 (or 2) has already been restarted.
     first = 1 if leader != 1 else 2
     (cluster.layout.directory / "roll.json").write_text(json.dumps({str(first): int(pids[first])}))
     capsys.readouterr()

@@ -1,7 +1,7 @@
-"""Kafka Connect and Kafka Streams with their exactly-once settings, one behind the other, while brokers and a worker are killed.
+"""Runs a pipeline of Kafka Connect and Kafka Streams in exactly-once mode, while brokers and a Connect worker are killed.
 
-A file becomes the topic `lines` by a source connector with transactions, on two workers, and `lines` becomes `counts` by a word count with
-exactly_once_v2. So each line must be there once and in order, and each word must have been counted 1, 2, 3 ... with no gap or repetition.
+A transactional source connector on two workers copies a file to the topic `lines`. A word count with exactly_once_v2 turns `lines` into
+`counts`. Each line must appear once and in order, and the counts of each word must be 1, 2, 3 ... with no gap or duplicate.
 
 Sources: KIP-618 (exactly-once source connectors), KIP-447 (exactly_once_v2).
 """
@@ -83,14 +83,14 @@ def test_a_file_is_copied_and_its_words_are_counted_exactly_once(own_cluster: Ca
 
 
 def _worker_of_task(port: int) -> str | None:
-    """The address of the worker on which the task runs."""
+    """Returns the address of the worker that runs the connector's task, or None."""
     status = ask_connect(port, "/connectors/source/status")
     tasks = status["tasks"] if status else []
     return next((str(task["worker_id"]) for task in tasks if task["state"] == "RUNNING"), None)
 
 
 class Reader:
-    """Reads both topics from their beginnings, as far as it is committed."""
+    """A read_committed consumer that reads both topics from the beginning."""
 
     def __init__(self, bootstrap: str) -> None:
         self.lines: list[str] = []

@@ -1,4 +1,4 @@
-"""The files in `configs/` work as they are, but for ports and directories: formatted with the program, started, used by a client."""
+"""Tests the example files in `configs/`, with only ports and directories changed: formats storage, starts nodes and runs a client."""
 
 from __future__ import annotations
 
@@ -28,7 +28,10 @@ Run = Callable[..., None]
 
 @pytest.fixture
 def run(tmp_path: Path) -> Iterator[Run]:
-    """Formats and starts a node for each file. In the end they are stopped cleanly, brokers before controllers, and must end with 0."""
+    """A function that formats and starts one node per file.
+
+    On teardown the nodes are shut down gracefully, brokers before controllers, and each must exit with code 0.
+    """
     processes: dict[Path, subprocess.Popen[bytes]] = {}
 
     def start(files: list[Path], ports: dict[str, int]) -> None:
@@ -54,7 +57,7 @@ def run(tmp_path: Path) -> Iterator[Run]:
 
 
 def _adapted(file: Path, directory: Path, ports: dict[str, int]) -> Path:
-    """A copy with free ports and a directory of its own."""
+    """Writes a copy of the file that uses free ports and its own data directory, and returns its path."""
     text = file.read_text()
     for port in sorted(ports, key=len, reverse=True):
         text = text.replace(f":{port}", f":<{port}>")
@@ -76,7 +79,7 @@ def _wait_for_brokers(admin: AdminClient, brokers: set[int]) -> None:
     def all_are_there() -> bool:
         try:
             return set(admin.list_topics(timeout=2).brokers) == brokers
-        except KafkaException:  # nobody listens yet
+        except KafkaException:  # no broker is listening yet
             return False
 
     eventually(all_are_there, timeout_s=40, what=f"brokers {brokers}")
@@ -134,7 +137,7 @@ def test_two_listeners_of_one_node_each_tell_their_own_address(run: Run, free_po
 
 
 def test_what_is_commented_out_is_the_default_or_good_as_well() -> None:
-    """Who takes a number sign away gets what the comment promises."""
+    """Uncommenting a line has the effect that the file describes."""
     text = (CONFIGS / "server.properties").read_text()
     for key, value in re.findall(r"^#([a-z.]+)=(.*)$", text, re.MULTILINE):
         if not key.startswith(("listener", "advertised", "inter")):

@@ -1,4 +1,4 @@
-"""kafka-python against real brokers: it negotiates nearly the same modern versions as the Java client, from Python."""
+"""Tests real brokers with kafka-python, which negotiates nearly the same protocol versions as the Java client."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def consumer(cluster: RealCluster, *topics: str, group: str | None = None, **set
 
 
 def read(client: KafkaConsumer, count: int) -> list[object]:
-    """This many records, in the order in which they came."""
+    """Polls until at least `count` records have arrived, and returns them in order."""
     records: list[object] = []
 
     def enough() -> bool:
@@ -100,7 +100,7 @@ def test_two_members_share_a_topic_and_the_rest_is_read_after_one_has_left(
 
     def member(number: int) -> None:
         with closing(consumer(shared_cluster, topic, group=group)) as client:
-            # kafka-python 3.0.12 may join before it knows the topic, and then at times never takes up what it is assigned.
+            # kafka-python 3.0.12 may join before it has the topic's metadata, and then sometimes never applies its assignment.
             assert client.partitions_for_topic(topic)
             while not leave[number].is_set():
                 client.poll(timeout_ms=100)

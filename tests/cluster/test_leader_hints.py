@@ -1,4 +1,4 @@
-"""Pitfall 20: a broker that does not lead says who does, and where (KIP-951), so that a client need not ask for metadata first."""
+"""Pitfall 20: a non-leader returns the current leader and its endpoint (KIP-951), so that the client needs no Metadata request."""
 
 from __future__ import annotations
 

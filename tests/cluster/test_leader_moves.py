@@ -1,4 +1,4 @@
-"""A producer that is configured with nothing but acks=all finds no record twice because leaders moved, whoever moved them."""
+"""Tests that leader moves of any kind cause no duplicates for a non-idempotent producer with acks=all."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ BIN = Path(__file__).parents[2] / "bin"
 TOPIC = "moved"
 PARTITIONS = 6
 RECORDS = int(os.environ.get("MOVED_RECORDS", "200000"))
-"""At least; the producer goes on until the leaders have been moved often enough."""
+"""The minimum number of records. The producer continues until the leaders have been moved `MOVES` times."""
 MOVES = 4
 RECORD_BYTES = 100
 
@@ -32,7 +32,7 @@ def tool(name: str, cluster: RealCluster, *arguments: str) -> None:
 
 
 def reassign(cluster: RealCluster, plan: Path, round_number: int) -> None:
-    """Each partition on two of three brokers, the next two in each round: the leader is often taken away with its replica."""
+    """Assigns each partition to two of the three brokers, rotating by one each round. This often removes the leader's replica."""
     partitions = []
     for index in range(PARTITIONS):
         first = (index + round_number) % 3
@@ -42,7 +42,7 @@ def reassign(cluster: RealCluster, plan: Path, round_number: int) -> None:
 
 
 def end_of(consumer: Consumer, place: TopicPartition) -> int:
-    """Where a partition ends, which its old leader does not tell any more."""
+    """Returns the end offset of a partition. Retries while the request goes to a former leader."""
 
     def ask() -> tuple[int, int] | None:
         try:
@@ -56,7 +56,7 @@ def end_of(consumer: Consumer, place: TopicPartition) -> int:
 
 
 def counted(cluster: RealCluster) -> Counter[bytes]:
-    """How often each value is in the topic."""
+    """Returns how many times each value occurs in the topic."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "count", "enable.partition.eof": False})
     places = [TopicPartition(TOPIC, index, OFFSET_BEGINNING) for index in range(PARTITIONS)]
     expected = sum(end_of(consumer, place) for place in places)
@@ -83,7 +83,7 @@ def test_no_record_is_there_twice_because_its_leader_moved(own_cluster: Callable
     moves, next_move_s = 0, time.monotonic() + 1
     number = 0
     while number < RECORDS or moves < MOVES:
-        # Partition 0 gets as much as all others: the balancer has something to do as well.
+        # Partition 0 gets half of the records, so that the load balancer moves leaders too.
         partition = 0 if number % 2 else 1 + number // 2 % (PARTITIONS - 1)
         value = b"%0*d" % (RECORD_BYTES, number)
         while True:

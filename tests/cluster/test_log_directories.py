@@ -1,4 +1,4 @@
-"""Real brokers with two log directories each: one fails under load, the others go on, and it comes back; logs move between directories."""
+"""Tests real brokers with two log directories each: one directory fails under load and recovers, and logs move between directories."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ TOPIC, PARTITIONS = "orders", 6
 
 
 class Cluster(RealCluster):
-    """Three brokers whose second directory is not the metadata log's."""
+    """Three brokers, each with a second log directory that does not hold the metadata log."""
 
     def __init__(self, directory: Path) -> None:
         super().__init__(directory)
@@ -50,7 +50,7 @@ class Cluster(RealCluster):
         return data_dir.with_name(f"{data_dir.name}-2")
 
     def fail_second(self, node_id: int, *, fails: bool = True) -> None:
-        """What `make partition` does, for a directory."""
+        """Injects or clears a failure of the second directory, through the same faults file as `make partition`."""
         faults = {"failing_directories": [str(self.second(node_id))] if fails else []}
         (self.node(node_id).data_dir / "faults.json").write_text(json.dumps(faults))
         if fails:
@@ -97,7 +97,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
 
 
 class Load:
-    """Records in all partitions, acknowledged by all in sync; `acknowledged` is what must be read back."""
+    """An acks=all producer that writes to all partitions. `acknowledged` holds the values that must be read back."""
 
     def __init__(self, bootstrap: str) -> None:
         self.acknowledged: list[bytes] = []
@@ -167,7 +167,7 @@ def test_directory_fails_under_load_and_comes_back_and_logs_move(cluster: Cluste
     }
 
     cluster.stop(2)
-    cluster.start(2)  # the directory fails still
+    cluster.start(2)  # the directory is still failing
     load.send(300)
     assert cluster.describe(2)[str(cluster.second(2))].error_code == ErrorCode.KAFKA_STORAGE_ERROR
     assert [cluster.isr_of(partition) for partition in inside] == [[1, 3]] * len(inside)
@@ -203,7 +203,7 @@ def test_directory_fails_under_load_and_comes_back_and_logs_move(cluster: Cluste
 
 
 def test_directory_that_was_taken_away_is_noticed_and_the_process_starts_without_it(cluster: Cluster) -> None:
-    """No fault of ours: another file is where the directory was, as when a device has gone."""
+    """This uses no fault injection. A regular file replaces the directory, which simulates a lost device."""
     load = Load(cluster.bootstrap)
     load.send(300)
     second, away = cluster.second(3), cluster.second(3).with_name("away")

@@ -1,4 +1,4 @@
-"""Every way to log in, with every client, over TLS and without."""
+"""Tests every SASL mechanism with every client, with and without TLS."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Each node of a real cluster shows its metrics where `make cluster` says."""
+"""Tests that each node of a real cluster serves its metrics at the address that `make cluster` prints."""
 
 from __future__ import annotations
 

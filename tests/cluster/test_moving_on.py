@@ -47,7 +47,7 @@ def eventually(condition: Callable[[], object], what: str, *, timeout_s: float =
 
 @pytest.fixture
 def apache_kafka(tmp_path: Path) -> Iterator[str]:
-    """One broker of Apache Kafka; its bootstrap servers."""
+    """Starts one Apache Kafka broker and yields its bootstrap servers."""
     kafka_home()
     system = systems.apache_kafka(tmp_path / "kafka", 1, lambda *_: {"offsets.topic.num.partitions": 3}, jvm_flags=JVM)
     system.start()
@@ -64,7 +64,9 @@ def ours() -> Iterator[str]:
 
 
 class Application:
-    """Writes numbers to a topic and reads them in a group, until it is stopped; what it has read."""
+    """An application that produces numbers to a topic and consumes them in a group, until it is stopped. `read` holds the
+    consumed numbers.
+    """
 
     def __init__(self, bootstrap: str, topic: str) -> None:
         self.topic = topic
@@ -80,7 +82,7 @@ class Application:
         self._thread.join(30)
 
     def goes_on(self, consumer: Consumer) -> bool:
-        """Reads elsewhere; whether everything has been read."""
+        """Continues to consume with a consumer of the other cluster. Returns whether all records have been consumed."""
         self.read += numbers_of(consumer)
         return len(self.read) >= self.sent
 
@@ -105,18 +107,18 @@ def consumer_of(bootstrap: str, group: str) -> Consumer:
 
 
 def numbers_of(consumer: Consumer) -> list[int]:
-    """What there is to read now."""
+    """Returns the numbers that the consumer can read right now."""
     first = consumer.poll(0.01)
     messages = [] if first is None else [first, *consumer.consume(100, timeout=0)]
     return [int(message.value() or b"") for message in messages if message.error() is None]
 
 
 def committed(bootstrap: str, topic: str) -> int:
-    """How many records the group has read, as its coordinator says; -1 when it does not know of each partition."""
+    """Returns the sum of the group's committed offsets, or -1 if a partition has no committed offset."""
     consumer = consumer_of(bootstrap, GROUP)
     try:
         answers = consumer.committed([TopicPartition(topic, number) for number in range(PARTITIONS)], timeout=10)
-    except KafkaException:  # the first question makes the coordinators' topic
+    except KafkaException:  # the first request triggers the creation of the offsets topic
         return -1
     finally:
         consumer.close()
@@ -137,7 +139,7 @@ def settings_of(bootstrap: str, topic: str) -> dict[str, str]:
 
 
 def configuration(page_part: str, *, source: str, target: str, topic: str) -> str:
-    """A block of the page with other addresses, for this topic alone and clusters of one node."""
+    """Returns the properties block of a section of the page, adapted to these addresses, this topic and single-node clusters."""
     (block,) = re.findall(r"```properties\n(.*?)```", page_part, flags=re.DOTALL)
     assert isinstance(block, str)
     names = re.search(r"clusters = (\w+), (\w+)", block)

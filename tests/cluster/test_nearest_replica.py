@@ -1,4 +1,4 @@
-"""Consumers that read from the replica in their rack (KIP-392), which follows: what is committed there is what is committed."""
+"""Tests fetching from a follower in the consumer's rack (KIP-392). The follower must return exactly the committed records."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 
 class NearConsumer:
-    """Reads committed records of one partition; `fetches_from` is the broker that serves it, as the client says."""
+    """A read_committed consumer of one partition. `fetches_from` is the broker that it fetches from, according to its statistics."""
 
     def __init__(self, cluster: RealCluster, rack: str) -> None:
         self.values: list[bytes] = []
@@ -40,7 +40,7 @@ class NearConsumer:
             self.fetches_from = topic["partitions"]["0"]["broker"]
 
     def read(self, duration_s: float = 0.1) -> list[bytes]:
-        """All values so far."""
+        """Polls once and returns all values consumed so far."""
         self.values += [message.value() or b"" for message in self._consumer.consume(1_000, duration_s) if message.error() is None]
         return self.values
 
@@ -49,7 +49,7 @@ class NearConsumer:
 
 
 def test_committed_records_are_read_from_a_follower(tmp_path: Path) -> None:
-    """It knows from its log alone where the open transaction begins, and which ones were aborted; also when it has just restarted."""
+    """The follower derives the last stable offset and the aborted transactions from its own log, even right after a restart."""
     cluster = RealCluster(tmp_path, settings={"replica.selector.class": SELECTOR})
     for node in cluster.layout.nodes:
         with node.properties_path.open("a") as file:

@@ -1,4 +1,4 @@
-"""Clusters in which a node is away on purpose: what begins meanwhile begins all the same."""
+"""Tests that a cluster stays usable while one of its nodes is down."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_topics_partitions_and_the_first_group_begin_while_a_node_is_stopped(own
 
 
 def test_two_of_three_go_on_after_all_were_killed(own_cluster: Start) -> None:
-    """A process that was killed has lost nothing that its machine still has, whoever led and whoever is missing."""
+    """A process crash without a reboot loses no data, so any two nodes can elect leaders, no matter which node led before."""
     cluster = own_cluster()
     cluster.create_topic("orders", partitions=6, replicas=3)
     sent = 0

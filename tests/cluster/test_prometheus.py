@@ -1,4 +1,4 @@
-"""Debian's Prometheus with the files that `raftkafka generate` writes."""
+"""Runs Debian's Prometheus with the files that `raftkafka generate` writes."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ pytestmark = [
 
 
 def written(folder: Path, addresses: list[str]) -> Path:
-    """The configuration and the rules beside it."""
+    """Writes the Prometheus configuration and its alert rules, and returns the path of the configuration."""
     config = folder / "prometheus.yml"
     config.write_text(monitoring.prometheus_config(addresses))
     (folder / "alerts.yml").write_text(monitoring.alerts())
@@ -65,7 +65,7 @@ def test_every_node_is_scraped_and_every_alert_is_quiet(tmp_path: Path, monkeypa
 
 
 def ask(port: int, query: str) -> list[str]:
-    """The values that Prometheus has for it now."""
+    """Returns the current values of a Prometheus query."""
     try:
         with urllib.request.urlopen(
             f"http://127.0.0.1:{port}/api/v1/query?{urllib.parse.urlencode({'query': query})}", timeout=5

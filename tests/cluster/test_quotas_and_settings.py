@@ -1,4 +1,4 @@
-"""Quotas and dynamic settings on a real broker: set by Apache's kafka-configs, felt by confluent-kafka and by Apache's perf tool."""
+"""Tests quotas and dynamic configs on a real broker. Apache Kafka's kafka-configs sets them, and real clients observe the effect."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.java.tool_server import run_tool
 pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
 
 RATE = 200_000
-"""Bytes a second. With two windows of a second, one second's worth is free."""
+"""The quota in bytes per second. With two windows of one second, one second's worth of bytes is not throttled."""
 
 
 @pytest.fixture(scope="module")
@@ -111,7 +111,7 @@ def test_a_consumer_is_held_to_its_quota(cluster: RealCluster) -> None:
 
 
 def refusal_of(cluster: RealCluster, topic: str, size_bytes: int) -> KafkaError | None:
-    """Why the broker refuses a record of this size; None when it takes it."""
+    """Produces a record of this size. Returns the broker's error, or None if it accepts the record."""
     errors: list[KafkaError | None] = []
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "message.max.bytes": 2_000_000})
     producer.produce(topic, b"x" * size_bytes, on_delivery=lambda error, message: errors.append(error))

@@ -1,6 +1,6 @@
-"""Reassignments, throttles and elections with Apache Kafka 4.3.1's own tools on real brokers, in the sentences that these print.
+"""Tests reassignments, throttles and leader elections on real brokers with the tools of Apache Kafka 4.3.1, and checks their output.
 
-The plan, the topic and the order are those of the transcripts 901 to 916 of the tools on Apache Kafka; the first story is what they tell.
+The first test follows transcripts 901 to 916, which were recorded against Apache Kafka: it uses the same plan, topic and order of steps.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ NO_THROTTLE = "Clearing broker-level throttles on brokers 1,2,3\nClearing topic-
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    """Three brokers; a node that was killed is started again by the test that killed it."""
+    """Three brokers. A test that kills a node must restart it."""
     cluster = RealCluster(tmp_path_factory.mktemp("reassignment"))
     try:
         cluster.up()
@@ -49,7 +49,7 @@ class Mover:
         self._topics.write_text(json.dumps({"version": 1, "topics": [{"topic": topic}]}))
 
     def plan(self, assignment: Assignment) -> None:
-        """Writes the plan that `reassign` is given from now on."""
+        """Writes the plan file that `reassign` uses from now on."""
         partitions = [{"topic": self.topic, "partition": index, "replicas": replicas} for index, replicas in assignment.items()]
         self._plan.write_text(json.dumps({"version": 1, "partitions": partitions}))
 
@@ -59,7 +59,7 @@ class Mover:
         return result
 
     def generate(self, brokers: str) -> str:
-        """The current and the proposed assignment, without their log directories."""
+        """Returns the current and the proposed assignment, without their log directories."""
         arguments = ("--topics-to-move-json-file", str(self._topics), "--broker-list", brokers, "--generate")
         return LOG_DIRS.sub("", self.tool("kafka-reassign-partitions", *arguments).stdout)
 
@@ -72,7 +72,7 @@ class Mover:
         return eventually(lambda: (told := self.reassign("--verify")) and all(line in told for line in done) and told, what="completion")
 
     def describe(self) -> list[str]:
-        """What kafka-topics prints of each partition, from the leader on."""
+        """Returns the line that kafka-topics prints for each partition, starting at the partition number."""
         lines = self.tool("kafka-topics", "--describe", "--topic", self.topic).lines
         return [line.split("\tPartition: ")[1] for line in lines if "\tPartition: " in line]
 
@@ -81,7 +81,7 @@ class Mover:
 
 
 def fill(cluster: RealCluster, topic: str, count: int, *, partitions: int) -> None:
-    """So many records of `RECORD_BYTES` in each partition, each a batch of its own."""
+    """Produces `count` records of `RECORD_BYTES` to each partition, each in its own batch."""
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all", "linger.ms": 0, "batch.num.messages": 1})
     for partition in range(partitions):
         for number in range(count):
@@ -91,7 +91,7 @@ def fill(cluster: RealCluster, topic: str, count: int, *, partitions: int) -> No
 
 @pytest.fixture
 def make(cluster: RealCluster, tmp_path: Path, fresh_name: Callable[[str], str]) -> Callable[..., Mover]:
-    """A function that makes a topic with an assignment and the mover of it."""
+    """A function that creates a topic with a given replica assignment and returns its `Mover`."""
 
     def make(assignment: str, *configs: str) -> Mover:
         topic = fresh_name("moved")
@@ -148,7 +148,7 @@ def test_replicas_move_as_apaches_tools_tell_it(make: Callable[..., Mover], clus
 
 
 def _old_replicas_are_deleted(cluster: RealCluster, topic: str, old: dict[int, int]) -> None:
-    """The directories of removed replicas are renamed at once, to be deleted later."""
+    """Waits until the directories of removed replicas disappear. A broker renames them at once and deletes them later."""
     for partition, node_id in old.items():
         directory = Path(cluster.node(node_id).data_dir) / f"{topic}-{partition}"
         eventually(lambda directory=directory: not directory.exists(), what=f"{directory} is gone")
@@ -157,7 +157,7 @@ def _old_replicas_are_deleted(cluster: RealCluster, topic: str, old: dict[int, i
 def test_a_throttle_holds_while_clients_write_and_nothing_is_lost_when_a_node_dies(
     make: Callable[..., Mover], cluster: RealCluster
 ) -> None:
-    """A move of about 1 MB at 200 KB a second, with a producer at work, and the target killed in the middle."""
+    """Moves about 1 MB at 200 KB a second while a producer writes, and kills the target broker during the move."""
     mover = make("1:2")
     fill(cluster, mover.topic, 1_000, partitions=1)
     mover.plan({0: [3, 2]})
@@ -223,7 +223,7 @@ def test_leaders_are_elected_on_request(make: Callable[..., Mover], cluster: Rea
     told = mover.tool(*elect, "0", "--election-type", "preferred").stdout
     moved = f"Successfully completed leader election (PREFERRED) for partitions {mover.topic}-0"
     went_home = f"Valid replica already elected for partitions {mover.topic}-0"
-    assert told.strip() in (moved, went_home)  # the controller sends leaders home by itself every ten seconds
+    assert told.strip() in (moved, went_home)  # the controller also runs preferred leader elections on its own
     assert mover.describe()[0].startswith("0\tLeader: 2\tReplicas: 2,1")
     done = run_tool("kafka-leader-election", "--bootstrap-server", cluster.bootstrap, *elect[1:], "9", "--election-type", "preferred")
     assert done.exit_code == 1
@@ -231,7 +231,7 @@ def test_leaders_are_elected_on_request(make: Callable[..., Mover], cluster: Rea
 
 
 def test_an_unclean_election_gives_a_partition_a_leader_that_lacks_records(make: Callable[..., Mover], cluster: RealCluster) -> None:
-    """Broker 2 falls behind, then broker 1 dies: nobody may lead until an administrator accepts the loss."""
+    """Broker 2 leaves the ISR, then broker 1 is killed. The partition has no leader until an administrator accepts the data loss."""
     mover = make("1:2", "min.insync.replicas=1")
     fill(cluster, mover.topic, 3, partitions=1)
     cluster.kill(2)

@@ -1,4 +1,4 @@
-"""Records that go: by age, by size, and on request, on three real brokers, one of which dies meanwhile."""
+"""Tests retention by time, retention by size and DeleteRecords on three real brokers, including with one broker down."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ StartCluster = Callable[..., RealCluster]
 
 
 def produce(cluster: RealCluster, topic: str, values: list[bytes]) -> None:
-    """Each value is a batch of its own."""
+    """Produces each value in its own batch."""
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "linger.ms": 0, "acks": "all"})
     for value in values:
         producer.produce(topic, value)
@@ -43,7 +43,9 @@ def bounds(cluster: RealCluster, topic: str) -> tuple[int, int]:
 
 
 def first_value(cluster: RealCluster, topic: str, offset: int) -> tuple[int, bytes | None]:
-    """Where a consumer that starts at an offset finds its first record (it begins at the start when the offset is gone)."""
+    """Returns the offset and value of the first record that a consumer gets from `offset`, or from the log start if that
+    offset is deleted.
+    """
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "first", "auto.offset.reset": "earliest"})
     try:
         consumer.assign([TopicPartition(topic, 0, offset)])
@@ -68,7 +70,7 @@ def files(home: Path, topic: str, suffix: str) -> list[Path]:
 
 
 def delete_before(cluster: RealCluster, topic: str, offset: int) -> int:
-    """The new low watermark."""
+    """Deletes the records before `offset`, and returns the new low watermark."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     (future,) = admin.delete_records([TopicPartition(topic, 0, offset)]).values()
     return int(future.result(20).low_watermark)
@@ -78,7 +80,7 @@ def test_records_go_by_age_by_size_and_on_request(own_cluster: StartCluster, tmp
     cluster = own_cluster(settings=SETTINGS)
     values = [b"%d" % number for number in range(40)]
 
-    # By age, once the topic says so: segments of some eight batches each.
+    # Retention by time, set on an existing topic. Each segment holds about eight batches.
     cluster.create_topic("aging", replicas=3, config={"internal.segment.bytes": "600"})
     produce(cluster, "aging", values)
     assert bounds(cluster, "aging") == (0, 40)
@@ -88,16 +90,16 @@ def test_records_go_by_age_by_size_and_on_request(own_cluster: StartCluster, tmp
     eventually(lambda: len(files(tmp_path, "aging", ".log")) == 3, what="an empty segment is left on each replica")
     eventually(lambda: not files(tmp_path, "aging", ".deleted"), what="the files of the others are gone")
 
-    # By size.
+    # Retention by size.
     cluster.create_topic("sized", replicas=3, config={"internal.segment.bytes": "600", "retention.bytes": "1500"})
     produce(cluster, "sized", values)
     low = eventually(lambda: bounds(cluster, "sized")[0], what="the oldest segments are gone")
     while (first := first_value(cluster, "sized", 0)) != (low, values[low]):
-        # More of them went in between, which ends: no record comes any more.
+        # Retention deleted more segments in the meantime. The loop ends because no new records arrive.
         assert low < first[0] < 40
         low = bounds(cluster, "sized")[0]
 
-    # On request, also while a replica is down; it learns when it returns, and may lead then.
+    # DeleteRecords, also while a replica is down. That replica learns the new log start offset when it returns, and may then lead.
     cluster.create_topic("deleted", replicas=3)
     produce(cluster, "deleted", values[:10])
     assert delete_before(cluster, "deleted", 4) == 4

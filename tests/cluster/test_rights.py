@@ -1,4 +1,4 @@
-"""Every API without and with the rights that it asks for, on our broker and on Apache Kafka's: the same refusals, step by step."""
+"""Sends every API with and without the ACLs that it requires. Our broker and Apache Kafka must return the same errors at each step."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _NAME_OF = {TOPIC: "orders", GROUP: "readers", CLUSTER: CLUSTER_NAME, TXN: "paym
 
 
 def _of(module: str, cls: str, /, **fields: Any) -> Any:
-    """A message, or a part of one, by its module and name."""
+    """Builds a protocol message, or a nested struct, given its module and class name."""
     import importlib
 
     return getattr(importlib.import_module(f"{messages.__name__}.{module}"), cls)(**fields)
@@ -35,13 +35,16 @@ def _of(module: str, cls: str, /, **fields: Any) -> Any:
 
 @attrs.frozen
 class Case:
-    """A request, and the rights that it asks for one after the other, each with the code while it is missing (that of its type)."""
+    """A request and the permissions that it requires, in the order in which they are checked.
+
+    While a permission is missing, the expected error is the authorization error of its resource type.
+    """
 
     request: Any
     steps: tuple[tuple[Any, ...], ...] = ()
     version: int | None = None
     needs_group: bool = False
-    """Apache Kafka says first that this share group does not exist, or nothing at all."""
+    """Whether the share group must exist. Otherwise Apache Kafka reports the missing group first, or reports nothing."""
 
     @property
     def name(self) -> str:
@@ -67,7 +70,7 @@ def _filter(cls: str, module: str) -> dict[str, int]:
 
 
 def share_cases() -> list[Case]:
-    """Of share groups, and of the state that brokers keep for them."""
+    """Returns the cases for the share group APIs and the share coordinator APIs."""
     read, describe, delete = Operation.READ, Operation.DESCRIBE, Operation.DELETE
     member = {"group_id": "queue", "member_id": "AAAAAAAAAAAAAAAAAAAAAA"}
     described = _of("describe_share_group_offsets", "DescribeShareGroupOffsetsRequestTopic", topic_name=T, partitions=[0])
@@ -79,7 +82,7 @@ def share_cases() -> list[Case]:
     fetch = {"max_wait_ms": 10, "max_records": 1, "batch_size": 1}
     return [
         Case(heartbeat, ((GROUP, read, "queue"), (TOPIC, describe))),
-        # A group without members: the topics of members need rights of their own (`broker/test_secrets.py`).
+        # This group has no members. The topics of members require further permissions, which the broker's own tests cover.
         Case(_of("share_group_describe", "ShareGroupDescribeRequest", group_ids=["idle"]), ((GROUP, describe, "idle"),)),
         Case(_of("share_fetch", "ShareFetchRequest", share_session_epoch=0, **member, **fetch), ((GROUP, read, "queue"),)),
         Case(_of("share_acknowledge", "ShareAcknowledgeRequest", share_session_epoch=1, **member), ((GROUP, read, "queue"),)),
@@ -107,7 +110,7 @@ _STATES += ("read_share_group_state_summary",)
 
 
 def _state(module: str) -> Any:
-    """What a leader asks the coordinator that keeps the state of a group."""
+    """Builds a request that a partition leader sends to the share coordinator."""
     name = "".join(map(str.capitalize, module.split("_")))
     partition = _of(module, "PartitionData", partition=0)
     topic = _of(module, name.replace("ShareGroup", "") + "Data", topic_id=b"t" * 16, partitions=[partition])
@@ -419,7 +422,7 @@ def cases() -> list[Case]:
 CASES = cases()
 _SESSION = frozenset({"ApiVersions", "SaslHandshake", "SaslAuthenticate"})
 _OTHERS = frozenset({"AddRaftVoter", "RemoveRaftVoter"})
-"""They change the quorum, on which the test rests."""
+"""The APIs that are not tested because they would change the quorum that the test depends on."""
 
 
 def test_every_api_is_walked() -> None:
@@ -455,7 +458,7 @@ def test_an_api_asks_for_its_rights(system: System, case: Case) -> None:
         kind, operation, *rest = step
         name = rest.pop(0) if rest and isinstance(rest[0], str) else _NAME_OF[kind]
         assert as_user(system, BOB, denials) == {_CODE_OF[kind]}, f"without {operation.name} on {kind.name} {name}"
-        if rest:  # another right does as well
+        if rest:  # an alternative permission is also sufficient
             kind, operation = rest
             name = _NAME_OF[kind]
         as_user(system, ADMIN, lambda client, k=kind, o=operation, n=name: allow(client, BOB, o, k, n))
@@ -463,7 +466,7 @@ def test_an_api_asks_for_its_rights(system: System, case: Case) -> None:
 
 
 def _renamed(value: Any) -> Any:
-    """The same about a topic that does not exist."""
+    """Returns a copy of the value in which the topic name is replaced by a topic that does not exist."""
     if isinstance(value, list):
         return [_renamed(item) for item in value]
     if attrs.has(type(value)):
@@ -490,11 +493,12 @@ def test_who_may_not_know_a_topic_does_not_learn_whether_it_exists(system: Syste
 
 
 def _codes(response: Any) -> set[int]:
-    """All error codes of a response, at whatever depth."""
+    """Returns all error codes of a response, including nested ones."""
     found = set()
     for field in attrs.fields(type(response)):
         value = getattr(response, field.name)
-        if field.name.endswith("error_code") and field.name != "topic_config_error_code":  # that is about what an answer may tell
+        # that code only tells whether the response may include the configs
+        if field.name.endswith("error_code") and field.name != "topic_config_error_code":
             found.add(int(value))
         for item in value if isinstance(value, list) else ():
             if attrs.has(type(item)):

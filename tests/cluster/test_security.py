@@ -1,4 +1,6 @@
-"""A closed cluster of real brokers: who gets in, by each mechanism and with each client, and what everybody else learns."""
+"""Tests a secured cluster of real brokers: authentication with each mechanism and client, and the data that unauthenticated
+peers can see.
+"""
 
 from __future__ import annotations
 
@@ -56,15 +58,15 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 TOPIC = "orders"
 OF_PRODUCER_AND_CONSUMER = (Operation.WRITE, Operation.DESCRIBE, Operation.CREATE, Operation.READ)
-"""What `kafka-acls --producer --consumer` allow of a topic. It has to suffice for every client, idempotent ones too."""
+"""The topic operations that `kafka-acls --producer --consumer` allows. They must suffice for every client, including idempotent ones."""
 BOB_PASSWORD = "b,=secret"
 ODD_NAME = "b,=ob"
-"""Whose name SCRAM has to escape, which not all clients do."""
+"""A user name that SCRAM must escape. Not all clients do so."""
 
 
 @pytest.fixture(scope="module")
 def closed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    """Three brokers, a topic, and bob, who logs in with SCRAM and may write to the topic and read it as `bobs`."""
+    """Three secured brokers with one topic. The user bob authenticates with SCRAM, and may produce to it and consume it in group `bobs`."""
     cluster = RealCluster(tmp_path_factory.mktemp("closed"), secured=True)
     try:
         cluster.layout = with_extra_ports(cluster.layout)
@@ -196,7 +198,7 @@ def test_who_is_not_let_in_hears_why(closed: RealCluster, changes: dict[str, Any
 
 
 def test_nothing_but_an_address_teaches_nothing(closed: RealCluster) -> None:
-    """No topic, group or user; no byte but the versions of APIs, and that only over TLS."""
+    """No topic, group or user name leaks. The broker responds only to ApiVersions, and only over TLS."""
     for node in closed.layout.nodes:
         for port in (node.port, node.controller_port):
             assert _answer_in_clear(port, encode_request(3, 12, 1, "x", MetadataRequest(topics=None))) == b""
@@ -231,7 +233,7 @@ def _answer_in_clear(port: int, frame: bytes) -> bytes:
             received = connection.recv(1000)
         except ConnectionResetError:
             return b""
-        # What TLS says to who does not speak it: an alert, and no more.
+        # A TLS server may send an alert (content type 21) to a plaintext peer. That does not count as a response.
         return b"" if received[:1] == struct.pack("B", 21) else received
 
 
@@ -248,7 +250,7 @@ def test_the_metrics_are_there_for_who_knows_the_password(closed: RealCluster) -
 @requires_java
 @pytest.mark.java
 def test_apaches_tools_manage_users_and_rules(closed: RealCluster) -> None:
-    """`--producer` and `--consumer` suffice for a Java client, which is idempotent by default. Its name has to be escaped."""
+    """`--producer` and `--consumer` suffice for a Java client, which is idempotent by default. The user name needs SCRAM escaping."""
     name, folder = "c,=arol", closed.layout.directory / FOLDER
 
     def tool(command: str, *arguments: str, who: str = ADMIN, stdin: str = "") -> str:
@@ -280,7 +282,7 @@ def test_apaches_tools_manage_users_and_rules(closed: RealCluster) -> None:
 
 
 def test_no_log_has_a_password(closed: RealCluster) -> None:
-    """After all that was done with them here."""
+    """Checks the logs that the earlier tests in this module have produced."""
     folder = closed.layout.directory / FOLDER
     files = "".join((folder / file).read_text() for file in (ADMIN, USER))
     secrets = {BOB_PASSWORD, "c-secret", *re.findall('password="([^"]*)"', files)}
@@ -339,7 +341,7 @@ def test_each_node_may_have_a_name_of_its_own_on_both_listeners(tmp_path: Path) 
 
 
 def test_an_open_cluster_is_closed_while_it_works(own_cluster: Callable[..., RealCluster]) -> None:
-    """No record is refused meanwhile, and in the end nobody gets in who has only an address."""
+    """No produce request fails during the change, and unauthenticated clients are locked out at the end."""
     cluster = own_cluster()
     cluster.create_topic(TOPIC, replicas=3)
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "linger.ms": 5, "log_level": 0})
@@ -347,7 +349,7 @@ def test_an_open_cluster_is_closed_while_it_works(own_cluster: Callable[..., Rea
     sent = 0
 
     def secure_it(*words: str) -> str:
-        """The command, while records are written."""
+        """Runs `cluster secure` and returns its output. Without arguments, also produces records while the command runs."""
         nonlocal sent
         home = {**os.environ, "RAFTKAFKA_HOME": str(cluster.layout.directory.parent)}
         command = program("cluster", "secure", "--name", "test", *words)

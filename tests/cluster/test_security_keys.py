@@ -65,7 +65,7 @@ class Rig:
 
 @attrs.frozen
 class Target:
-    """What a probe looks at: a listener of a node."""
+    """The target of a probe: one listener of one node."""
 
     rig: Rig
     node_id: int
@@ -189,7 +189,7 @@ def registered_brokers(target: Target) -> object:
 
 
 def pem_part(server: str, index: int) -> str:
-    """The key (0) or the certificate (1) of a server."""
+    """Returns the key (0) or the certificate (1) of a server."""
     return "-----BEGIN" + SERVERS[server].decode().split("-----BEGIN")[index + 1]
 
 
@@ -341,12 +341,12 @@ REJECTED_ROWS = {key: row for key, row in TABLE.items() if isinstance(row, Rejec
 
 
 def listener_name(key: str, value: str | None) -> str:
-    """The listener that has this value of the key. The name has an underscore and a hyphen, which variables must encode."""
+    """Returns the name of the listener for this key and value. The name has an underscore and a hyphen, which variables must encode."""
     return f"KEY_{list(TABLE).index(key)}-{list(LISTENER_ROWS[key].cases).index(value)}"
 
 
 def listener_keys(rig: Rig, key: str, value: str | None) -> dict[str, str]:
-    """The keys of the listener that has this value of the key, without the listener prefix."""
+    """Returns the configs of the listener for this key and value, without the listener prefix."""
     spellings = (key, key.replace("oauthbearer.sasl.", "sasl."))
     keys = {name: text for name, text in LISTENER_ROWS[key].others.items() if name not in spellings}
     keys |= {} if value is None else {key: value}
@@ -358,7 +358,7 @@ def listener_keys(rig: Rig, key: str, value: str | None) -> dict[str, str]:
 
 
 def node_keys(rig: Rig, node_id: int, listeners: Mapping[str, tuple[str, Mapping[str, str]]]) -> dict[str, str]:
-    """The configuration of a node with these listeners, each with its protocol and keys, and the listeners that both nodes have."""
+    """Returns the configuration of a node that has the common listeners plus `listeners`, which maps names to a protocol and configs."""
     stores = {key: value.replace("<dir>", str(rig.folder)) for key, value in (TLS | TRUST).items()}
     node_login = jaas("PLAIN", 'username="node" password="secret" user_node="secret"')
     listeners = {
@@ -401,7 +401,7 @@ def observe(probe: Probe, target: Target) -> object:
 
 
 def alter(rig: Rig, key: str, value: str, *, node_id: int = 1, validate_only: bool = True) -> str:
-    """Changes a setting of a running broker, and returns the error message, which is empty on success."""
+    """Changes a config of a running broker, and returns the error message, which is empty on success."""
     resource = AlterConfigsResource(
         resource_type=4, resource_name=str(node_id), configs=[AlterableConfig(name=key, config_operation=0, value=value)]
     )
@@ -411,7 +411,7 @@ def alter(rig: Rig, key: str, value: str, *, node_id: int = 1, validate_only: bo
 
 
 def startup_error(keys: Mapping[str, str]) -> str:
-    """Why a node with these keys would not start; empty if it would."""
+    """Returns the error that would stop a node with these configs from starting, or an empty string."""
     try:
         config = config_from_properties(keys)
         for name in (name for name, protocol in config.protocols.items() if protocol.endswith("SSL")):
@@ -459,7 +459,7 @@ def _make_the_nodes_follow_each_other(rig: Rig) -> None:
 
 
 def _create_acl_and_users(rig: Rig) -> None:
-    """Only super users may use the topic `locked`, and bob has SCRAM credentials."""
+    """Restricts the topic `locked` to super users, and creates SCRAM credentials for bob."""
     acl = AclCreation(
         resource_type=AclResource.TOPIC,
         resource_name="locked",

@@ -1,4 +1,4 @@
-"""Sessions that end: clients that log in again while they work, and signed tokens that name their bearers."""
+"""Tests SASL re-authentication under load, and authentication with a JWT (OAUTHBEARER)."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]
 
 
 def _write_for(producer: Producer, seconds: float) -> tuple[int, list[KafkaError]]:
-    """How many records were acknowledged, and what was refused."""
+    """Produces for this many seconds. Returns the number of acknowledged records and the delivery errors."""
     acknowledged, refused = [], []
 
     def told(error: KafkaError | None, message: Any) -> None:

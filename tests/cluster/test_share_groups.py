@@ -1,4 +1,4 @@
-"""Share groups (KIP-932) with real clients: Apache Kafka's `KafkaShareConsumer` and librdkafka's, while members die and brokers do."""
+"""Tests share groups (KIP-932) with Apache Kafka's `KafkaShareConsumer` and with librdkafka, while members and brokers are killed."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ Start = Callable[..., RealCluster]
 
 
 class Said(NamedTuple):
-    """A line of a member."""
+    """One line of a member's output."""
 
     at_ms: int
     what: str
@@ -45,7 +45,7 @@ class Said(NamedTuple):
 
 
 def prepare(cluster: RealCluster, tool: Callable[..., apache_kafka.ToolResult]) -> None:
-    """The topic, and a group that reads it from the beginning."""
+    """Creates the topic, and configures the group to read it from the beginning."""
     cluster.create_topic(TOPIC, partitions=PARTITIONS, replicas=3)
     setting = ("--entity-type", "groups", "--entity-name", GROUP, "--add-config", "share.auto.offset.reset=earliest")
     assert tool("kafka-configs", "--bootstrap-server", cluster.bootstrap, "--alter", *setting).exit_code == 0
@@ -59,7 +59,7 @@ def write(cluster: RealCluster, count: int) -> None:
 
 
 def lines_of(paths: Iterable[Path]) -> list[Said]:
-    """What members have said, in the order of time."""
+    """Returns the events in the members' output files, in time order."""
     said = []
     for path in paths:
         for line in path.read_text().splitlines():
@@ -70,7 +70,10 @@ def lines_of(paths: Iterable[Path]) -> list[Said]:
 
 
 def outcomes(said: Iterable[Said]) -> tuple[dict[tuple[int, int], int], set[tuple[int, int]]]:
-    """When records were accepted for good, and those whose acceptance a broker may have written before it was killed and did not answer."""
+    """Returns the time at which each record was finally accepted, and the set of records whose outcome is unknown.
+
+    An outcome is unknown if the acknowledgement failed: the broker may have persisted it and been killed before it responded.
+    """
     open_releases: Counter[tuple[int, int]] = Counter()
     done: dict[tuple[int, int], int] = {}
     unanswered: set[tuple[int, int]] = set()
@@ -89,7 +92,7 @@ def outcomes(said: Iterable[Said]) -> tuple[dict[tuple[int, int], int], set[tupl
 @pytest.mark.java
 @apache_kafka.requires_java
 def test_every_record_is_accepted_once_while_members_and_brokers_die(own_cluster: Start, tmp_path: Path) -> None:
-    """A member, then the broker that coordinates the group, then the one that leads a partition."""
+    """Kills a member, then the group coordinator, then a partition leader."""
     cluster = own_cluster(node_count=3, settings=QUICK)
     prepare(cluster, apache_kafka.run_tool)
     count = 3_000
@@ -97,7 +100,7 @@ def test_every_record_is_accepted_once_while_members_and_brokers_die(own_cluster
     logs = [tmp_path / f"member{number}.log" for number in range(3)]
 
     def all_done() -> bool:
-        """What the killed member had it may have accepted, and not said so."""
+        """Records that the killed member received count as done, because it may have accepted them without logging it."""
         done, unanswered = outcomes(lines_of(logs))
         return len(done.keys() | unanswered | {each.slot for each in lines_of(logs[:1])}) == 3 * count
 
@@ -146,7 +149,7 @@ def test_librdkafka_reads_with_others_what_a_killed_member_had(own_cluster: Star
 
     deadline = time.monotonic() + 3
     while time.monotonic() < deadline:
-        poll()  # `latest`: everybody has asked once before anything is written
+        poll()  # the group starts at `latest`, so every member must fetch once before anything is produced
     write(cluster, 900)
     eventually(lambda: poll() == 900, what="everything is read")
     assert max(got.values()) == 1

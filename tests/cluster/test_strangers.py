@@ -1,4 +1,4 @@
-"""Who only connects, or announces what never comes, costs a closed broker next to nothing, and nobody else notices (CVE-2022-34917)."""
+"""Tests that idle or oversized unauthenticated connections cost little memory and do not affect other clients (CVE-2022-34917)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 STRANGERS = 1_000
 IDLE_MS = 4_000
 MAX_MB = 40
-"""A connection costs some 10 KB. One buffer for what a single stranger announces would be 500 MB."""
+"""The allowed memory growth. A connection costs about 10 KB, while a buffer for one announced frame would take 500 MB."""
 
 
 @contextlib.contextmanager
@@ -35,7 +35,7 @@ def connected(port: int, first_bytes: bytes) -> Iterator[list[socket.socket]]:
 
 
 def closed_by_broker(strangers: list[socket.socket], timeout_s: float) -> int:
-    """How many connections have ended, at the latest after this time."""
+    """Returns how many of the connections the broker closes within the timeout."""
     poll, end, closed = select.poll(), time.monotonic() + timeout_s, 0
     for stranger in strangers:
         poll.register(stranger, select.POLLIN)

@@ -1,4 +1,4 @@
-"""Kafka Streams, whose members form a classic group: one of two instances is killed, then the group's coordinator."""
+"""Tests Kafka Streams with a classic group. One of two instances is killed, and then the group coordinator."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.java, requires_
 
 GROUP = "word-count"
 THREADS = 2
-"""Of an instance; each is a member."""
+"""The number of stream threads per instance. Each thread is a group member."""
 
 
 def test_words_are_counted_once_while_a_member_and_the_coordinator_die(own_cluster: Callable[..., RealCluster], tmp_path: Path) -> None:

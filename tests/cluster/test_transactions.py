@@ -1,4 +1,4 @@
-"""What applications build on transactions: loops that are killed and go on where they were, and commits that outlive their process."""
+"""Tests common uses of transactions: a copy loop that resumes after a crash, and a commit that another process completes."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def create(cluster: RealCluster, *topics: str, partitions: int = 2) -> None:
 
 
 def committed_values(cluster: RealCluster, topic: str, *, count: int, partitions: int = 2) -> list[bytes]:
-    """All committed values, at least so many, and whatever comes within a second after them."""
+    """Returns all committed values. Waits for at least `count` values, then reads for one more second."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "reader", "isolation.level": "read_committed"})
     consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(partitions)])
     found: list[bytes] = []
@@ -74,7 +74,7 @@ def test_a_loop_that_is_killed_again_and_again_copies_each_value_once(shared_clu
 
 @pytest.mark.parametrize("version", [4, 5])
 def test_a_commit_from_a_checkpoint_works_twice(shared_cluster: RealCluster, fresh_name: Names, version: int) -> None:
-    """As Flink recovers: another process commits with the producer's id and epoch, and asks for none of its own (KIP-98, KIP-890)."""
+    """Mimics Flink's recovery: another process commits with the old producer id and epoch, without InitProducerId (KIP-98, KIP-890)."""
     topic, transactional_id = fresh_name("checkpointed"), fresh_name("flink")
     create(shared_cluster, topic)
 

@@ -1,4 +1,4 @@
-"""Controllers that come and go while a cluster serves, one at a time: with kafka-metadata-quorum, and by themselves (KIP-853)."""
+"""Tests adding and removing voters one at a time under load, with kafka-metadata-quorum and with auto-join (KIP-853)."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 @contextmanager
 def joining_node(cluster: RealCluster, directory: Path, node_id: int, *, joins: bool = False) -> Iterator[NodeLayout]:
-    """A node that knows two controllers by their addresses alone, and observes, or joins by itself."""
+    """Starts a node that knows only the addresses of two controllers. It stays an observer unless `joins` enables auto-join."""
     port, controller_port = unused_ports(2)
     node = NodeLayout(node_id=node_id, port=port, controller_port=controller_port, directory=directory)
     directory.mkdir()
@@ -50,7 +50,7 @@ def joining_node(cluster: RealCluster, directory: Path, node_id: int, *, joins: 
 
 @contextmanager
 def changing_settings(cluster: RealCluster, *, at: int) -> Iterator[list[Exception | None]]:
-    """Changes a setting of the topic again and again, at one broker; what became of each change."""
+    """Alters a topic config in a loop, through broker `at`. Yields a list with the error of each change, or None for a success."""
     admin = AdminClient({"bootstrap.servers": cluster.node(at).address})
     outcomes: list[Exception | None] = []
     ended = threading.Event()
@@ -72,7 +72,7 @@ def changing_settings(cluster: RealCluster, *, at: int) -> Iterator[list[Excepti
 
 
 class Quorum:
-    """What kafka-metadata-quorum says of a cluster, asked at one of its brokers."""
+    """Runs kafka-metadata-quorum against a broker and parses its output."""
 
     def __init__(self, bootstrap: str, capsys: pytest.CaptureFixture[str]) -> None:
         self.bootstrap = bootstrap
@@ -89,7 +89,7 @@ class Quorum:
         return next(line for line in self.run("describe", "--status")[1].splitlines() if line.startswith("CurrentVoters:"))
 
     def replicas(self) -> dict[int, tuple[str, str]]:
-        """By node id its directory id, and Leader, Follower or Observer."""
+        """Returns the directory id and the role (Leader, Follower or Observer) for each node id."""
         code, text = self.run("describe", "--replication")
         rows = [line.split() for line in text.splitlines()] if code == 0 else []
         return {int(row[0]): (row[1], row[-1]) for row in rows if row and row[0].isdigit()}
@@ -129,7 +129,7 @@ def test_a_node_joins_the_quorum_and_its_leader_leaves_under_load(
         eventually(lambda: quorum.voters() == left and quorum.replicas().get(leader, ("", ""))[1] == "Observer", what="the leader is gone")
         produce()
 
-        # The three that are left are a quorum of their own: they lose one, and go on.
+        # The three remaining voters form the quorum, so it tolerates the loss of one of them.
         victim = next(node_id for node_id in left if node_id != 4)
         cluster.kill(victim)
         eventually(lambda: quorum.run("describe", "--status")[0] == 0 and quorum.replicas().get(4), what="a quorum without one")
@@ -144,7 +144,7 @@ def test_a_leader_loses_its_disk_and_a_node_joins_and_moves_by_itself_under_load
 ) -> None:
     cluster = own_cluster()
     with load_on(cluster) as load:
-        # A leader that stops cleanly hands over: whoever changes something meanwhile waits a moment, and sees no error.
+        # The Raft leader hands over leadership on graceful shutdown, so concurrent config changes wait briefly and do not fail.
         stopped = cluster.controller_id()
         with changing_settings(cluster, at=next(node_id for node_id in cluster.node_ids if node_id != stopped)) as changes:
             cluster.stop(stopped)
@@ -163,7 +163,7 @@ def test_a_leader_loses_its_disk_and_a_node_joins_and_moves_by_itself_under_load
         eventually(lambda: quorum.voters() == [1, 2, 3] and quorum.replicas()[leader][0] != lost, what="a vote for the new directory")
         load.writer.wait_for_acks()
 
-        # Apache's tools see what ours see.
+        # Apache Kafka's tools report the same quorum as ours.
         described = apache_run_tool("kafka-metadata-quorum", "--bootstrap-server", quorum.bootstrap, "describe", "--replication")
         rows = [line.split() for line in described.stdout.splitlines() if line[:1].isdigit()]
         assert {int(row[0]): (row[1], row[-1]) for row in rows} == quorum.replicas()
@@ -182,7 +182,7 @@ def test_a_leader_loses_its_disk_and_a_node_joins_and_moves_by_itself_under_load
             start_process(node)
             eventually(lambda: f"CONTROLLER://127.0.0.1:{moved}" in quorum.endpoints(), what="the voters say where node 4 listens now")
 
-            # Whom an administrator removes while it runs stays out.
+            # A running node that an administrator has removed does not auto-join again.
             directory, _ = quorum.replicas()[4]
             code, text = quorum.run("remove-controller", "--controller-id", "4", "--controller-directory-id", directory)
             assert code == 0, text

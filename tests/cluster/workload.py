@@ -1,9 +1,9 @@
-"""A load that remembers: an idempotent producer that keeps what was acknowledged, a group consumer that keeps what it saw, and the verdict.
+"""A checked workload: an idempotent producer that records acknowledgements, a group consumer that records what it reads, and a checker.
 
-`Load` runs both in threads while the test breaks the cluster. `verify` then holds the log, read from its beginning, to what was promised:
-- every acknowledged record is there, at the offset of its acknowledgement;
-- no record is there twice, and each partition has its records in the order in which they were produced;
-- the group's consumer saw every record of the log, once and in order.
+`Load` runs both clients in threads while the test injects faults. `verify` then checks the log, read from the beginning:
+- every acknowledged record is present, at the acknowledged offset;
+- no record is duplicated, and each partition has its records in the order in which they were produced;
+- the group consumer read every record of the log, once and in order.
 """
 
 from __future__ import annotations
@@ -25,12 +25,13 @@ _READ_TIMEOUT_S = 30.0
 
 
 class Writer:
-    """Produces numbered records to every partition in turn, with acks=all and idempotence, until it is told to stop."""
+    """Produces sequentially numbered records to every partition in turn, with acks=all and idempotence, until it is stopped."""
 
     def __init__(self, cluster: RealCluster, topic: str, **settings: object) -> None:
         self.acknowledged: dict[int, list[tuple[int | None, int]]] = defaultdict(list)
-        """Offset and number of each acknowledged record, by partition, in the order of the acknowledgements. The offset is None where
-        librdkafka learnt only that the record had been appended before: a retry that came after more than five later batches."""
+        """The offset and number of each acknowledged record, by partition, in acknowledgement order. The offset is None if librdkafka only
+        learned that the record was a duplicate, which happens when a retry arrives after more than five later batches.
+        """
         self.errors: list[KafkaError] = []
         self.ack_times: list[float] = []
         self.ack_times_of: dict[int, list[float]] = defaultdict(list)
@@ -54,7 +55,7 @@ class Writer:
         return len(self.ack_times)
 
     def wait_for_acks(self, count: int = 100, *, timeout_s: float = 40.0) -> None:
-        """Until so many more records are acknowledged in every partition."""
+        """Waits until `count` more records are acknowledged in every partition."""
         goal = {partition: len(self.acknowledged[partition]) + count for partition in range(PARTITIONS)}
         eventually(
             lambda: all(len(self.acknowledged[partition]) >= wanted for partition, wanted in goal.items()),
@@ -63,18 +64,18 @@ class Writer:
         )
 
     def stop(self) -> None:
-        """Ends production and waits for what is under way."""
+        """Stops producing and waits for in-flight records."""
         self._stopped.set()
         self._thread.join(timeout=90)
         assert not self._thread.is_alive(), "the producer does not come to an end"
 
     def longest_gap_s(self, since: float) -> float:
-        """The longest time without any acknowledgement since that moment."""
+        """Returns the longest gap between acknowledgements after `since`."""
         moments = [since, *(moment for moment in self.ack_times if moment > since)]
         return max(after - before for before, after in pairwise(moments))
 
     def longest_gap_of_a_partition_s(self, since: float) -> float:
-        """The longest time without any acknowledgement of one partition since that moment."""
+        """Returns the longest gap between acknowledgements of any single partition after `since`."""
         return max(
             after - before
             for times in self.ack_times_of.values()
@@ -105,11 +106,11 @@ class Writer:
 
 
 class GroupReader:
-    """The only member of a group: reads the topic and commits as it goes, until it is told to stop."""
+    """The only member of a consumer group. It reads the topic with auto-commit until it is stopped."""
 
     def __init__(self, cluster: RealCluster, topic: str) -> None:
         self.seen: dict[int, list[tuple[int, int]]] = defaultdict(list)
-        """Offset and number of each record, by partition, in the order in which they came."""
+        """The offset and number of each consumed record, by partition, in order of arrival."""
         self.errors: list[KafkaError] = []
         self._consumer = Consumer(
             {
@@ -142,7 +143,7 @@ class GroupReader:
 
 
 class Load:
-    """A topic with a writer and a group's reader at work on it."""
+    """A topic with a running producer and a running group consumer."""
 
     def __init__(self, cluster: RealCluster, *, topic: str, config: dict[str, str], **writer_settings: object) -> None:
         self.topic = topic
@@ -152,7 +153,7 @@ class Load:
         self.writer = Writer(cluster, topic, **writer_settings)
 
     def finish_and_verify(self) -> None:
-        """Stops the writer, lets the reader reach the end, and gives the verdict."""
+        """Stops the producer, waits until the consumer reaches the end of the log, and runs `verify`."""
         self.writer.stop()
         log = read_all(self._cluster, self.topic)
         try:
@@ -162,7 +163,7 @@ class Load:
         verify(self.writer, self.reader, log)
 
     def stop(self) -> None:
-        """Ends both threads, whatever has become of the cluster."""
+        """Signals both threads to stop without waiting, so it works in any state of the cluster."""
         self.reader._stopped.set()
         self.writer._stopped.set()
 
@@ -173,7 +174,7 @@ class Load:
 
 @contextmanager
 def load_on(cluster: RealCluster, *, topic: str = "load", config: dict[str, str] | None = None, **settings: object) -> Iterator[Load]:
-    """A load that is running well when the test gets it, and that is stopped in any case."""
+    """Yields a load once both clients are making progress, and always stops it on exit."""
     load = Load(cluster, topic=topic, config=config or {"min.insync.replicas": "2"}, **settings)
     try:
         load.writer.wait_for_acks()
@@ -184,7 +185,7 @@ def load_on(cluster: RealCluster, *, topic: str = "load", config: dict[str, str]
 
 
 def read_all(cluster: RealCluster, topic: str) -> dict[int, list[tuple[int, int]]]:
-    """Offset and number of every record of the topic up to the high watermarks, by partition."""
+    """Returns the offset and number of every record up to the high watermark, by partition."""
     client = Consumer(
         {"bootstrap.servers": cluster.bootstrap, "group.id": "nobody", "enable.auto.commit": False, "auto.offset.reset": "error"}
     )
@@ -211,7 +212,7 @@ def _read_partition(client: Consumer, topic: str, partition: int) -> list[tuple[
 
 
 def _offsets(client: Consumer, topic: str, partition: int) -> tuple[int, int] | None:
-    """Where a partition begins and ends; None while its leadership moves, which librdkafka does not wait for here."""
+    """Returns the start and end offsets of a partition, or None during a leader change, which librdkafka does not retry here."""
     try:
         start, end = client.get_watermark_offsets(TopicPartition(topic, partition), timeout=20)
     except KafkaException as error:
@@ -222,7 +223,7 @@ def _offsets(client: Consumer, topic: str, partition: int) -> tuple[int, int] | 
 
 
 def verify(writer: Writer, reader: GroupReader, log: dict[int, list[tuple[int, int]]]) -> None:
-    """Fails when something that was promised is not so."""
+    """Checks the three guarantees that the module docstring lists."""
     for partition, records in log.items():
         numbers = [number for _, number in records]
         assert [offset for offset, _ in records] == list(range(len(records))), f"partition {partition} has gaps"

@@ -1,6 +1,6 @@
-"""What programs may rely on, gathered from the code: the lists of docs/reference/compatibility.md.
+"""Generates the lists of public interfaces in docs/reference/compatibility.md from the code.
 
-python -m tests.house.promises
+Run this module with `python -m` to print them.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ JSON_OF = {
 
 
 def promised() -> str:
-    """The lists as Markdown."""
+    """Returns the lists as Markdown."""
     text = re.sub(r"(?m)^#.*$", "", MAKEFILE.read_text())
     targets = re.findall(r"(?m)^([a-z][a-z-]*):.*## ", text)
     variables = set(re.findall(r"\$\(([A-Z_]+)\)", text)) | set(re.findall(r"\$\(call (?:option|flag|setting),([A-Z_]+)", text))
@@ -125,7 +125,9 @@ def _verbs(cls: type) -> list[str]:
 
 
 def _fields(top: tuple[str, ...], *classes: type) -> list[str]:
-    """attrs knows the class of a message only once one was made."""
+    """Returns the sorted field names. A message class becomes an attrs class only on first instantiation, so `field_specs`
+    is the fallback.
+    """
     return sorted({*top, *(name for cls in classes for name in (_json_fields(cls) if attrs.has(cls) else field_specs(cls)))})
 
 

@@ -1,4 +1,4 @@
-"""A process that stands in for a broker in tests of processes: it holds its port, obeys SIGTERM, and writes what SIGUSR1 shows it."""
+"""A fake broker for process management tests. It binds its port, exits on SIGTERM, and copies its faults file to seen.json on SIGUSR1."""
 
 from __future__ import annotations
 

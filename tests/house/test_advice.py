@@ -1,4 +1,4 @@
-"""What messages advise to type: `make` in a checkout, the program's own commands elsewhere, and both do the same."""
+"""Tests the commands that messages suggest: `make` in a checkout and `raftkafka` elsewhere. Both must do the same."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ VALUES = {
 
 
 def options(words: list[str]) -> dict[str, str]:
-    """The options of a command line with their values; flags have none."""
+    """Returns the options of a command line with their values. A flag has an empty value."""
     found: dict[str, str] = {}
     for place, word in enumerate(words):
         if word.startswith("--"):

@@ -1,4 +1,4 @@
-"""What the demonstration of balance says of its measurements, from samples that are made up."""
+"""Tests the statistics and the chart of the load balancing demo, with synthetic samples."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from raftkafka.cluster.balance_demo.sampler import SAMPLE_S, Sample, balanced_af
 
 
 def samples(*ratios: float) -> list[Sample]:
-    """One for each, in which the hotter of two brokers carries so many times the mean."""
+    """Returns one sample per ratio, in which the first of two brokers has that multiple of the mean load."""
     return [
         Sample(at_s=SAMPLE_S * (place + 1), loads={1: 1e6 * ratio, 2: 1e6 * (2 - ratio)}, moved=(place,) if place == 3 else ())
         for place, ratio in enumerate(ratios)

@@ -1,4 +1,4 @@
-"""server.properties to BrokerConfig: what acts, what is refused, and what the refusal tells a person to do."""
+"""Tests how server.properties becomes a BrokerConfig: which configs take effect, which are rejected, and the error messages."""
 
 import socket
 from pathlib import Path
@@ -25,7 +25,7 @@ CONFIGS = Path(__file__).parents[2] / "configs"
 
 
 def made(**changes: str | None) -> BrokerConfig:
-    """The good configuration with changes; dots are underscores, None removes."""
+    """Returns the valid configuration with changes. Underscores in a key stand for dots, and None removes the key."""
     named = {key.replace("_", "."): value for key, value in changes.items()}
     return config_from_properties({key: value for key, value in (GOOD | named).items() if value is not None})
 
@@ -124,7 +124,7 @@ def test_refusal_says_what_to_do(changes: dict[str, str | None], says: str) -> N
 
 
 def test_where_people_log_in_only_the_listeners_own_key_asks_for_certificates_too() -> None:
-    """KIP-684: others have `ssl.client.auth=required` for their SSL listeners, and clients with passwords alone."""
+    """KIP-684: existing clusters set `ssl.client.auth=required` for their SSL listeners, while their SASL clients have only passwords."""
     jaas = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="n" password="p" user_n="p";'
     keys: dict[str, str | None] = {
         "listeners": "SASL_SSL://127.0.0.1:9092,CONTROLLER://127.0.0.1:19092",

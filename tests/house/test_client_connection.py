@@ -1,4 +1,4 @@
-"""The client's connection against brokers that behave, and against some that do not."""
+"""Tests the client connection against well-behaved and misbehaving fake brokers."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def well_behaved(header: RequestHeader) -> bytes:
 
 @asynccontextmanager
 async def broker(answer: Answer) -> AsyncIterator[int]:
-    """A server that answers each frame as told; None closes the connection."""
+    """Runs a fake broker that responds to each request with the result of the callback. None closes the connection."""
 
     async def serve(stream: trio.SocketStream) -> None:
         received = b""

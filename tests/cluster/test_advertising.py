@@ -16,7 +16,7 @@ pytestmark = pytest.mark.cluster
 
 
 @pytest.mark.parametrize("host", ["localhost", pytest.param("127.0.0.2", marks=pytest.mark.linux("macOS has one loopback address"))])
-def test_a_client_is_served_by_the_advertised_host_alone(host: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_client_needs_only_the_advertised_host(host: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     try:
         commands.up(name="dev", node_count=2, first_port=free_port_range(2), advertised_host=host)

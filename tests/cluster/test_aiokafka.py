@@ -60,7 +60,7 @@ async def read(client: AIOKafkaConsumer, count: int) -> list[object]:
 
 
 @pytest.mark.parametrize("codec", [None, "gzip", "snappy", "lz4", "zstd"])
-def test_records_come_back_as_they_were_sent(shared_cluster: RealCluster, fresh_name: Names, codec: str | None) -> None:
+def test_records_round_trip(shared_cluster: RealCluster, fresh_name: Names, codec: str | None) -> None:
     topic = fresh_name("aiokafka")
     headers = [("trace", b"\x00\xff"), ("empty", b"")]
     large = bytes(range(256)) * 3900
@@ -82,7 +82,7 @@ def test_records_come_back_as_they_were_sent(shared_cluster: RealCluster, fresh_
     run(work())
 
 
-def test_two_members_share_a_topic_and_one_takes_over_the_other_s(shared_cluster: RealCluster, fresh_name: Names) -> None:
+def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealCluster, fresh_name: Names) -> None:
     topic, group = fresh_name("aiokafka"), fresh_name("group")
 
     async def until(condition: Callable[[], bool]) -> None:
@@ -118,7 +118,7 @@ def test_group_resumes_after_the_committed_offset(shared_cluster: RealCluster, f
     run(work())
 
 
-def test_a_transaction_counts_as_a_whole_with_the_offsets_that_it_commits(shared_cluster: RealCluster, fresh_name: Names) -> None:
+def test_transaction_commits_records_and_offsets_atomically(shared_cluster: RealCluster, fresh_name: Names) -> None:
     topic, group = fresh_name("aiokafka"), fresh_name("group")
 
     async def work() -> None:

@@ -75,7 +75,7 @@ def table(result: ToolResult) -> list[list[str]]:
 # --- kafka-topics
 
 
-def test_topics_are_created_listed_described_grown_and_deleted(tool: Tool, fresh_name: Names) -> None:
+def test_topics_are_created_listed_described_expanded_and_deleted(tool: Tool, fresh_name: Names) -> None:
     name = fresh_name("topics")
     created = tool(
         "kafka-topics", "--create", "--topic", name, "--partitions", "3", "--replication-factor", "3", "--config", "retention.ms=172800000"
@@ -119,12 +119,12 @@ def test_topics_are_created_listed_described_grown_and_deleted(tool: Tool, fresh
         ),
     ],
 )
-def test_impossible_topics_are_refused_in_apache_s_words(tool: Tool, arguments: list[str], sentence: str) -> None:
+def test_invalid_topics_are_rejected_with_apache_kafka_messages(tool: Tool, arguments: list[str], sentence: str) -> None:
     refused = tool("kafka-topics", "--create", *arguments, fails=True)
     assert refused.lines == [f"Error while executing topic command : {sentence}"]
 
 
-def test_topic_that_exists_is_refused_in_apache_s_words(tool: Tool, topic: str) -> None:
+def test_existing_topic_is_rejected_with_apache_kafka_message(tool: Tool, topic: str) -> None:
     refused = tool("kafka-topics", "--create", "--topic", topic, fails=True)
     assert refused.lines == [f"Error while executing topic command : Topic '{topic}' already exists."]
 
@@ -132,7 +132,7 @@ def test_topic_that_exists_is_refused_in_apache_s_words(tool: Tool, topic: str) 
 # --- the console and the performance tools
 
 
-def test_console_producer_and_consumer_pass_keys_and_values_on(tool: Tool, topic: str, fresh_name: Names) -> None:
+def test_console_producer_and_consumer_preserve_keys_and_values(tool: Tool, topic: str, fresh_name: Names) -> None:
     lines = ["k1:one", "k2:two", "k1:three"]
     with_keys = ["--reader-property", "parse.key=true", "--reader-property", "key.separator=:"]
     assert tool("kafka-console-producer", "--topic", topic, *with_keys, stdin="\n".join(lines) + "\n").stdout == ""
@@ -160,7 +160,7 @@ def test_performance_tools_produce_and_consume(tool: Tool, topic: str) -> None:
 # --- kafka-consumer-groups
 
 
-def test_group_with_a_member_is_described_and_protected(
+def test_active_group_is_described_and_cannot_be_deleted(
     tool: Tool, shared_cluster: RealCluster, filled_topic: str, group: tuple[str, Consumer]
 ) -> None:
     name, _ = group
@@ -184,9 +184,7 @@ def test_group_with_a_member_is_described_and_protected(
     )
 
 
-def test_offsets_of_an_empty_group_are_reset_and_deleted_and_the_group_with_them(
-    tool: Tool, filled_topic: str, group: tuple[str, Consumer]
-) -> None:
+def test_empty_group_can_reset_offsets_delete_offsets_and_be_deleted(tool: Tool, filled_topic: str, group: tuple[str, Consumer]) -> None:
     name, member = group
     member.close()
     to_earliest = tool("kafka-consumer-groups", "--reset-offsets", "--group", name, "--topic", filled_topic, "--to-earliest", "--execute")
@@ -211,7 +209,7 @@ def test_offsets_of_an_empty_group_are_reset_and_deleted_and_the_group_with_them
 # --- kafka-configs
 
 
-def test_topic_configs_are_altered_described_and_bad_ones_refused(tool: Tool, topic: str) -> None:
+def test_topic_configs_are_altered_described_and_validated(tool: Tool, topic: str) -> None:
     altered = tool("kafka-configs", "--topic", topic, "--alter", "--add-config", "min.insync.replicas=2")
     assert altered.lines == [f"Completed updating config for topic {topic}."]
     described = tool("kafka-configs", "--topic", topic, "--describe")
@@ -241,7 +239,7 @@ def test_broker_configs_are_altered_described_and_deleted(tool: Tool, shared_clu
 # --- tools that describe the cluster
 
 
-def test_versions_that_are_advertised_are_those_that_apache_s_client_can_use(tool: Tool, shared_cluster: RealCluster) -> None:
+def test_advertised_api_versions_are_usable_by_the_java_client(tool: Tool, shared_cluster: RealCluster) -> None:
     said = tool("kafka-broker-api-versions").stdout
     for node in shared_cluster.layout.nodes:
         assert f"{node.address} (id: {node.node_id} rack: null isFenced: false) -> (" in said
@@ -270,14 +268,14 @@ def test_metadata_quorum_is_described(tool: Tool, shared_cluster: RealCluster) -
     assert all(int(row[3]) <= 3 for row in rows), "a follower lags behind"
 
 
-def test_cluster_tool_says_id_and_endpoints(shared_cluster: RealCluster) -> None:
+def test_cluster_tool_prints_id_and_endpoints(shared_cluster: RealCluster) -> None:
     server = ("--bootstrap-server", shared_cluster.bootstrap)
     assert run_tool("kafka-cluster", "cluster-id", *server).lines == [f"Cluster ID: {shared_cluster.layout.cluster_id}"]
     rows = table(run_tool("kafka-cluster", "list-endpoints", *server))
     assert rows == [[str(n.node_id), "127.0.0.1", str(n.port), "null", "unfenced", "broker"] for n in shared_cluster.layout.nodes]
 
 
-def test_get_offsets_finds_the_ends_the_beginnings_and_the_newest(tool: Tool, filled_topic: str) -> None:
+def test_get_offsets_finds_latest_earliest_and_max_timestamp(tool: Tool, filled_topic: str) -> None:
     for time, offsets in (("-1", (3, 2, 1)), ("-2", (0, 0, 0)), ("-3", None)):
         lines = tool("kafka-get-offsets", "--topic", filled_topic, "--time", time).lines
         assert [line.rsplit(":", 1)[0] for line in lines] == [f"{filled_topic}:{partition}" for partition in range(3)]

@@ -121,7 +121,7 @@ BAD_FRAMES = {
 
 
 @pytest.mark.parametrize("name", BAD_FRAMES)
-def test_bad_frame_closes_its_connection_with_a_reason_in_the_log(broker: RealCluster, bystander: Raw, name: str) -> None:
+def test_bad_frame_closes_its_connection_and_logs_the_reason(broker: RealCluster, bystander: Raw, name: str) -> None:
     data, reason = BAD_FRAMES[name]
     if name == "body cut in the middle":
         data = framed(data[4:])
@@ -138,7 +138,7 @@ def test_bad_frame_closes_its_connection_with_a_reason_in_the_log(broker: RealCl
     assert reason in line, line
 
 
-def test_frame_that_never_ends_disturbs_nobody(broker: RealCluster, bystander: Raw) -> None:
+def test_incomplete_frames_do_not_block_other_clients(broker: RealCluster, bystander: Raw) -> None:
     connections = [Raw(broker) for _ in range(20)]
     for connection in connections:
         connection.send(struct.pack(">i", 1_000_000) + header(0, 9) + bytes(1000))
@@ -148,7 +148,7 @@ def test_frame_that_never_ends_disturbs_nobody(broker: RealCluster, bystander: R
 
 
 @pytest.mark.parametrize("api_key", sorted(SUPPORTED_APIS))
-def test_garbage_in_a_body_is_answered_or_ends_its_connection_only(broker: RealCluster, bystander: Raw, api_key: int) -> None:
+def test_garbage_request_body_affects_only_its_connection(broker: RealCluster, bystander: Raw, api_key: int) -> None:
     draw = random.Random(api_key)
     api = APIS[api_key]
     for version in range(api.min_version, api.max_version + 1):
@@ -162,7 +162,7 @@ def test_garbage_in_a_body_is_answered_or_ends_its_connection_only(broker: RealC
     assert_served(bystander)
 
 
-def test_unknown_version_of_api_versions_is_answered_so_that_the_client_can_ask_again(broker: RealCluster, bystander: Raw) -> None:
+def test_unsupported_api_versions_request_gets_a_version_0_response(broker: RealCluster, bystander: Raw) -> None:
     """The response lists the supported versions, so that the client can retry (KIP-511)."""
     connection = Raw(broker)
     connection.send(framed(header(18, 99)))
@@ -207,7 +207,7 @@ def produce(connection: Raw, records: bytes) -> int:
 
 
 @pytest.mark.parametrize("name", BAD_BATCHES)
-def test_bad_batch_is_refused_with_its_code_and_leaves_no_trace(broker: RealCluster, bystander: Raw, name: str) -> None:
+def test_bad_batch_is_rejected_and_not_appended(broker: RealCluster, bystander: Raw, name: str) -> None:
     records, code = BAD_BATCHES[name]
     connection = Raw(broker)
     before = end_offset(broker)
@@ -261,7 +261,7 @@ def run_broker(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.parametrize("name", BAD_SETTINGS)
-def test_bad_settings_end_the_start_with_a_sentence(unstarted: RealCluster, name: str) -> None:
+def test_invalid_config_fails_startup_with_a_clear_error(unstarted: RealCluster, name: str) -> None:
     wrong = BAD_SETTINGS[name]
     path = unstarted.node(1).properties_path
     path.write_text(path.read_text() + wrong.lines + "\n")
@@ -271,7 +271,7 @@ def test_bad_settings_end_the_start_with_a_sentence(unstarted: RealCluster, name
     assert "Traceback" not in done.stderr
 
 
-def test_missing_file_and_wrong_usage_end_with_a_sentence(tmp_path: Path) -> None:
+def test_missing_file_and_wrong_usage_exit_with_an_error(tmp_path: Path) -> None:
     missing = run_broker(str(tmp_path / "none.properties"))
     assert missing.returncode == 1
     assert "none.properties" in missing.stderr
@@ -279,16 +279,14 @@ def test_missing_file_and_wrong_usage_end_with_a_sentence(tmp_path: Path) -> Non
     assert run_broker("a", "b").returncode == 2
 
 
-def test_data_directory_that_is_not_formatted_says_how_to_format_it(unstarted: RealCluster) -> None:
+def test_unformatted_data_directory_error_suggests_the_format_command(unstarted: RealCluster) -> None:
     (unstarted.node(1).data_dir / "meta.properties").unlink()
     done = run_broker(str(unstarted.node(1).properties_path))
     assert done.returncode == 1
     assert "raftkafka storage format" in done.stderr
 
 
-def test_port_and_directory_in_use_are_said_so_and_the_first_broker_goes_on(
-    broker: RealCluster, bystander: Raw, unstarted: RealCluster
-) -> None:
+def test_port_or_directory_in_use_fails_only_the_second_broker(broker: RealCluster, bystander: Raw, unstarted: RealCluster) -> None:
     twin = run_broker(str(broker.node(1).properties_path))
     assert twin.returncode == 1
     assert "another process uses" in twin.stderr
@@ -305,9 +303,7 @@ def test_port_and_directory_in_use_are_said_so_and_the_first_broker_goes_on(
 
 
 @pytest.mark.parametrize("position", [70, 5], ids=["a value", "a base offset"])
-def test_what_was_never_stable_is_cut_where_it_is_damaged_and_the_rest_is_served(
-    own_cluster: Callable[..., RealCluster], position: int
-) -> None:
+def test_corrupt_unflushed_log_is_truncated_and_the_rest_is_served(own_cluster: Callable[..., RealCluster], position: int) -> None:
     cluster = own_cluster(node_count=1)
     fill(cluster, "sick")
     fill(cluster, "well")
@@ -325,7 +321,7 @@ def test_what_was_never_stable_is_cut_where_it_is_damaged_and_the_rest_is_served
     assert producer.flush(10) == 0
 
 
-def test_torn_tail_of_a_segment_is_cut_and_the_rest_is_served(own_cluster: Callable[..., RealCluster]) -> None:
+def test_torn_segment_tail_is_truncated_and_the_rest_is_served(own_cluster: Callable[..., RealCluster]) -> None:
     cluster = own_cluster(node_count=1)
     fill(cluster, "torn")
     cluster.kill(1)

@@ -29,7 +29,7 @@ HOME_S = 5.0
 REPLICAS_S = 60.0
 
 
-def test_a_skewed_load_is_spread_and_followed_without_oscillating(own_cluster: Callable[..., RealCluster]) -> None:
+def test_skewed_load_is_balanced_without_oscillation(own_cluster: Callable[..., RealCluster]) -> None:
     """Broker 1 leads all 24 partitions, and two of them have 40 % of the load. Later the load shifts to the partitions of one broker."""
     cluster = own_cluster()
     create_topic_with_one_leader(cluster.bootstrap)
@@ -60,7 +60,7 @@ def test_a_skewed_load_is_spread_and_followed_without_oscillating(own_cluster: C
     assert all("MB/s" in move.reason for move in balance.recent)
 
 
-def test_replicas_move_where_leaders_cannot(own_cluster: Callable[..., RealCluster]) -> None:
+def test_replicas_move_when_leader_moves_cannot_balance_the_load(own_cluster: Callable[..., RealCluster]) -> None:
     """Each partition has one replica, on broker 1. The balancer moves replicas one at a time under a throttle, then removes
     the throttle.
     """
@@ -84,7 +84,7 @@ def test_replicas_move_where_leaders_cannot(own_cluster: Callable[..., RealClust
     print(f"balanced after {sampler.samples[-1].at_s:.1f} s by {len(balance.recent)} moves")
 
 
-def test_leaders_go_home_when_their_broker_is_back(own_cluster: Callable[..., RealCluster]) -> None:
+def test_preferred_leaders_are_elected_when_their_broker_returns(own_cluster: Callable[..., RealCluster]) -> None:
     """All leaderships move back at once, without waiting for a periodic check."""
     cluster = own_cluster()
     cluster.create_topic("homes", partitions=30, replicas=3, config={"min.insync.replicas": "2"})

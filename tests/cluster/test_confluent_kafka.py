@@ -94,7 +94,7 @@ def test_created_topic_is_usable_at_once_and_described(shared_cluster: RealClust
     assert all(sorted(each.isrs) == [1, 2, 3] for each in described.partitions.values())
 
 
-def test_keys_null_keys_null_values_headers_and_timestamps_come_back(shared_cluster: RealCluster, topic: str) -> None:
+def test_keys_null_keys_null_values_headers_and_timestamps_round_trip(shared_cluster: RealCluster, topic: str) -> None:
     client = producer(shared_cluster)
     headers = [("trace", b"\x00\xff"), ("empty", b""), ("null", None), ("trace", b"again")]
     client.produce(topic, key=b"k", value=b"v", partition=0, headers=headers, timestamp=1_700_000_000_123)
@@ -112,13 +112,13 @@ def test_keys_null_keys_null_values_headers_and_timestamps_come_back(shared_clus
 
 
 @pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
-def test_every_compression_is_kept(shared_cluster: RealCluster, topic: str, codec: str) -> None:
+def test_every_compression_codec_round_trips(shared_cluster: RealCluster, topic: str, codec: str) -> None:
     values = [b"compressible " * 20 + str(number).encode() for number in range(500)]
     produce_all(producer(shared_cluster, **{"compression.type": codec, "linger.ms": 50}), topic, values, partition=1)
     assert [each.value() for each in read_partition(shared_cluster, topic, 1, 500)] == values
 
 
-def test_message_of_almost_a_megabyte_passes_and_a_larger_one_is_refused_by_the_broker(shared_cluster: RealCluster, topic: str) -> None:
+def test_broker_accepts_almost_a_megabyte_and_rejects_a_larger_message(shared_cluster: RealCluster, topic: str) -> None:
     large = bytes(range(256)) * 4000
     client = producer(shared_cluster, **{"message.max.bytes": 10_000_000})
     assert produce_all(client, topic, [large], partition=0)[0].offset() == 0
@@ -130,15 +130,13 @@ def test_message_of_almost_a_megabyte_passes_and_a_larger_one_is_refused_by_the_
 
 
 @pytest.mark.parametrize("acks", ["0", "1"])
-def test_weaker_acks_deliver_as_well(shared_cluster: RealCluster, topic: str, acks: str) -> None:
+def test_acks_0_and_1_deliver_records(shared_cluster: RealCluster, topic: str, acks: str) -> None:
     client = Producer({"bootstrap.servers": shared_cluster.bootstrap, "acks": acks})
     produce_all(client, topic, [b"a", b"b", b"c"], partition=2)
     assert [each.value() for each in read_partition(shared_cluster, topic, 2, 3)] == [b"a", b"b", b"c"]
 
 
-def test_two_members_share_the_partitions_and_one_takes_over_the_other_s(
-    shared_cluster: RealCluster, topic: str, fresh_name: Names
-) -> None:
+def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealCluster, topic: str, fresh_name: Names) -> None:
     group = fresh_name("group")
     with consumer(shared_cluster, group) as first:
         with consumer(shared_cluster, group) as second:
@@ -213,7 +211,7 @@ def test_offsets_by_time_and_watermarks(shared_cluster: RealCluster, topic: str)
         assert [reader.offsets_for_times([each], timeout=10)[0].offset for each in asked] == [0, 1, -1]
 
 
-def test_reader_beyond_the_end_is_told_so(shared_cluster: RealCluster, topic: str) -> None:
+def test_fetch_beyond_the_log_end_is_out_of_range(shared_cluster: RealCluster, topic: str) -> None:
     produce_all(producer(shared_cluster), topic, [b"only"], partition=0)
     with consumer(shared_cluster, "nobody", **{"auto.offset.reset": "error"}) as client:
         client.assign([TopicPartition(topic, 0, 100)])
@@ -245,13 +243,15 @@ def test_configs_of_a_topic_are_described_and_altered(admin: AdminClient, topic:
         ("no-partitions", 0, 1, KafkaError.INVALID_PARTITIONS),
     ],
 )
-def test_impossible_topics_are_refused_with_their_code(admin: AdminClient, name: str, partitions: int, replicas: int, code: int) -> None:
+def test_invalid_topics_are_rejected_with_their_error_code(
+    admin: AdminClient, name: str, partitions: int, replicas: int, code: int
+) -> None:
     with pytest.raises(KafkaException) as refusal:
         admin.create_topics([NewTopic(name, num_partitions=partitions, replication_factor=replicas)])[name].result(10)
     assert refusal.value.args[0].code() == code
 
 
-def test_topic_that_exists_is_refused(admin: AdminClient, topic: str) -> None:
+def test_existing_topic_is_rejected(admin: AdminClient, topic: str) -> None:
     with pytest.raises(KafkaException) as refusal:
         admin.create_topics([NewTopic(topic, num_partitions=1, replication_factor=1)])[topic].result(10)
     assert refusal.value.args[0].code() == KafkaError.TOPIC_ALREADY_EXISTS
@@ -273,9 +273,7 @@ def test_groups_are_listed_described_and_deleted(shared_cluster: RealCluster, ad
     assert group not in {each.group_id for each in admin.list_consumer_groups().result(10).valid}
 
 
-def test_a_transaction_counts_as_a_whole_with_the_offsets_that_it_commits(
-    shared_cluster: RealCluster, topic: str, fresh_name: Names
-) -> None:
+def test_transaction_commits_records_and_offsets_atomically(shared_cluster: RealCluster, topic: str, fresh_name: Names) -> None:
     client, group = producer(shared_cluster, **{"transactional.id": fresh_name("transactional")}), fresh_name("group")
     client.init_transactions(20)
     with consumer(shared_cluster, group) as reader:

@@ -125,7 +125,7 @@ def readers_of() -> Iterator[ReadersOf]:
         readers.close()
 
 
-def test_members_share_go_and_come_while_their_coordinator_dies(own_cluster: Start, readers_of: ReadersOf) -> None:
+def test_group_rebalances_across_a_coordinator_failure(own_cluster: Start, readers_of: ReadersOf) -> None:
     cluster = own_cluster(settings=QUICK)
     readers = readers_of(cluster)
     first = readers.start()
@@ -145,7 +145,7 @@ def test_members_share_go_and_come_while_their_coordinator_dies(own_cluster: Sta
 @pytest.mark.java
 @apache_kafka.requires_java
 @pytest.mark.parametrize("protocol", ["consumer", "classic"])
-def test_a_java_consumer_that_is_killed_leaves_its_part_to_the_others(own_cluster: Start, readers_of: ReadersOf, protocol: str) -> None:
+def test_partitions_of_a_killed_java_consumer_are_reassigned(own_cluster: Start, readers_of: ReadersOf, protocol: str) -> None:
     """The group coordinator is killed first."""
     cluster = own_cluster(settings=QUICK)
     readers = readers_of(cluster)
@@ -170,7 +170,7 @@ def test_a_java_consumer_that_is_killed_leaves_its_part_to_the_others(own_cluste
 
 
 @pytest.mark.parametrize("strategy", ["range", "cooperative-sticky"])
-def test_a_group_changes_its_protocol_member_by_member_under_load(own_cluster: Start, readers_of: ReadersOf, strategy: str) -> None:
+def test_group_migrates_between_protocols_under_load(own_cluster: Start, readers_of: ReadersOf, strategy: str) -> None:
     """No record is skipped or consumed twice, because each member commits its offsets before it gives up a partition."""
     readers = readers_of(own_cluster(node_count=1, settings={"group.initial.rebalance.delay.ms": "0"}))
     admin = AdminClient({"bootstrap.servers": readers.cluster.bootstrap})

@@ -34,7 +34,9 @@ if "broker" in sys.orig_argv:
 """
 
 
-def test_a_broker_with_faults_serves_on(own_cluster: Callable[..., RealCluster], tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_broker_keeps_serving_after_unexpected_exceptions(
+    own_cluster: Callable[..., RealCluster], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     (tmp_path / "sitecustomize.py").write_text(FAULTY)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path))
     cluster = own_cluster(node_count=1)

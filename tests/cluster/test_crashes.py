@@ -55,7 +55,7 @@ def test_killed_leader(own_cluster: Start) -> None:
         assert load.writer.errors == []
 
 
-def test_killed_controller_that_leads_partitions_too(own_cluster: Start) -> None:
+def test_killed_controller_that_is_also_a_partition_leader(own_cluster: Start) -> None:
     cluster = own_cluster()
     with load_on(cluster) as load:
         controller = cluster.controller_id()
@@ -65,7 +65,7 @@ def test_killed_controller_that_leads_partitions_too(own_cluster: Start) -> None
         assert load.writer.errors == []
 
 
-def test_every_node_killed_in_turn_with_the_active_controller_first_each_time(own_cluster: Start) -> None:
+def test_active_controller_killed_three_times(own_cluster: Start) -> None:
     cluster = own_cluster()
     with load_on(cluster) as load:
         for _ in range(3):
@@ -74,7 +74,7 @@ def test_every_node_killed_in_turn_with_the_active_controller_first_each_time(ow
         assert load.writer.errors == []
 
 
-def test_all_nodes_killed_at_once_and_started_again(own_cluster: Start) -> None:
+def test_all_nodes_killed_at_once_and_restarted(own_cluster: Start) -> None:
     cluster = own_cluster()
     with load_on(cluster) as load:
         cluster.kill(1, 2, 3)
@@ -86,7 +86,7 @@ def test_all_nodes_killed_at_once_and_started_again(own_cluster: Start) -> None:
         assert load.writer.errors == []
 
 
-def test_two_of_three_killed_leave_no_false_acknowledgement_and_all_heals(own_cluster: Start) -> None:
+def test_no_write_is_acknowledged_while_two_of_three_nodes_are_down(own_cluster: Start) -> None:
     """Without a quorum the ISR cannot shrink. The surviving leader still knows that its followers are down, and rejects writes."""
     cluster = own_cluster()
     with load_on(cluster, **IMPATIENT) as load:
@@ -108,7 +108,7 @@ def test_two_of_three_killed_leave_no_false_acknowledgement_and_all_heals(own_cl
         load.finish_and_verify()
 
 
-def test_two_of_three_replicas_killed_refuse_producers_while_reads_go_on(own_cluster: Start) -> None:
+def test_partition_below_min_isr_rejects_writes_and_serves_reads(own_cluster: Start) -> None:
     """With five nodes the quorum survives, so the ISR shrinks to the one remaining replica, below `min.insync.replicas`."""
     cluster = own_cluster(node_count=5)
     cluster.create_topic("guarded", replicas=3, config={"min.insync.replicas": "2"})
@@ -200,7 +200,7 @@ def coordinator_of(cluster: RealCluster, group: str) -> int:
     return int(admin.describe_consumer_groups([group])[group].result(10).coordinator.id)
 
 
-def test_clean_stop_of_a_leader_is_hardly_felt(own_cluster: Start) -> None:
+def test_graceful_leader_shutdown_causes_only_a_short_gap(own_cluster: Start) -> None:
     cluster = own_cluster()
     with load_on(cluster) as load:
         leader = leader_that_is_not_the_controller(cluster, load.topic)
@@ -226,7 +226,7 @@ def test_rolling_restart_of_all_nodes(own_cluster: Start) -> None:
         assert load.writer.errors == []
 
 
-def test_frozen_leader_loses_its_partitions_and_comes_back_without_harm(own_cluster: Start) -> None:
+def test_paused_leader_is_replaced_and_rejoins_without_data_loss(own_cluster: Start) -> None:
     cluster = own_cluster()
     with load_on(cluster, **IMPATIENT) as load:
         leader = cluster.leader_of(load.topic, 0)
@@ -241,7 +241,7 @@ def test_frozen_leader_loses_its_partitions_and_comes_back_without_harm(own_clus
 
 
 @pytest.mark.parametrize("one_way", [False, True], ids=["both ways", "one way"])
-def test_leader_cut_off_from_the_others(own_cluster: Start, one_way: bool) -> None:
+def test_leader_isolated_by_a_network_partition(own_cluster: Start, one_way: bool) -> None:
     """Clients can still reach the old leader, which must not acknowledge records that the other replicas lack."""
     cluster = own_cluster()
     with load_on(cluster, **IMPATIENT) as load:
@@ -260,7 +260,7 @@ def _moved(cluster: RealCluster, topic: str, leader: int) -> bool:
     return found is not None and found.leader_id not in (leader, -1)
 
 
-def test_cut_that_comes_while_a_node_starts_is_obeyed_and_does_not_end_it(own_cluster: Start) -> None:
+def test_network_partition_injected_during_startup_is_applied(own_cluster: Start) -> None:
     cluster = own_cluster(node_count=1)
     for delay_s in (0.0, 0.05, 0.15):
         cluster.kill(1)

@@ -21,7 +21,7 @@ ROUNDS = 5
 """The maximum number of client workload rounds. Some series appear only after the first request of their kind."""
 
 
-def test_every_series_of_the_dashboards_is_on_the_page_of_each_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_node_exposes_every_dashboard_series(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     try:
         commands.up(name="test", node_count=3, first_port=free_range(3))

@@ -26,7 +26,7 @@ def kafka_variables_of(pid: int | None) -> set[str]:
     return set(psutil.Process(pid).environ()) & set(VARIABLES)
 
 
-def test_a_development_cluster_takes_settings_but_not_its_topology_from_the_environment(tmp_path: Path) -> None:
+def test_development_cluster_takes_configs_but_not_topology_from_the_environment(tmp_path: Path) -> None:
     def run(*arguments: str) -> subprocess.CompletedProcess[str]:
         environment = os.environ | VARIABLES | {"RAFTKAFKA_HOME": str(tmp_path)}
         return subprocess.run(program("cluster", *arguments), env=environment, capture_output=True, text=True, timeout=120)
@@ -41,7 +41,7 @@ def test_a_development_cluster_takes_settings_but_not_its_topology_from_the_envi
         run("down")
 
 
-def test_the_brokers_of_a_chaos_run_or_benchmark_inherit_none(tmp_path: Path) -> None:
+def test_chaos_and_benchmark_brokers_inherit_no_kafka_variables(tmp_path: Path) -> None:
     system = systems.raftkafka(tmp_path, 1)
     system.command = lambda _: ["env"]
     with mock.patch.dict(os.environ, VARIABLES):

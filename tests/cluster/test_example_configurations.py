@@ -114,14 +114,14 @@ def test_three_combined_nodes(run: Run, free_ports: FreePorts) -> None:
     _produce_and_ask_for_brokers(f"127.0.0.1:{ports['9092']}", brokers={1, 2, 3}, replicas=3)
 
 
-def test_three_controllers_and_two_brokers_beside_them(run: Run, free_ports: FreePorts) -> None:
+def test_three_controllers_and_two_separate_brokers(run: Run, free_ports: FreePorts) -> None:
     names = ["9092", "9093", "19092", "19093", "19094"]
     ports = dict(zip(names, free_ports(5), strict=True))
     run(sorted((CONFIGS / "separate-roles").glob("*.properties")), ports)
     _produce_and_ask_for_brokers(f"127.0.0.1:{ports['9093']}", brokers={4, 5}, replicas=2)
 
 
-def test_two_listeners_of_one_node_each_tell_their_own_address(run: Run, free_ports: FreePorts, tmp_path: Path) -> None:
+def test_each_listener_advertises_its_own_address(run: Run, free_ports: FreePorts, tmp_path: Path) -> None:
     lan, wan, controller = free_ports(3)
     text = (CONFIGS / "server.properties").read_text()
     text = text.replace("\nlisteners=PLAINTEXT://127.0.0.1:9092", f"\nlisteners=LAN://127.0.0.1:{lan},WAN://127.0.0.1:{wan}")
@@ -136,7 +136,7 @@ def test_two_listeners_of_one_node_each_tell_their_own_address(run: Run, free_po
         assert (str(broker.host), broker.port) == address
 
 
-def test_what_is_commented_out_is_the_default_or_good_as_well() -> None:
+def test_commented_out_configs_are_defaults_or_valid_examples() -> None:
     """Uncommenting a line has the effect that the file describes."""
     text = (CONFIGS / "server.properties").read_text()
     for key, value in re.findall(r"^#([a-z.]+)=(.*)$", text, re.MULTILINE):

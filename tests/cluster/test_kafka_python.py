@@ -67,7 +67,7 @@ def read(client: KafkaConsumer, count: int) -> list[object]:
         "zstd",
     ],
 )
-def test_records_come_back_as_they_were_sent(shared_cluster: RealCluster, topic: str, codec: str | None) -> None:
+def test_records_round_trip(shared_cluster: RealCluster, topic: str, codec: str | None) -> None:
     headers = [("trace", b"\x00\xff"), ("empty", b"")]
     with closing(producer(shared_cluster, compression_type=codec)) as client:
         futures = [client.send(topic, key=b"k", value=b"value %d" % number, headers=headers, partition=0) for number in range(300)]
@@ -91,9 +91,7 @@ def test_message_of_almost_a_megabyte(shared_cluster: RealCluster, topic: str) -
         assert read(client, 1)[0].value == large
 
 
-def test_two_members_share_a_topic_and_the_rest_is_read_after_one_has_left(
-    shared_cluster: RealCluster, topic: str, fresh_name: Names
-) -> None:
+def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealCluster, topic: str, fresh_name: Names) -> None:
     group = fresh_name("group")
     held: list[set[TopicPartition]] = [set(), set()]
     leave = [threading.Event(), threading.Event()]
@@ -157,9 +155,7 @@ def test_admin_describes_topics_quorum_and_producers(shared_cluster: RealCluster
         admin.create_topics([NewTopic(topic, num_partitions=1, replication_factor=1)])
 
 
-def test_a_transaction_counts_as_a_whole_with_the_offsets_that_it_commits(
-    shared_cluster: RealCluster, topic: str, fresh_name: Names
-) -> None:
+def test_transaction_commits_records_and_offsets_atomically(shared_cluster: RealCluster, topic: str, fresh_name: Names) -> None:
     group = fresh_name("group")
     with (
         closing(producer(shared_cluster, transactional_id=fresh_name("transactional"))) as client,

@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 RECORDS = build_batch([Record(offset=0, timestamp=1_700_000_000_000, key=None, value=b"x")])
 
 
-def test_a_refusal_names_the_leader_and_its_address(shared_cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
+def test_not_leader_error_names_the_leader_and_its_address(shared_cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     topic = fresh_name("hints")
     shared_cluster.create_topic(topic)
     leader = shared_cluster.leader_of(topic)

@@ -70,7 +70,7 @@ def counted(cluster: RealCluster) -> Counter[bytes]:
     return found
 
 
-def test_no_record_is_there_twice_because_its_leader_moved(own_cluster: Callable[..., RealCluster], tmp_path: Path) -> None:
+def test_leader_moves_cause_no_duplicates(own_cluster: Callable[..., RealCluster], tmp_path: Path) -> None:
     cluster = own_cluster(settings={"leader.rebalance.load.interval.ms": "300", "leader.rebalance.load.cooldown.ms": "1000"})
     cluster.create_topic(TOPIC, partitions=PARTITIONS, replicas=2)
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all"})

@@ -144,7 +144,7 @@ def replicas_of(cluster: Cluster, partition: int) -> list[int]:
 
 @requires_java
 @pytest.mark.java
-def test_directory_fails_under_load_and_comes_back_and_logs_move(cluster: Cluster, tmp_path: Path) -> None:
+def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, tmp_path: Path) -> None:
     load = Load(cluster.bootstrap)
     load.send(600)
     inside = eventually(lambda: cluster.partitions_in(2, cluster.second(2)), what="replicas in the second directory")
@@ -202,7 +202,7 @@ def test_directory_fails_under_load_and_comes_back_and_logs_move(cluster: Cluste
     assert sorted(read_all(cluster.bootstrap, len(load.acknowledged))) == sorted(load.acknowledged)
 
 
-def test_directory_that_was_taken_away_is_noticed_and_the_process_starts_without_it(cluster: Cluster) -> None:
+def test_missing_directory_goes_offline_and_the_broker_restarts_without_it(cluster: Cluster) -> None:
     """This uses no fault injection. A regular file replaces the directory, which simulates a lost device."""
     load = Load(cluster.bootstrap)
     load.send(300)

@@ -175,5 +175,5 @@ sasl.oauthbearer.token.endpoint.url={token}"""
     "come_in",
     [with_confluent_kafka, with_kafka_python, with_aiokafka, pytest.param(with_apaches_tools, marks=[requires_java, pytest.mark.java])],
 )
-def test_clients_log_in(doors: Mapping[str, Door], come_in: Callable[[Door, str], None], protocol: str, mechanism: str) -> None:
+def test_clients_authenticate(doors: Mapping[str, Door], come_in: Callable[[Door, str], None], protocol: str, mechanism: str) -> None:
     come_in(doors[protocol], mechanism)

@@ -14,7 +14,9 @@ from raftkafka.cluster.ports import free_range
 pytestmark = pytest.mark.cluster
 
 
-def test_make_cluster_says_where_metrics_are(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_make_cluster_prints_the_metrics_addresses(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     try:
         commands.up(name="test", node_count=2, first_port=free_range(2))

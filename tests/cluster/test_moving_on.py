@@ -150,7 +150,7 @@ def configuration(page_part: str, *, source: str, target: str, topic: str) -> st
 
 
 @pytest.mark.parametrize(("part", "way"), [(1, "to Apache Kafka"), (2, "home")], ids=["to-apache-kafka", "home"])
-def test_an_application_moves_while_it_works(part: int, way: str, ours: str, apache_kafka: str, tmp_path: Path) -> None:
+def test_running_application_migrates_between_clusters(part: int, way: str, ours: str, apache_kafka: str, tmp_path: Path) -> None:
     source, target = (ours, apache_kafka) if way == "to Apache Kafka" else (apache_kafka, ours)
     create(source, "orders")
     application = Application(source, "orders")

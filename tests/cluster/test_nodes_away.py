@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 Start = Callable[..., RealCluster]
 
 
-def test_topics_partitions_and_the_first_group_begin_while_a_node_is_stopped(own_cluster: Start) -> None:
+def test_topics_partitions_and_the_first_group_are_created_while_a_node_is_stopped(own_cluster: Start) -> None:
     cluster = own_cluster()
     cluster.create_topic("old", replicas=3)
     cluster.stop(3)
@@ -40,7 +40,7 @@ def test_topics_partitions_and_the_first_group_begin_while_a_node_is_stopped(own
     eventually(lambda: all(each.healthy for each in (cluster.view() or pytest.fail("no answer")).partitions), what="node 3 catches up")
 
 
-def test_two_of_three_go_on_after_all_were_killed(own_cluster: Start) -> None:
+def test_two_of_three_nodes_recover_after_all_were_killed(own_cluster: Start) -> None:
     """A process crash without a reboot loses no data, so any two nodes can elect leaders, no matter which node led before."""
     cluster = own_cluster()
     cluster.create_topic("orders", partitions=6, replicas=3)

@@ -32,13 +32,13 @@ def written(folder: Path, addresses: list[str]) -> Path:
     return config
 
 
-def test_promtool_accepts_what_is_generated(tmp_path: Path) -> None:
+def test_promtool_accepts_the_generated_files(tmp_path: Path) -> None:
     config = written(tmp_path, ["127.0.0.1:9404"])
     done = subprocess.run(["promtool", "check", "config", str(config)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_every_node_is_scraped_and_every_alert_is_quiet(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_every_node_is_scraped_and_no_alert_fires(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     try:
         commands.up(name="test", node_count=3, first_port=free_range(3))

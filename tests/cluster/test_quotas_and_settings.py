@@ -36,7 +36,7 @@ def configs(cluster: RealCluster, *arguments: str, fails: bool = False) -> str:
     return result.stdout + result.stderr
 
 
-def test_a_producer_is_held_to_its_quota_and_told_so(cluster: RealCluster) -> None:
+def test_producer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
     cluster.create_topic("produced")
     said = configs(cluster, "--alter", "--client", "slow", "--add-config", f"producer_byte_rate={RATE}")
     assert said == "Completed updating config for client slow.\n"
@@ -65,7 +65,7 @@ def test_a_producer_is_held_to_its_quota_and_told_so(cluster: RealCluster) -> No
     assert any(event.throttle_time > 0 for event in throttles)
 
 
-def test_apaches_perf_tool_measures_the_quota(cluster: RealCluster) -> None:
+def test_producer_perf_test_measures_the_quota(cluster: RealCluster) -> None:
     cluster.create_topic("measured")
     configs(cluster, "--alter", "--client-defaults", "--add-config", f"producer_byte_rate={RATE}")
     try:
@@ -80,7 +80,7 @@ def test_apaches_perf_tool_measures_the_quota(cluster: RealCluster) -> None:
     assert 80 <= records_per_second <= 1.6 * RATE / 1_000, result.lines[-1]
 
 
-def test_a_consumer_is_held_to_its_quota(cluster: RealCluster) -> None:
+def test_consumer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
     cluster.create_topic("consumed")
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "batch.num.messages": 2})
     for _ in range(60):
@@ -119,7 +119,7 @@ def refusal_of(cluster: RealCluster, topic: str, size_bytes: int) -> KafkaError 
     return errors[0]
 
 
-def test_settings_of_a_broker_act_at_once_and_outlive_it(cluster: RealCluster) -> None:
+def test_dynamic_broker_configs_apply_at_once_and_survive_a_restart(cluster: RealCluster) -> None:
     cluster.create_topic("limited")
     assert refusal_of(cluster, "limited", 5_000) is None
     configs(cluster, "--alter", "--broker", "1", "--add-config", "message.max.bytes=2000,max.connections.per.ip=500")
@@ -144,7 +144,7 @@ def test_settings_of_a_broker_act_at_once_and_outlive_it(cluster: RealCluster) -
     assert "org.apache.kafka.common.errors.InvalidRequestException: Cannot update these configs dynamically: [num.partitions]" in said
 
 
-def test_levels_of_loggers_change_while_the_broker_runs(cluster: RealCluster) -> None:
+def test_logger_levels_change_at_runtime(cluster: RealCluster) -> None:
     assert "  raftkafka.node=INFO sensitive=false synonyms={}" in configs(cluster, "--describe", "--broker-logger", "1").splitlines()
     configs(cluster, "--alter", "--broker-logger", "1", "--add-config", "raftkafka.node=ERROR")
     cluster.create_topic("silent")

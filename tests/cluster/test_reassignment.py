@@ -103,7 +103,7 @@ def make(cluster: RealCluster, tmp_path: Path, fresh_name: Callable[[str], str])
     return make
 
 
-def test_replicas_move_as_apaches_tools_tell_it(make: Callable[..., Mover], cluster: RealCluster) -> None:
+def test_reassignment_output_matches_apache_kafka(make: Callable[..., Mover], cluster: RealCluster) -> None:
     mover = make("1:2,2:3,3:1", "min.insync.replicas=2")
     fill(cluster, mover.topic, 20, partitions=3)
     generated = mover.generate("1,2,3").replace(mover.topic, "T")
@@ -154,9 +154,7 @@ def _old_replicas_are_deleted(cluster: RealCluster, topic: str, old: dict[int, i
         eventually(lambda directory=directory: not directory.exists(), what=f"{directory} is gone")
 
 
-def test_a_throttle_holds_while_clients_write_and_nothing_is_lost_when_a_node_dies(
-    make: Callable[..., Mover], cluster: RealCluster
-) -> None:
+def test_throttled_reassignment_under_load_survives_a_node_crash(make: Callable[..., Mover], cluster: RealCluster) -> None:
     """Moves about 1 MB at 200 KB a second while a producer writes, and kills the target broker during the move."""
     mover = make("1:2")
     fill(cluster, mover.topic, 1_000, partitions=1)
@@ -230,7 +228,7 @@ def test_leaders_are_elected_on_request(make: Callable[..., Mover], cluster: Rea
     assert f"{mover.topic}-9" in done.stdout + done.stderr
 
 
-def test_an_unclean_election_gives_a_partition_a_leader_that_lacks_records(make: Callable[..., Mover], cluster: RealCluster) -> None:
+def test_unclean_election_picks_an_out_of_sync_replica(make: Callable[..., Mover], cluster: RealCluster) -> None:
     """Broker 2 leaves the ISR, then broker 1 is killed. The partition has no leader until an administrator accepts the data loss."""
     mover = make("1:2", "min.insync.replicas=1")
     fill(cluster, mover.topic, 3, partitions=1)

@@ -76,7 +76,7 @@ def delete_before(cluster: RealCluster, topic: str, offset: int) -> int:
     return int(future.result(20).low_watermark)
 
 
-def test_records_go_by_age_by_size_and_on_request(own_cluster: StartCluster, tmp_path: Path) -> None:
+def test_records_are_deleted_by_time_by_size_and_on_request(own_cluster: StartCluster, tmp_path: Path) -> None:
     cluster = own_cluster(settings=SETTINGS)
     values = [b"%d" % number for number in range(40)]
 
@@ -118,7 +118,7 @@ def test_records_go_by_age_by_size_and_on_request(own_cluster: StartCluster, tmp
     assert first_value(cluster, "deleted", 2) == (7, values[7])
 
 
-def test_broker_compresses_as_the_topic_says(own_cluster: StartCluster, tmp_path: Path) -> None:
+def test_broker_applies_the_topic_compression_type(own_cluster: StartCluster, tmp_path: Path) -> None:
     cluster = own_cluster(node_count=1, settings=SETTINGS)
     cluster.create_topic("packed", config={"compression.type": "zstd", "compression.zstd.level": "5"})
     produce(cluster, "packed", [b"x" * 10_000, b"y" * 10_000])

@@ -425,7 +425,7 @@ _OTHERS = frozenset({"AddRaftVoter", "RemoveRaftVoter"})
 """The APIs that are not tested because they would change the quorum that the test depends on."""
 
 
-def test_every_api_is_walked() -> None:
+def test_every_api_has_a_case() -> None:
     served = {APIS[key].name for key in SUPPORTED_APIS}
     assert served - _SESSION - _OTHERS == {case.name for case in CASES}
 
@@ -446,7 +446,7 @@ def system(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
-def test_an_api_asks_for_its_rights(system: System, case: Case) -> None:
+def test_api_requires_its_permissions(system: System, case: Case) -> None:
     if case.needs_group and system.name != "raftkafka":
         pytest.skip("there is no such share group")
 
@@ -475,7 +475,7 @@ def _renamed(value: Any) -> Any:
 
 
 @pytest.mark.parametrize("case", [case for case in CASES if _renamed(case.request) != case.request], ids=lambda case: case.name)
-def test_who_may_not_know_a_topic_does_not_learn_whether_it_exists(system: System, case: Case) -> None:
+def test_unauthorized_client_cannot_tell_whether_a_topic_exists(system: System, case: Case) -> None:
     if case.name in ("AlterShareGroupOffsets", "ElectLeaders") and system.name != "raftkafka":
         pytest.skip("Apache Kafka refuses with the id of the topic, or with a dump of the request")
 

@@ -174,7 +174,7 @@ def test_kafka_python_and_aiokafka_write_and_read(closed: RealCluster, mechanism
     asyncio.run(write_and_read())
 
 
-def test_a_name_that_has_to_be_escaped_gets_in(closed: RealCluster) -> None:
+def test_user_name_that_needs_escaping_authenticates(closed: RealCluster) -> None:
     producer = Producer(_rdkafka(closed, "SCRAM-SHA-256") | {"sasl.username": ODD_NAME})
     assert list(producer.list_topics(timeout=10).topics) == [TOPIC], "it learns of no other"
 
@@ -188,7 +188,7 @@ def test_a_name_that_has_to_be_escaped_gets_in(closed: RealCluster) -> None:
         ({"ssl.ca.location": None}, "certificate verify failed"),
     ],
 )
-def test_who_is_not_let_in_hears_why(closed: RealCluster, changes: dict[str, Any], reason: str) -> None:
+def test_authentication_failure_reports_the_reason(closed: RealCluster, changes: dict[str, Any], reason: str) -> None:
     heard: list[str] = []
     settings = _rdkafka(closed, "PLAIN") | changes | {"error_cb": lambda error: heard.append(str(error))}
     producer = Producer({key: value for key, value in settings.items() if value is not None})
@@ -197,7 +197,7 @@ def test_who_is_not_let_in_hears_why(closed: RealCluster, changes: dict[str, Any
     eventually(lambda: producer.poll(0.1) >= 0 and any(reason in each for each in heard), what=f"{reason!r} among {heard}")
 
 
-def test_nothing_but_an_address_teaches_nothing(closed: RealCluster) -> None:
+def test_unauthenticated_peer_learns_nothing(closed: RealCluster) -> None:
     """No topic, group or user name leaks. The broker responds only to ApiVersions, and only over TLS."""
     for node in closed.layout.nodes:
         for port in (node.port, node.controller_port):
@@ -237,7 +237,7 @@ def _answer_in_clear(port: int, frame: bytes) -> bytes:
         return b"" if received[:1] == struct.pack("B", 21) else received
 
 
-def test_the_metrics_are_there_for_who_knows_the_password(closed: RealCluster) -> None:
+def test_metrics_are_served_with_the_password(closed: RealCluster) -> None:
     password = http_password(closed.layout.directory)
     assert password is not None
     manager = urllib.request.HTTPPasswordMgrWithDefaultRealm()
@@ -249,7 +249,7 @@ def test_the_metrics_are_there_for_who_knows_the_password(closed: RealCluster) -
 
 @requires_java
 @pytest.mark.java
-def test_apaches_tools_manage_users_and_rules(closed: RealCluster) -> None:
+def test_apache_kafka_tools_manage_users_and_acls(closed: RealCluster) -> None:
     """`--producer` and `--consumer` suffice for a Java client, which is idempotent by default. The user name needs SCRAM escaping."""
     name, folder = "c,=arol", closed.layout.directory / FOLDER
 
@@ -281,7 +281,7 @@ def test_apaches_tools_manage_users_and_rules(closed: RealCluster) -> None:
         (folder / "carol.properties").unlink()
 
 
-def test_no_log_has_a_password(closed: RealCluster) -> None:
+def test_no_log_contains_a_password(closed: RealCluster) -> None:
     """Checks the logs that the earlier tests in this module have produced."""
     folder = closed.layout.directory / FOLDER
     files = "".join((folder / file).read_text() for file in (ADMIN, USER))
@@ -292,7 +292,7 @@ def test_no_log_has_a_password(closed: RealCluster) -> None:
         assert log and not [secret for secret in secrets if secret in log]
 
 
-def test_our_own_commands_get_in(closed: RealCluster, tmp_path: Path) -> None:
+def test_raftkafka_commands_authenticate(closed: RealCluster, tmp_path: Path) -> None:
     home = {**os.environ, "RAFTKAFKA_HOME": str(closed.layout.directory.parent)}
     login = str(closed.layout.directory / FOLDER / ADMIN)
 
@@ -308,7 +308,7 @@ def test_our_own_commands_get_in(closed: RealCluster, tmp_path: Path) -> None:
     assert re.search(r"whole run +1 +\S+ +[1-9]", chaos), "nothing was acknowledged"
 
 
-def test_all_nodes_stop_and_start_and_know_each_other_again(own_cluster: Callable[..., RealCluster], tmp_path: Path) -> None:
+def test_nodes_authenticate_to_each_other_after_a_full_restart(own_cluster: Callable[..., RealCluster], tmp_path: Path) -> None:
     cluster = own_cluster(secured=True)
     cluster.kill(cluster.controller_id())
     assert len(cluster.running()) == 2
@@ -318,7 +318,7 @@ def test_all_nodes_stop_and_start_and_know_each_other_again(own_cluster: Callabl
     assert view is not None and view.all_unfenced(cluster.node_ids)
 
 
-def test_each_node_may_have_a_name_of_its_own_on_both_listeners(tmp_path: Path) -> None:
+def test_each_node_may_have_its_own_principal_on_both_listeners(tmp_path: Path) -> None:
     cluster = RealCluster(tmp_path, secured=True, settings={"min.insync.replicas": "3"})
     directory = cluster.layout.directory
     authority = CertificateAuthority.load((directory / FOLDER / AUTHORITY).read_bytes())
@@ -340,7 +340,7 @@ def test_each_node_may_have_a_name_of_its_own_on_both_listeners(tmp_path: Path) 
         cluster.close()
 
 
-def test_an_open_cluster_is_closed_while_it_works(own_cluster: Callable[..., RealCluster]) -> None:
+def test_security_is_enabled_without_downtime(own_cluster: Callable[..., RealCluster]) -> None:
     """No produce request fails during the change, and unauthenticated clients are locked out at the end."""
     cluster = own_cluster()
     cluster.create_topic(TOPIC, replicas=3)
@@ -395,5 +395,5 @@ def test_an_open_cluster_is_closed_while_it_works(own_cluster: Callable[..., Rea
         AdminClient({"bootstrap.servers": opened, "log_level": 0}).list_topics(timeout=2)
 
 
-def test_other_users_of_the_machine_cannot_look_into_the_folders_of_nodes(closed: RealCluster) -> None:
+def test_node_directories_are_private_to_their_owner(closed: RealCluster) -> None:
     assert [node.properties_path.parent.stat().st_mode & 0o077 for node in closed.layout.nodes] == [0, 0, 0]

@@ -579,7 +579,7 @@ def test_key_for_a_listener_that_it_cannot_apply_to_is_rejected(rig: Rig, key: s
     assert says in alter(rig, key, value)
 
 
-def test_dynamic_tls_setting_is_enforced_from_the_first_connection_after_a_restart(rig: Rig) -> None:
+def test_dynamic_tls_config_is_enforced_from_the_first_connection_after_a_restart(rig: Rig) -> None:
     target, anonymous = Target(rig, 2, "RELOADED"), over_tls("open", with_certificate=False)
     eventually(anonymous, target, True)
     eventually(lambda _: alter(rig, "listener.name.reloaded.ssl.client.auth", "required", node_id=2, validate_only=False), target, "")

@@ -92,13 +92,13 @@ def _settings(system: systems.System, **other: Any) -> dict[str, Any]:
     return {"bootstrap.servers": system.bootstrap, "security.protocol": "SASL_PLAINTEXT", "log_level": 0, **other}
 
 
-def test_a_client_logs_in_again_while_it_writes(system: systems.System) -> None:
+def test_confluent_kafka_reauthenticates_while_producing(system: systems.System) -> None:
     login = {"sasl.mechanism": "PLAIN", "sasl.username": BOB, "sasl.password": PASSWORDS[BOB]}
     acknowledged, refused = _write_for(Producer(_settings(system, **login)), 3 * SESSION_MS / 1000)
     assert acknowledged > 50 and not refused
 
 
-def test_kafka_python_logs_in_again_while_it_writes(system: systems.System) -> None:
+def test_kafka_python_reauthenticates_while_producing(system: systems.System) -> None:
     producer = KafkaProducer(bootstrap_servers=system.bootstrap, retries=0, enable_idempotence=False, **_PLAIN)
     end, sent = time.monotonic() + 3 * SESSION_MS / 1000, []
     while time.monotonic() < end:
@@ -108,7 +108,7 @@ def test_kafka_python_logs_in_again_while_it_writes(system: systems.System) -> N
     producer.close()
 
 
-def test_aiokafka_which_never_logs_in_again_connects_again_and_loses_nothing(system: systems.System) -> None:
+def test_aiokafka_reconnects_instead_of_reauthenticating_and_loses_nothing(system: systems.System) -> None:
     async def write_and_read() -> tuple[list[bytes], list[bytes]]:
         producer = aiokafka.AIOKafkaProducer(bootstrap_servers=system.bootstrap, enable_idempotence=True, **_PLAIN)
         consumer = aiokafka.AIOKafkaConsumer(bootstrap_servers=system.bootstrap, auto_offset_reset="earliest", **_PLAIN)
@@ -134,7 +134,7 @@ def test_aiokafka_which_never_logs_in_again_connects_again_and_loses_nothing(sys
 
 @requires_java
 @pytest.mark.java
-def test_a_java_client_logs_in_again_while_it_writes(system: systems.System, tmp_path: Path) -> None:
+def test_java_client_reauthenticates_while_producing(system: systems.System, tmp_path: Path) -> None:
     login = tmp_path / "bob.properties"
     login.write_text("".join(f"{key}={value}\n" for key, value in closed_system.client_keys(BOB).items()))
     amount = ("--num-records", str(3 * SESSION_MS // 10), "--throughput", "100", "--record-size", "10")
@@ -157,12 +157,12 @@ def _bearer(system: systems.System, token: str) -> Producer:
     return Producer(_settings(system, **{"sasl.mechanism": "OAUTHBEARER", "oauth_cb": fresh}))
 
 
-def test_a_signed_token_lets_its_bearer_write(system: systems.System) -> None:
+def test_valid_jwt_authenticates_a_producer(system: systems.System) -> None:
     acknowledged, refused = _write_for(_bearer(system, _token()), 0.3)
     assert acknowledged and not refused
 
 
-def test_a_token_for_others_lets_nobody_in(system: systems.System, tmp_path: Path) -> None:
+def test_jwt_with_wrong_audience_or_no_signature_is_rejected(system: systems.System, tmp_path: Path) -> None:
     for token in (
         _token(aud="others"),
         jwt.encode({"sub": ADMIN, "aud": "kafka", "iat": 1, "exp": int(time.time()) + 60}, None, algorithm="none"),

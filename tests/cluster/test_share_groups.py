@@ -128,7 +128,7 @@ def test_every_record_is_accepted_once_while_members_and_brokers_die(own_cluster
     assert cluster.leader_of(SHARE_STATE_TOPIC, 0) > 0
 
 
-def test_librdkafka_reads_with_others_what_a_killed_member_had(own_cluster: Start) -> None:
+def test_librdkafka_members_receive_each_record_once(own_cluster: Start) -> None:
     cluster = own_cluster(node_count=3, settings={**QUICK, "group.share.session.timeout.ms": "45000"})
 
     def member(name: str) -> ShareConsumer:

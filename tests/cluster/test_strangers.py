@@ -47,7 +47,7 @@ def closed_by_broker(strangers: list[socket.socket], timeout_s: float) -> int:
 
 
 @pytest.mark.parametrize("first_bytes", [b"", struct.pack(">i", 500_000_000) + b"x"], ids=["silent", "announcing 500 MB"])
-def test_a_thousand_strangers_cost_little_and_are_closed(tmp_path: Path, first_bytes: bytes) -> None:
+def test_thousand_unauthenticated_connections_cost_little_and_are_closed(tmp_path: Path, first_bytes: bytes) -> None:
     with closed_system("ours", tmp_path, connections_max_idle_ms=IDLE_MS, socket_listen_backlog_size=STRANGERS) as system:
         (node,) = system.nodes
         before_mb = node.memory_mb()

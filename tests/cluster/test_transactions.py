@@ -52,7 +52,7 @@ def committed_values(cluster: RealCluster, topic: str, *, count: int, partitions
 
 
 @pytest.mark.slow
-def test_a_loop_that_is_killed_again_and_again_copies_each_value_once(shared_cluster: RealCluster, fresh_name: Names) -> None:
+def test_repeatedly_killed_copy_loop_copies_each_value_once(shared_cluster: RealCluster, fresh_name: Names) -> None:
     source, target = fresh_name("source"), fresh_name("target")
     create(shared_cluster, source, target)
     producer = Producer({"bootstrap.servers": shared_cluster.bootstrap})
@@ -73,7 +73,7 @@ def test_a_loop_that_is_killed_again_and_again_copies_each_value_once(shared_clu
 
 
 @pytest.mark.parametrize("version", [4, 5])
-def test_a_commit_from_a_checkpoint_works_twice(shared_cluster: RealCluster, fresh_name: Names, version: int) -> None:
+def test_commit_from_a_checkpoint_is_idempotent(shared_cluster: RealCluster, fresh_name: Names, version: int) -> None:
     """Mimics Flink's recovery: another process commits with the old producer id and epoch, without InitProducerId (KIP-98, KIP-890)."""
     topic, transactional_id = fresh_name("checkpointed"), fresh_name("flink")
     create(shared_cluster, topic)

@@ -139,7 +139,7 @@ def test_a_node_joins_the_quorum_and_its_leader_leaves_under_load(
 
 
 @requires_java
-def test_a_leader_loses_its_disk_and_a_node_joins_and_moves_by_itself_under_load(
+def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
     own_cluster: Callable[..., RealCluster], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cluster = own_cluster()

@@ -37,7 +37,7 @@ def options(words: list[str]) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("target", COMMANDS)
-def test_the_advised_command_is_what_make_calls(target: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_suggested_command_matches_the_make_target(target: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     variables = {variable: VALUES.get(variable, "x") for variable in COMMANDS[target][1]}
     monkeypatch.chdir(ROOT)
     typed = suggested_command(target, **variables)
@@ -52,7 +52,7 @@ def test_the_advised_command_is_what_make_calls(target: str, monkeypatch: pytest
     assert options(own).items() <= options(shlex.split(by_make)).items()
 
 
-def test_a_path_with_a_blank_can_be_pasted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_path_with_a_space_is_quoted(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.chdir(tmp_path)
     assert suggested_command("sim", PLAN="my plan").endswith(" sim --plan 'my plan'")
     assert advise("other", "start", NODE=2).endswith(" cluster start --node 2 --name other")

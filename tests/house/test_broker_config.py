@@ -36,7 +36,7 @@ def problems(**changes: str | None) -> str:
     return str(raised.value)
 
 
-def test_good_configuration_has_typed_attributes() -> None:
+def test_valid_configuration_has_typed_attributes() -> None:
     config = made()
     assert config.node_id == 1
     assert (config.is_broker, config.is_controller) == (True, True)
@@ -57,12 +57,12 @@ def test_listeners_default_to_loopback() -> None:
     assert BROKER_DEFS["listeners"].default == "PLAINTEXT://127.0.0.1:9092"
 
 
-def test_exposed_listener_is_pointed_out() -> None:
+def test_exposed_listener_causes_a_notice() -> None:
     config = made(listeners="PLAINTEXT://10.0.0.1:9092,CONTROLLER://127.0.0.1:19092")
     assert config.notices == ("PLAINTEXT listens on 10.0.0.1:9092 without authentication.",)
 
 
-def test_http_door_is_shut_unless_an_address_is_given() -> None:
+def test_http_listener_is_off_unless_an_address_is_given() -> None:
     assert made().http_listener is None
     assert made(**{"http.listener": "127.0.0.1:9404"}).http_listener == HostPort("127.0.0.1", 9404)
     assert made(**{"http.listener": "127.0.0.1:9404"}).notices == ()
@@ -71,11 +71,11 @@ def test_http_door_is_shut_unless_an_address_is_given() -> None:
     assert "port 9092 is already used by the listener PLAINTEXT" in problems(**{"http.listener": "127.0.0.1:9092"})
 
 
-def test_every_acting_key_is_a_known_one() -> None:
+def test_every_effective_key_is_defined() -> None:
     assert {*BROKER_DEFS, BROKEN_RULES_KEY} >= EFFECTIVE_KEYS, "one key is our own and not Kafka's"
 
 
-def test_key_without_effect_is_accepted_and_named() -> None:
+def test_ignored_config_is_accepted_with_a_notice() -> None:
     notice = "accepted but ignored, because the node runs on a single event loop: num.network.threads"
     assert made(num_network_threads="3").notices == (notice,)
 
@@ -119,11 +119,11 @@ def test_all_problems_are_reported_at_once() -> None:
         ({"process_roles": "broker"}, "belongs to controllers"),
     ],
 )
-def test_refusal_says_what_to_do(changes: dict[str, str | None], says: str) -> None:
+def test_config_error_says_what_to_do(changes: dict[str, str | None], says: str) -> None:
     assert says in problems(**changes)
 
 
-def test_where_people_log_in_only_the_listeners_own_key_asks_for_certificates_too() -> None:
+def test_sasl_ssl_listener_requires_client_certificates_only_with_its_own_prefix() -> None:
     """KIP-684: existing clusters set `ssl.client.auth=required` for their SSL listeners, while their SASL clients have only passwords."""
     jaas = 'org.apache.kafka.common.security.plain.PlainLoginModule required username="n" password="p" user_n="p";'
     keys: dict[str, str | None] = {
@@ -150,7 +150,7 @@ def test_lone_controller_may_name_only_itself_as_bootstrap_server() -> None:
     assert config.quorum_voters == {NodeId(1): HostPort("localhost", 19092)}
 
 
-def test_bootstrap_servers_are_asked_who_votes() -> None:
+def test_voters_are_discovered_through_the_bootstrap_servers() -> None:
     config = made(controller_quorum_voters=None, controller_quorum_bootstrap_servers="a:1,b:2")
     assert (config.quorum_voters, config.quorum_contacts) == ({}, (HostPort("a", 1), HostPort("b", 2)))
 
@@ -170,7 +170,7 @@ def test_override_beats_environment_beats_file(tmp_path: Path) -> None:
         ("KAFKA_ZOOKEEPER_CONNECT", "replaces ZooKeeper"),
     ],
 )
-def test_variable_that_is_mistyped_or_gone_is_refused(tmp_path: Path, variable: str, says: str) -> None:
+def test_misspelled_or_removed_variable_is_rejected(tmp_path: Path, variable: str, says: str) -> None:
     path = tmp_path / "server.properties"
     path.write_text("".join(f"{key}={value}\n" for key, value in GOOD.items()))
     with pytest.raises(ConfigError) as raised:
@@ -200,7 +200,7 @@ def test_variables_of_other_programs_are_left_alone(tmp_path: Path) -> None:
         ("KAFKA_REQUEST_TIMEOUT_MS", "30s"),
     ],
 )
-def test_variable_that_has_the_name_of_a_key_and_belongs_to_others_is_ignored_aloud(tmp_path: Path, variable: str, value: str) -> None:
+def test_foreign_variable_that_looks_like_a_config_is_ignored_with_a_notice(tmp_path: Path, variable: str, value: str) -> None:
     path = tmp_path / "server.properties"
     path.write_text("".join(f"{key}={value}\n" for key, value in GOOD.items()))
     kubernetes = {"KAFKA_SERVICE_HOST": "10.0.0.1", "KAFKA_SERVICE_PORT": "9092", "KAFKA_PORT_9092_TCP_ADDR": "10.0.0.1"}
@@ -208,7 +208,7 @@ def test_variable_that_has_the_name_of_a_key_and_belongs_to_others_is_ignored_al
     assert config.notices == (f"${variable} is not a setting of this broker, and is ignored.",)
 
 
-def test_value_that_is_wrong_for_a_name_of_ours_alone_is_refused(tmp_path: Path) -> None:
+def test_invalid_value_of_a_broker_only_variable_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "server.properties"
     path.write_text("".join(f"{key}={value}\n" for key, value in GOOD.items()))
     with pytest.raises(ConfigError, match=r"\$KAFKA_NUM_PARTITIONS"):
@@ -219,7 +219,7 @@ def test_value_that_is_wrong_for_a_name_of_ours_alone_is_refused(tmp_path: Path)
     "host", ["${HOSTNAME}", "<your-ip>", "10.0.0.1 10.0.0.2", "10.0.0.1.10.0.0.2", "256.0.0.1", "-x", "a..b", "{{ host }}", "a" * 64]
 )
 @pytest.mark.parametrize("key", ["listeners", "advertised_listeners", "controller_quorum_voters"])
-def test_what_can_be_no_host_is_refused(host: str, key: str) -> None:
+def test_invalid_host_is_rejected(host: str, key: str) -> None:
     values = {
         "listeners": f"PLAINTEXT://{host}:9092,CONTROLLER://127.0.0.1:19092",
         "advertised_listeners": f"PLAINTEXT://{host}:9092",
@@ -234,7 +234,7 @@ def test_names_and_addresses_are_advertised(host: str) -> None:
     assert advertised.host == host.strip("[]")
 
 
-def test_empty_advertised_host_means_this_machine() -> None:
+def test_empty_advertised_host_means_the_local_host_name() -> None:
     config = made(
         listeners="INSIDE://:9092,CONTROLLER://127.0.0.1:19092",
         advertised_listeners="INSIDE://:9092",
@@ -251,7 +251,7 @@ COMMENTS = {"latin-1": "für alle Größen", "gbk": "服务器", "euc-kr": "서�
 @pytest.mark.parametrize("encoding", ENCODINGS)
 @pytest.mark.parametrize("line_end", ["\n", "\r\n"])
 @pytest.mark.parametrize("last", ["", "  ", "\t\u00a0"])
-def test_file_is_read_as_editors_save_it(tmp_path: Path, encoding: str, line_end: str, last: str) -> None:
+def test_file_is_read_in_any_common_encoding_and_line_ending(tmp_path: Path, encoding: str, line_end: str, last: str) -> None:
     lines = [f"# {COMMENTS.get(encoding, 'a comment')}", *(f"{key}={value}" for key, value in GOOD.items())]
     path = tmp_path / "server.properties"
     path.write_bytes(line_end.join([*lines, last if encoding.startswith("utf") else last.strip("\u00a0")]).encode(encoding))
@@ -271,7 +271,7 @@ def test_log_directory_may_have_any_name(tmp_path: Path, name: str) -> None:
     assert load_config(path).log_dirs == (f"/{name}/data", "/other")
 
 
-def test_advertised_listeners_alone_in_the_environment_open_every_interface(tmp_path: Path) -> None:
+def test_only_advertised_listeners_in_the_environment_binds_every_interface(tmp_path: Path) -> None:
     path = tmp_path / "server.properties"
     path.write_text("node.id=2\nprocess.roles=broker\ncontroller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@c:1\n")
     config = load_config(path, environ={"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://me:9092"})
@@ -283,25 +283,25 @@ def test_missing_file_is_named(tmp_path: Path) -> None:
         load_config(tmp_path / "none.properties")
 
 
-def test_binary_file_is_refused(tmp_path: Path) -> None:
+def test_binary_file_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "x"
     path.write_bytes(b"\xff\xfe\x00")
     with pytest.raises(ConfigError, match="Is it really a properties file"):
         load_config(path)
 
 
-def test_dynamic_values_lie_over_the_static_ones() -> None:
+def test_dynamic_configs_override_static_ones() -> None:
     changed = made().dynamic({"max.connections": "7", "no.such.key": "1", "log.retention.ms": "1"})
     assert changed.max_connections == 7
 
 
 @pytest.mark.parametrize("path", sorted(CONFIGS.rglob("*.properties")), ids=lambda path: path.stem)
-def test_example_file_is_good(path: Path) -> None:
+def test_example_file_is_valid(path: Path) -> None:
     assert load_config(path).notices == ()
 
 
 @pytest.mark.parametrize(("host", "known_as"), [("127.0.0.1", "127.0.0.1"), ("", socket.gethostname()), ("0.0.0.0", socket.gethostname())])
-def test_other_controllers_are_told_an_address_that_they_can_reach(host: str, known_as: str) -> None:
+def test_controller_advertises_a_reachable_address(host: str, known_as: str) -> None:
     config = made(listeners=f"PLAINTEXT://127.0.0.1:9092,CONTROLLER://{host}:9093", advertised_listeners="PLAINTEXT://127.0.0.1:9092")
     assert config.controller_endpoint is not None
     assert (config.controller_endpoint.name, config.controller_endpoint.host, config.controller_endpoint.port) == (

@@ -52,13 +52,13 @@ async def broker(answer: Answer) -> AsyncIterator[int]:
         nursery.cancel_scope.cancel()
 
 
-async def test_highest_common_version_is_spoken() -> None:
+async def test_highest_common_version_is_used() -> None:
     async with broker(well_behaved) as port, connect("127.0.0.1", port) as connection:
         response = await connection.request(DescribeClusterRequest())
     assert response.cluster_id == "v1"
 
 
-async def test_broker_that_knows_only_old_api_versions_is_asked_again_in_version_0() -> None:
+async def test_api_versions_is_retried_with_version_0_for_an_old_broker() -> None:
     def old(header: RequestHeader) -> bytes:
         if header.api_key == 18 and header.api_version > 0:
             refusal = ApiVersionsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
@@ -69,7 +69,7 @@ async def test_broker_that_knows_only_old_api_versions_is_asked_again_in_version
         assert connection.broker_versions[60] == (0, 1)
 
 
-async def test_api_that_the_broker_does_not_serve_is_a_peer_error() -> None:
+async def test_unsupported_api_is_a_peer_error() -> None:
     def bare(header: RequestHeader) -> bytes:
         return encode_response(header, ApiVersionsResponse(api_keys=[]))
 
@@ -78,7 +78,7 @@ async def test_api_that_the_broker_does_not_serve_is_a_peer_error() -> None:
             await connection.request(DescribeClusterRequest())
 
 
-async def test_nobody_listening_is_definite(free_ports: Callable[[int], list[int]]) -> None:
+async def test_connection_refused_is_a_definite_failure(free_ports: Callable[[int], list[int]]) -> None:
     with pytest.raises(RequestFailed, match="cannot connect to") as raised:
         async with connect("127.0.0.1", free_ports(1)[0]):
             pass
@@ -98,7 +98,7 @@ async def test_connection_that_breaks_during_a_request_is_not_definite_and_stays
         assert again.value.definite
 
 
-async def test_silent_broker_runs_into_the_deadline() -> None:
+async def test_request_to_a_silent_broker_times_out() -> None:
     def silent(header: RequestHeader) -> bytes:
         return well_behaved(header) if header.api_key == 18 else b""
 
@@ -115,7 +115,7 @@ async def test_silent_broker_runs_into_the_deadline() -> None:
         (struct.pack(">ii", 5, 1) + b"\0", "cannot be read"),
     ],
 )
-async def test_nonsense_is_a_peer_error(answer: bytes, says: str) -> None:
+async def test_malformed_response_is_a_peer_error(answer: bytes, says: str) -> None:
     async with broker(lambda header: answer) as port:
         with pytest.raises(PeerError, match=says):
             async with connect("127.0.0.1", port):

@@ -41,7 +41,7 @@ def test_duplicate_opens_at_the_second_append() -> None:
 def test_violation_detected_at_commit_opens_at_the_append() -> None:
     trace = make_trace((900, 2, 5), states=[("n1", [(100, "leader", 9), (700, "leader", 11)])])
     assert at(trace, "T1 sequences-follow", "records-0: producer 0 has sequence 0 at offset 9, not 9") == 700
-    assert at(trace, "T6 committed-as-a-whole", "transaction 1 of c5 (records-0=9..10) was committed, and [9] cannot be read") == 700
+    assert at(trace, "T6 committed-as-a-whole", "transaction 1 of c5 (records-0=9..10) was committed, but [9] cannot be read") == 700
 
 
 def test_lost_record_opens_at_the_truncation() -> None:

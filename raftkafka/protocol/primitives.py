@@ -248,7 +248,7 @@ def fixed_array_codec(code: str, *, compact: bool, nullable: bool) -> Codec:
 class CachedArray(list[T]):
     """An array that no longer changes and is sent repeatedly. It caches values derived from it, especially its encoded bytes."""
 
-    __slots__ = ("_made",)
+    __slots__ = ("_cache",)
 
     def __init__(self, members: Iterable[T]) -> None:
         super().__init__(members)

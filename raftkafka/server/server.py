@@ -77,9 +77,13 @@ async def run_server(
     listening: Callable[[tuple[ListenerAddress, ...]], None] = lambda addresses: None,
     serve_commands: Callable[[Callable[[], None]], Awaitable[None]] | None = None,
 ) -> None:
-    """Runs the node until it has stopped cleanly. Raises, in an exception group, `ListenError`, `NodeHalted`, `ShutdownTimedOut`, what
-    `node.start` raises, or a bug. `listening` is told the addresses once connections are accepted; `serve_commands`
-    runs beside the node of a test, and gets what makes it read its faults again."""
+    """Runs the node until its graceful shutdown is complete.
+
+    `listening` is called with the addresses once connections are accepted. `serve_commands` is the task of the control socket, and receives
+    a function that reloads the injected faults.
+
+    Raises an exception group with `ListenError`, `NodeHalted`, `ShutdownTimedOut`, an error from `node.start`, or the exception of a bug.
+    """
     async with trio.open_nursery() as nursery:
         driver = NodeDriver(node=node, disk=disk, clock=clock or NodeClock(), nursery=nursery, observe=observe or log.observed)
         pool = BufferPool(limit_bytes=settings.in_flight_bytes)

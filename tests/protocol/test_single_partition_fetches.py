@@ -99,5 +99,5 @@ def test_fast_path_handles_corruption_like_general_path(
     whole = write_message(message, VERSION)
     assert codec._read_single_partition(memoryview(whole), 0) is not None
     on_the_fast_path = list(map(outcome, damaged(whole)))
-    monkeypatch.setattr(codec, "_read_lone", lambda body, offset: None)
+    monkeypatch.setattr(codec, "_read_single_partition", lambda body, offset: None)
     assert on_the_fast_path == list(map(outcome, damaged(whole)))

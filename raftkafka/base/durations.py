@@ -16,7 +16,7 @@ def duration_ms(text: str) -> int:
     """Returns the duration in milliseconds, which may be negative. Raises `ValueError` if the text is not a duration."""
     match = _DURATION.fullmatch(text)
     if match is None or (match[2] is None and match[3] is None):
-        raise ValueError(f"{text!r} is no duration")
+        raise ValueError(f"{text!r} is not an ISO 8601 duration")
     sign, days, _, hours, minutes, seconds, fraction = match.groups()
     nanoseconds = int((fraction or "").ljust(9, "0"))
     if (seconds or "").startswith("-"):

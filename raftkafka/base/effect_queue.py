@@ -40,5 +40,5 @@ class OrderedEffectQueue(Generic[Effect]):
 
     def persisted(self, token: int) -> None:
         """Records that the `Persist` with this token is durable, which releases the effects that follow it."""
-        assert token == self._waiting_for, f"persisted {token}, but the lane waits for {self._waiting_for}"
+        assert token == self._waiting_for, f"persisted {token}, but the queue waits for {self._waiting_for}"
         self._waiting_for = None

@@ -73,7 +73,7 @@ class Failures:
             return error  # raised at a point where no caller was prepared to handle it
         if isinstance(error, DiskError | CorruptRecord):
             return ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error))
-        return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, "the broker failed at this for a reason of its own, which its log tells")
+        return ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, "The broker had an unexpected error. See its log for details.")
 
     def call(self, action: Callable[[Argument], None], argument: Argument, *, part: str) -> None:
         """Runs the callback that resumes a request after it has waited for another component or node.

@@ -26,7 +26,7 @@ def require_known_format(file: object, found: Any, *, newest: int) -> None:
     try:
         number = int(found)
     except (TypeError, ValueError, OverflowError):
-        raise ValueError(f"its version is {found!r}, which is no whole number") from None
+        raise ValueError(f"its version {found!r} is not an integer") from None
     if number > newest:
         raise NewerFormat(file, found=number, newest=newest)
 
@@ -38,6 +38,6 @@ def read_own_json(path: Path | str, *, newest: int = 1) -> dict[str, Any]:
     """
     stored = parse_json(read_text_file(path))
     if not isinstance(stored, dict):
-        raise ValueError("it is no JSON object")
+        raise ValueError("it is not a JSON object")
     require_known_format(path, stored.get("version", 1), newest=newest)
     return stored

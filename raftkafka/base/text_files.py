@@ -42,7 +42,7 @@ def without_bom(data: bytes) -> bytes:
     try:
         return data.decode("utf-16").encode()
     except UnicodeDecodeError:
-        raise UnreadableText("it begins like a text in UTF-16, and is none") from None
+        raise UnreadableText("it has a UTF-16 byte-order mark but is not valid UTF-16") from None
 
 
 def parse_json(text: str) -> Any:
@@ -50,7 +50,7 @@ def parse_json(text: str) -> Any:
     try:
         return json.loads(text)
     except RecursionError:
-        raise ValueError("it has too many brackets in each other") from None
+        raise ValueError("it is nested too deeply") from None
 
 
 def _decode_lines(data: bytes, comment_marks: str) -> str:

@@ -107,11 +107,11 @@ class OAuthServer:
             raise AuthenticationError(self._reason)  # the client has acknowledged the error response
         found = _MESSAGE.fullmatch(token)
         if found is None:
-            raise AuthenticationError("the message of OAUTHBEARER cannot be read")
+            raise AuthenticationError("the OAUTHBEARER message cannot be read")
         try:
             authenticated = self._validate(found[2].decode(), wall_ms)
             if found[1] and found[1].decode("utf-8", "replace") != authenticated.name:
-                raise AuthenticationError(f"{authenticated.name!r} wants to be {found[1]!r}")
+                raise AuthenticationError(f"the authorization id {found[1]!r} differs from the user {authenticated.name!r}")
         except AuthenticationError as error:
             self._reason = str(error)
             return _INVALID, None
@@ -124,7 +124,7 @@ class OAuthServer:
         try:
             header = jwt.get_unverified_header(token)
             if header.get("alg") not in ALGORITHMS:
-                raise AuthenticationError(f"a token is signed with {header.get('alg')!r:.100}, which proves nothing here")
+                raise AuthenticationError(f"the token's signature algorithm {header.get('alg')!r:.100} is not accepted")
             key = self._key(header.get("kid"), header["alg"])
             claims = jwt.decode(
                 token,
@@ -143,17 +143,17 @@ class OAuthServer:
             )
             expires_s, issued_s, begins_s = float(claims["exp"]), float(claims["iat"]), float(claims.get("nbf", 0))
         except (jwt.PyJWTError, TypeError, ValueError, OverflowError, RecursionError) as error:
-            raise AuthenticationError(f"a token is refused: {error!s:.200}") from None
+            raise AuthenticationError(f"the token is invalid: {error!s:.200}") from None
         if not all(map(math.isfinite, (expires_s, issued_s, begins_s))):
             raise AuthenticationError("the claims exp, iat and nbf of a token must be finite numbers")
         now_s = wall_ms / 1_000
         if now_s > expires_s + rules.clock_skew_s:
-            raise AuthenticationError("a token has expired")
+            raise AuthenticationError("the token has expired")
         if max(issued_s, begins_s) > now_s + rules.clock_skew_s:
-            raise AuthenticationError("a token is of the future")
+            raise AuthenticationError("the token is not valid yet: its iat or nbf claim is in the future")
         name = claims[rules.name_claim]
         if not isinstance(name, str) or not name or name.encode(errors="replace").decode() != name:
-            raise AuthenticationError(f"the claim {rules.name_claim} of a token names nobody")
+            raise AuthenticationError(f"the claim {rules.name_claim} of the token is not a valid user name")
         return AuthenticatedUser(name, int(min(expires_s, _MAX_TIME_S) * 1_000))
 
     def _key(self, key_id: str | None, algorithm: str) -> Any:
@@ -169,7 +169,7 @@ class OAuthServer:
                     raise AuthenticationDeferred("the JWKS is being fetched again", lambda: key_id in keys.by_id or not keys.can_refresh)
             raise AuthenticationError(f"the JWKS does not contain the key {key_id!r:.100} of a token")
         if algorithm not in keys.by_id[key_id]:
-            raise AuthenticationError(f"a token is refused: the key {key_id!r:.100} is not for {algorithm}")
+            raise AuthenticationError(f"the token is invalid: the key {key_id!r:.100} is not for {algorithm}")
         return keys.by_id[key_id][algorithm]
 
 

@@ -20,15 +20,15 @@ class PlainServer:
     def step(self, token: bytes, wall_ms: int) -> tuple[bytes, AuthenticatedUser | None]:
         parts = token.split(b"\0")
         if len(parts) != 3:
-            raise AuthenticationError("a PLAIN token has three parts")
+            raise AuthenticationError("a PLAIN token must have three parts")
         try:
             authorization_id, user, password = (part.decode() for part in parts)
         except UnicodeDecodeError:
-            raise AuthenticationError("a PLAIN token is UTF-8") from None
+            raise AuthenticationError("a PLAIN token must be UTF-8") from None
         if not user or not password:
-            raise AuthenticationError("a PLAIN token without user or password")
+            raise AuthenticationError("the PLAIN token has an empty user or password")
         if authorization_id not in ("", user):
-            raise AuthenticationError(f"{user!r} wants to be {authorization_id!r}")
+            raise AuthenticationError(f"the authorization id {authorization_id!r} differs from the user {user!r}")
         expected = self._passwords.get(user)
         # Always compare, so that an unknown user takes as long as a wrong password.
         same = hmac.compare_digest((expected or "").encode(), password.encode())

@@ -76,9 +76,7 @@ class SaslSettings:
         """Returns the client side of this node's authentication to another node. Raises `SaslError` if no credentials are configured."""
         line = self.lines.get(mechanism)
         if line is None or "username" not in line.options or "password" not in line.options:
-            raise SaslError(
-                f'{mechanism.lower()}.sasl.jaas.config: it needs username="..." password="...", with which this node logs in at others.'
-            )
+            raise SaslError(f'{mechanism.lower()}.sasl.jaas.config: it needs username="..." password="..." to authenticate to other nodes.')
         return client_exchange(mechanism, line.options, nonce=nonce)
 
 
@@ -107,7 +105,7 @@ def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettin
     mechanisms = enabled_mechanisms(keys)
     unknown = [name for name in mechanisms if serves and name not in MECHANISMS]
     if unknown:
-        raise SaslError(f"sasl.enabled.mechanisms: {', '.join(unknown)} is not served. Choose from {', '.join(MECHANISMS)}.")
+        raise SaslError(f"sasl.enabled.mechanisms: {', '.join(unknown)} is not supported. Choose from {', '.join(MECHANISMS)}.")
     lines = {}
     for name in MECHANISMS:
         key = f"{name.lower()}.sasl.jaas.config"
@@ -150,5 +148,5 @@ def _number(keys: Mapping[str, str], key: str, default: int) -> int:
     if not text:
         return default
     if not text.isdecimal():
-        raise SaslError(f"{key}: {text!r} is no number.")
+        raise SaslError(f"{key}: {text!r} is not a non-negative integer.")
     return int(text)

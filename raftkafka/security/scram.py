@@ -71,11 +71,11 @@ class ScramServer:
     def _first(self, token: bytes) -> bytes:
         found = _FIRST.fullmatch(token)
         if found is None:
-            raise AuthenticationError("the first message of SCRAM cannot be read")
+            raise AuthenticationError("the client's first SCRAM message cannot be read")
         authorization_id, bare, name, nonce = found.groups()
         self._user = _unescaped(name)
         if authorization_id and _unescaped(authorization_id) != self._user:
-            raise AuthenticationError(f"{self._user!r} wants to be {_unescaped(authorization_id)!r}")
+            raise AuthenticationError(f"the authorization id {_unescaped(authorization_id)!r} differs from the user {self._user!r}")
         salt, iterations = self._decoys.of(self._user)  # also for a real user, so that both take the same time
         no_key = bytes(hashlib.new(_HASHES[self._mechanism]).digest_size)
         decoy, real = ScramCredential(salt, no_key, no_key, iterations), self._credential_of(self._user)
@@ -90,12 +90,12 @@ class ScramServer:
         found, credential = _FINAL.fullmatch(token), self._credential
         assert credential is not None
         if found is None:
-            raise AuthenticationError("the last message of SCRAM cannot be read")
+            raise AuthenticationError("the client's final SCRAM message cannot be read")
         unproved, channel, nonce, proof = found.groups()
         if nonce != self._nonce:
-            raise AuthenticationError(f"the nonce is not that of this login of {self._user!r}")
+            raise AuthenticationError(f"the nonce from {self._user!r} does not belong to this exchange")
         if not _is_without_channel(channel, self._user):
-            raise AuthenticationError("SCRAM with channel binding is not served")
+            raise AuthenticationError("SCRAM with channel binding is not supported")
         signed = self._signed + b"," + unproved
         signature = _sign(self._mechanism, credential.stored_key, signed)
         client_key = _xor(_decoded(proof), signature)
@@ -121,7 +121,7 @@ class ScramClient:
         if not self._expected:
             return self._prove(token)
         if not hmac.compare_digest(token, self._expected):
-            raise AuthenticationError("the server does not know the password itself: it may be another one")
+            raise AuthenticationError("the server's signature is wrong, so it does not know the password and may be an impostor")
         return None
 
     def _prove(self, server_first: bytes) -> bytes:
@@ -134,7 +134,7 @@ class ScramClient:
             or len(iterations) > 6
             or int(iterations) < MIN_ITERATIONS
         ):
-            raise AuthenticationError("the server's first message of SCRAM is none")
+            raise AuthenticationError("the server's first SCRAM message is invalid")
         salted = salted_password(self._mechanism, self._password, salt, int(iterations))
         unproved = b"c=%s,r=%s" % (_NO_CHANNEL, nonce)
         signed = b",".join((self._bare, server_first, unproved))
@@ -151,7 +151,7 @@ def _sign(mechanism: str, key: bytes, data: bytes) -> bytes:
 
 def _xor(left: bytes, right: bytes) -> bytes:
     if len(left) != len(right):
-        raise AuthenticationError("a proof of another length than its mechanism has")
+        raise AuthenticationError("the SCRAM proof has the wrong length for its mechanism")
     return bytes(a ^ b for a, b in zip(left, right, strict=True))
 
 
@@ -159,7 +159,7 @@ def _decoded(text: bytes) -> bytes:
     try:
         return base64.b64decode(text, validate=True)
     except ValueError:
-        raise AuthenticationError("what should be base64 is not") from None
+        raise AuthenticationError("a SCRAM attribute is not valid base64") from None
 
 
 def _is_without_channel(channel: bytes, user: str) -> bool:
@@ -170,5 +170,5 @@ def _is_without_channel(channel: bytes, user: str) -> bool:
 
 def _unescaped(name: bytes) -> str:
     if re.search(rb"=(?!2C|3D)", name):
-        raise AuthenticationError("a name has = in it that stands for nothing")
+        raise AuthenticationError("a SCRAM user name contains = that is not part of =2C or =3D")
     return name.replace(b"=2C", b",").replace(b"=3D", b"=").decode("utf-8", "replace")

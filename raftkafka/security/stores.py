@@ -89,8 +89,8 @@ def _reading(store: Store) -> Iterator[None]:
     except StoreError:
         raise
     except ssl.SSLError as error:
-        wrong = "its key and its certificate do not belong together" if error.reason == "KEY_VALUES_MISMATCH" else ""
-        raise StoreError(f"{store}: {wrong or _not_readable(store)} ({error.reason or 'no PEM in it'}).") from None
+        wrong = "its private key does not match its certificate" if error.reason == "KEY_VALUES_MISMATCH" else ""
+        raise StoreError(f"{store}: {wrong or _not_readable(store)} ({error.reason or 'no PEM data'}).") from None
     except OSError as error:
         raise StoreError(f"{store} cannot be read: {error.strerror}.") from None
     except ValueError as error:
@@ -98,7 +98,7 @@ def _reading(store: Store) -> Iterator[None]:
 
 
 def _not_readable(store: Store) -> str:
-    return f"it cannot be read as {store.type}; is the password right, and is there a certificate (with its key) in it?"
+    return f"it cannot be read as {store.type}; check the password, and that it has a certificate (and the key, for a key store)"
 
 
 def _from_inline(text: str) -> bytes:
@@ -109,7 +109,7 @@ def _from_inline(text: str) -> bytes:
         lines = [data[start : start + 64] for start in range(0, len(data), 64)]
         blocks += [f"-----BEGIN {kind}-----", *lines, f"-----END {kind}-----", ""]
     if not blocks:
-        raise StoreError("the PEM text in the properties has no -----BEGIN ...----- in it.")
+        raise StoreError("the PEM text in the properties has no -----BEGIN ...----- block.")
     return "\n".join(blocks).encode("ascii", "replace")
 
 
@@ -127,8 +127,8 @@ def _pkcs12(store: Store) -> bytes:
         data = file.read()
     if data.startswith(_JKS_MAGIC):
         raise StoreError(
-            f"{store.location} is in Java's old format JKS. Convert it with `keytool -importkeystore -srckeystore {store.location} "
-            f"-destkeystore store.p12 -deststoretype PKCS12`, and name that with the type PKCS12."
+            f"{store.location} has Java's legacy JKS format. Convert it with `keytool -importkeystore -srckeystore {store.location} "
+            f"-destkeystore store.p12 -deststoretype PKCS12`, and configure the new file with the type PKCS12."
         )
     return data
 
@@ -140,7 +140,7 @@ def _key_of_pkcs12(store: Store) -> bytes:
     password = (store.password or "").encode()
     key, certificate, others = pkcs12.load_key_and_certificates(_pkcs12(store), password)
     if key is None or certificate is None:
-        raise StoreError(f"{store} holds no key with its certificate.")
+        raise StoreError(f"{store} contains no private key with a certificate.")
     # Encrypt the key with the store's password, which the caller passes to OpenSSL.
     encryption = serialization.BestAvailableEncryption(password) if password else serialization.NoEncryption()
     pem = key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, encryption)

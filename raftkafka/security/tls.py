@@ -69,7 +69,7 @@ def tls_settings(keys: Mapping[str, str]) -> TlsSettings:
     """Parses a listener's configs (`listener_keys.tls_keys_of_listener`). Raises `TlsError`."""
     client_auth = (keys.get("ssl.client.auth") or "none").strip()
     if client_auth not in _CLIENT_AUTH:
-        raise TlsError(f"ssl.client.auth: {client_auth!r} is none of {', '.join(_CLIENT_AUTH)}.")
+        raise TlsError(f"ssl.client.auth: {client_auth!r} is not one of {', '.join(_CLIENT_AUTH)}.")
     try:
         rules = PrincipalRules.parse(keys.get("ssl.principal.mapping.rules") or "DEFAULT")
     except RuleError as error:
@@ -96,9 +96,9 @@ def tls_settings(keys: Mapping[str, str]) -> TlsSettings:
 def require_complete(settings: TlsSettings) -> None:
     """Raises `TlsError` if the settings lack a key store or trust store that a listener needs."""
     if settings.key is None:
-        raise TlsError("ssl.keystore.location: a listener with TLS needs a key and its certificate; name a file with both, and its type.")
+        raise TlsError("ssl.keystore.location: a listener with TLS needs a key and a certificate. Set this and ssl.keystore.type.")
     if settings.client_auth != ssl.CERT_NONE and settings.trusted is None:
-        raise TlsError("ssl.truststore.location: who may sign the certificates that ssl.client.auth asks for? Name a file with them.")
+        raise TlsError("ssl.truststore.location: ssl.client.auth needs a trust store. Set this to a file with the CA certificates.")
 
 
 def server_context(settings: TlsSettings) -> ssl.SSLContext:
@@ -133,10 +133,10 @@ def check_trusts_itself(settings: TlsSettings) -> None:
             except ssl.SSLWantReadError:
                 continue
             except ssl.SSLCertVerificationError as error:
-                reason = f"{settings.key} is signed by nobody whom {settings.trusted or 'this machine'} trusts ({error.verify_message})"
+                reason = f"{settings.key} is not signed by a CA that {settings.trusted or 'this host'} trusts ({error.verify_message})"
                 raise TlsError(f"{reason}: other nodes would not connect to this one.") from None
             except ssl.SSLError as error:
-                raise TlsError(f"two nodes with these settings would not understand each other: {error.reason}.") from None
+                raise TlsError(f"two nodes with these configs could not complete a TLS handshake: {error.reason}.") from None
 
 
 def _configure(context: ssl.SSLContext, settings: TlsSettings) -> None:
@@ -158,25 +158,25 @@ def _store(keys: Mapping[str, str], what: str, *, inline: tuple[str, ...]) -> St
     location, password = (keys.get(location_key) or "").strip(), keys.get(password_key)
     given = [key for key in inline if keys.get(key)]
     if kind not in STORE_TYPES:
-        raise TlsError(f"{type_key}: {kind!r} is none of {', '.join(STORE_TYPES)}.")
+        raise TlsError(f"{type_key}: {kind!r} is not one of {', '.join(STORE_TYPES)}.")
     if not location and not given:
         return None
     if kind != PEM:
         if given:
-            raise TlsError(f"{given[0]}: text in the properties is PEM. Write {type_key}=PEM.")
+            raise TlsError(f"{given[0]}: an inline value must be PEM. Set {type_key}=PEM.")
         if not password and what == "keystore":
-            raise TlsError(f"{password_key}: a store of type {kind} has a password.")
+            raise TlsError(f"{password_key}: a store of type {kind} needs a password.")
         if what == "keystore" and (keys.get("ssl.key.password") or password) != password:
             raise TlsError(
                 f"ssl.key.password: in a PKCS12 store, the key must have the store's password. Remove it, or use {password_key}'s value."
             )
         return Store(type=kind, location=location, password=password)
     if location and given:
-        raise TlsError(f"{given[0]}: {location_key} is set too. Only one of them can count.")
+        raise TlsError(f"{given[0]}: {location_key} is set too. Set only one of them.")
     if password:
-        hint = " Write ssl.key.password for that of the key." if what == "keystore" else ""
+        hint = " Use ssl.key.password for the key's password." if what == "keystore" else ""
         raise TlsError(f"{password_key}: a PEM file has no password of its own.{hint}")
     if given and len(given) != len(inline):
-        raise TlsError(f"{given[0]}: a key and its certificates go together. Set {' and '.join(inline)}.")
+        raise TlsError(f"{given[0]}: a key needs its certificate chain. Set {' and '.join(inline)}.")
     key_password = keys.get("ssl.key.password") if what == "keystore" else None
     return Store(type=PEM, location=location, inline="\n".join(keys[key] for key in given), password=key_password)

@@ -45,7 +45,7 @@ class ControlSocket:
             except trio.BrokenResourceError:
                 piece = b""
             if not piece:
-                raise NodeHalted("whoever started this node for a test has let go of it")
+                raise NodeHalted("the test process that started this node has closed its control socket")
             received += piece
             *lines, rest = received.split(b"\n")
             received = bytearray(rest)
@@ -62,5 +62,5 @@ class ControlSocket:
             case {"reload": True}:
                 reload_faults()
             case _:
-                return {"refused": f"this node does not understand {command}"}
+                return {"refused": f"unknown command: {command}"}
         return {}

@@ -158,7 +158,7 @@ class PosixDisk:
     def raise_if_failed(self, path: str) -> None:
         """Raises `DiskError` if the path is in a directory with an injected failure."""
         if self._failing and self._fails(path):
-            raise DiskError(path, "input/output error, on purpose")
+            raise DiskError(path, "input/output error (injected fault)")
 
     def _fails(self, path: str) -> bool:
         absolute = self.absolute(path)
@@ -341,7 +341,7 @@ class PosixDisk:
                 if temporary not in self._temporary:
                     self._temporary.add(temporary)
                     return temporary
-        raise AssertionError("there is always another number")
+        raise AssertionError("itertools.count never ends")
 
     def _sync_directories(self, path: str, sync: Callable[[str], None]) -> None:
         # The lock makes a second `persist` wait until the first has finished a directory sync that both need.

@@ -36,7 +36,7 @@ from raftkafka.protocol.registry import APIS
 if TYPE_CHECKING:  # imported at runtime only when an error is injected
     from raftkafka.protocol.messages import fetch, produce
 
-LOST = "the answer is lost on purpose"
+LOST = "injected fault: the response is dropped"
 
 
 @attrs.frozen(kw_only=True)
@@ -232,7 +232,7 @@ def error_response_frame(header: RequestHeader, request: Any, code: ErrorCode) -
         return encode_response(header, _produce_error(request, code))
     if header.api_key == FETCH_KEY:
         return encode_response(header, _fetch_error(request, code))
-    response_body = handler(header.api_key).error_response(request, ApiError(code, "refused on purpose"), header.api_version)
+    response_body = handler(header.api_key).error_response(request, ApiError(code, "injected error"), header.api_version)
     return encode_response(header, response_body)
 
 

@@ -77,7 +77,7 @@ class Faults:
             stream.drop_inbound = node_id in self.injected.cut_from
             self.delay(stream, node_id)
             if was_cut and not (stream.drop_outbound or stream.drop_inbound):
-                stream.close("the network cut ended")
+                stream.close("the network partition ended")
 
     def delay(self, stream: FrameStream, node_id: int) -> None:
         """Applies the configured delay to a stream that leads to the given node."""

@@ -149,7 +149,7 @@ class HttpServer:
                 return await trio.open_tcp_listeners(self._address.port, host=self._address.host or None)
             except OSError as error:
                 if not warned:
-                    reason = f"{error.strerror or error}; the node serves without it, and goes on trying"
+                    reason = f"{error.strerror or error}; the node runs without HTTP and keeps retrying"
                     self._log.warning("http-not-listening", address=str(self._address), reason=reason)
                 warned = True
             await trio.sleep(LISTEN_AGAIN_SECONDS)
@@ -192,14 +192,20 @@ class HttpServer:
     async def _dispatch(self, exchange: Exchange, request: Request) -> None:
         route = self._routes.get(request.path, self._list_routes if request.path == "/" else None)
         if request.method not in ("GET", "HEAD"):
-            await exchange.respond("Here one can only look: GET and HEAD.\n", status=HTTPStatus.METHOD_NOT_ALLOWED)
+            await exchange.respond("This endpoint is read-only. Use GET or HEAD.\n", status=HTTPStatus.METHOD_NOT_ALLOWED)
         elif request.host is not None and not _is_own_name(request.host, self._names):
-            await exchange.respond(f"{request.host!r} is not this node. Ask by its address.\n", status=HTTPStatus.MISDIRECTED_REQUEST)
+            await exchange.respond(
+                f"{request.host!r} is not a name of this node. Use the node's IP address.\n", status=HTTPStatus.MISDIRECTED_REQUEST
+            )
         elif self._password is not None and not has_password(request.authorization, self._password):
             challenge = ("WWW-Authenticate", CHALLENGE)
-            await exchange.respond("This node wants a password.\n", status=HTTPStatus.UNAUTHORIZED, headers=[challenge])
+            await exchange.respond(
+                "Authentication is required. Send the password from http.listener.password.\n",
+                status=HTTPStatus.UNAUTHORIZED,
+                headers=[challenge],
+            )
         elif route is None:
-            await exchange.respond(f"Nothing is at {request.path}. There is: {' '.join(self._routes)}\n", status=HTTPStatus.NOT_FOUND)
+            await exchange.respond(f"{request.path} was not found. Routes: {' '.join(self._routes)}\n", status=HTTPStatus.NOT_FOUND)
         else:
             await self._run_route(route, exchange)
 
@@ -212,7 +218,7 @@ class HttpServer:
             self._log.error("http-failed", path=exchange.path, reason=repr(error), traceback=traceback.format_exc())
             if exchange.begun:
                 raise trio.BrokenResourceError from None  # break the connection, so that the partial response does not look complete
-            await exchange.respond("The node could not answer; its log says why.\n", status=HTTPStatus.INTERNAL_SERVER_ERROR)
+            await exchange.respond("The request failed. See the node's log for the reason.\n", status=HTTPStatus.INTERNAL_SERVER_ERROR)
 
     async def _list_routes(self, exchange: Exchange) -> None:
         await exchange.respond("".join(f"{path}\n" for path in self._routes))
@@ -229,7 +235,7 @@ async def _next_head(stream: trio.SocketStream, received: bytearray) -> bytes | 
     with trio.fail_after(REQUEST_SECONDS):
         while (end := _END_OF_HEAD.search(received, searched, MAX_HEAD_BYTES)) is None:
             if len(received) >= MAX_HEAD_BYTES:
-                raise BadRequest(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, f"A request may have {MAX_HEAD_BYTES} bytes.")
+                raise BadRequest(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE, f"A request head may have at most {MAX_HEAD_BYTES} bytes.")
             searched = max(0, len(received) - 2)
             more = await stream.receive_some()
             if not more:

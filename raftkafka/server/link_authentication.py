@@ -29,7 +29,7 @@ async def authenticate_link(sock: StreamSocket, link_id: LinkId, exchange_of: Ex
         await _send(sock, frame)
         size_bytes = int.from_bytes(await _receive(sock, LENGTH_BYTES), "big")
         if size_bytes > MAX_RESPONSE_BYTES:
-            raise AuthenticationError(f"an answer of {size_bytes} bytes to a login: that is no broker")
+            raise AuthenticationError(f"the SASL response claims {size_bytes} bytes, so the peer is not a Kafka broker")
         return await _receive(sock, size_bytes)
 
     await authenticate(round_trip, mechanism=mechanism, exchange=exchange, client_id=NODE_CLIENT_ID)
@@ -54,6 +54,6 @@ async def _receive(sock: StreamSocket, size_bytes: int) -> bytes:
             await trio.lowlevel.wait_readable(sock)
             continue
         if not count:
-            raise AuthenticationError("the other node has closed the connection during the login")
+            raise AuthenticationError("the other node closed the connection during authentication")
         received += count
     return bytes(data)

@@ -316,7 +316,7 @@ class Listeners:
     def _admission(self, listener: str, host: str) -> Admission:
         """Decides whether to admit a connection from this host. Checks the process's descriptor limit first, and then the node's limits."""
         if len(self.connections) >= self._settings.max_connections:
-            reason = f"the process can have {self._settings.max_connections} connections, by its file descriptors"
+            reason = f"the open file limit allows only {self._settings.max_connections} connections"
             return Admission(reason, allows_nodes=self._admission_control is not None)
         if self._admission_control is None:
             return ADMITTED
@@ -363,13 +363,13 @@ class Listeners:
                 if name is not None:
                     connection.principal = f"User:{name}"
                     return True
-                reason = f"ssl.principal.mapping.rules have none for {subject}"
+                reason = f"no rule in ssl.principal.mapping.rules matches {subject}"
         except HandshakeFailed as failure:
             reason = str(failure)
         except Exception as error:  # OpenSSL accepts certificates that other parsers do not
             reason = f"its certificate cannot be mapped to a principal: {error!r}"
         except BaseException:
-            inbound.stream.close("the server stops")
+            inbound.stream.close("the server is stopping")
             raise
         if not inbound.stream.closed:
             self._log.peer_warning("authentication-failed", listener=connection.listener, peer=connection.peer, reason=reason)
@@ -418,7 +418,7 @@ class Listeners:
             worst = max(self.connections, key=lambda inbound: inbound.stream.unsent_bytes)
             if not worst.stream.unsent_bytes:
                 return
-            reason = f"does not read: {worst.stream.unsent_bytes} bytes wait for it"
+            reason = f"the peer does not read its responses ({worst.stream.unsent_bytes} bytes are unsent)"
             self._log.peer_warning("connection-closed", peer=worst.connection.peer, reason=reason)
             worst.stream.close(reason)
 
@@ -429,7 +429,7 @@ class Listeners:
         if stream.frame_since_ms and not stream.paused:
             allowed_ms = settings.frame_deadline_ms + 1000 * stream.waiting_bytes // settings.frame_bytes_per_second
             if now_ms - stream.frame_since_ms > allowed_ms:
-                return f"a frame did not arrive whole within {allowed_ms} ms"
+                return f"a frame did not arrive completely within {allowed_ms} ms"
         return ""
 
 
@@ -470,7 +470,7 @@ def _bind_advice(error: OSError, port: int) -> str:
     match error.errno:
         case errno.EADDRINUSE:
             command = port_owner_command(port)
-            return f"the port is in use; stop the process that has it (`{command}` names it) or choose another port in `listeners`"
+            return f"the port is in use; stop the process that uses it (`{command}` shows it) or choose another port in `listeners`"
         case errno.EADDRNOTAVAIL:
             return "this machine has no such address; correct the host in `listeners`"
         case errno.EACCES:

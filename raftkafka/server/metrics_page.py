@@ -47,12 +47,14 @@ def metrics_route(components: Components) -> Route:
 def process_metrics() -> Chunks:
     """Yields the CPU, memory, file and disk metrics of the process. The `process_` names are those of the Prometheus client libraries."""
     yield from family("process_cpu_seconds_total", "counter", "CPU time of the process.", [("", time.process_time())])
-    yield from family("process_start_time_seconds", "gauge", "When the process started.", [("", STARTED_SECONDS)])
-    yield from family("process_max_fds", "gauge", "Files that it may open.", [("", open_file_limit())])
+    yield from family(
+        "process_start_time_seconds", "gauge", "Start time of the process, in seconds since the epoch.", [("", STARTED_SECONDS)]
+    )
+    yield from family("process_max_fds", "gauge", "Maximum number of open file descriptors.", [("", open_file_limit())])
     if (usage := process_usage()) is not None:
         resident_bytes, open_files = usage
-        yield from family("process_resident_memory_bytes", "gauge", "Its memory.", [("", resident_bytes)])
-        yield from family("process_open_fds", "gauge", "Files that it has open.", [("", open_files)])
+        yield from family("process_resident_memory_bytes", "gauge", "Resident memory size in bytes.", [("", resident_bytes)])
+        yield from family("process_open_fds", "gauge", "Number of open file descriptors.", [("", open_files)])
     if (disk_io := disk_io_bytes()) is not None:
         read_bytes, written_bytes = disk_io
         yield from gauge("server_kafkaserver_linux_disk_read_bytes", "Bytes read from disks.", read_bytes)

@@ -151,7 +151,7 @@ async def _handle_signals(
             if number == signal.SIGUSR1:
                 reload_faults()
             elif stopping:
-                raise ShutdownTimedOut("a second signal ended the clean stop")
+                raise ShutdownTimedOut("a second signal interrupted the graceful shutdown")
             else:
                 stopping = True
                 log.info("stopping", signal=signal.Signals(number).name)
@@ -163,7 +163,7 @@ async def wait_for_shutdown(driver: NodeDriver, settings: ServerSettings) -> Non
     persisted_count = -1
     while not driver.stopped.is_set():
         if driver.persisted_count == persisted_count:
-            raise ShutdownTimedOut(f"the clean stop made no progress for {settings.shutdown_timeout_ms} ms")
+            raise ShutdownTimedOut(f"the graceful shutdown made no progress for {settings.shutdown_timeout_ms} ms")
         persisted_count = driver.persisted_count
         with trio.move_on_after(settings.shutdown_timeout_ms / 1000):
             await driver.stopped.wait()

@@ -377,7 +377,7 @@ class FrameStream:
                     self.frame_since_ms = sink.now_ms()
                 await self._readable()
         finally:
-            self.close("the server stops")
+            self.close("the server is stopping")
             self._release_backlog()
 
     async def _admitted(self, backlog: _Backlog) -> None:
@@ -549,8 +549,8 @@ def _bad_length(size_bytes: int, max_frame_bytes: int) -> PeerError:
     if size_bytes < 0:
         return PeerError(f"a frame claims a length of {size_bytes} bytes")
     if size_bytes >> 16 in _TLS_HELLOS:
-        return PeerError("the other side speaks TLS, and this port does not; a client needs security.protocol=PLAINTEXT here")
-    keys = "socket.request.max.bytes (before a login: sasl.server.max.receive.size)"
+        return PeerError("the peer uses TLS, but this listener does not; a client needs security.protocol=PLAINTEXT here")
+    keys = "socket.request.max.bytes (before authentication: sasl.server.max.receive.size)"
     return PeerError(f"a frame claims {size_bytes} bytes, more than the {max_frame_bytes} of {keys}")
 
 

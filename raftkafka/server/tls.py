@@ -80,7 +80,7 @@ class TlsSocket:
         except ssl.SSLError as error:
             raise HandshakeFailed(_why(error)) from None
         except trio.ClosedResourceError:
-            raise HandshakeFailed("it was closed meanwhile") from None
+            raise HandshakeFailed("the connection was closed during the TLS handshake") from None
         except OSError as error:
             raise HandshakeFailed(error.strerror or str(error)) from None
 
@@ -168,11 +168,11 @@ def _joined(buffers: Sequence[Buffer]) -> Sequence[Buffer]:
 def _why(error: ssl.SSLError) -> str:
     reason = error.reason or ""
     if reason in _PLAINTEXT_PEER_REASONS:
-        return "it does not speak TLS, as this port does; a client needs security.protocol=SSL, or SASL_SSL"
+        return "the peer does not use TLS, but this listener requires it; a client needs security.protocol=SSL or SASL_SSL"
     if isinstance(error, ssl.SSLEOFError):
-        return "it hung up during the TLS handshake, as clients do that do not trust the certificate"
+        return "the peer disconnected during the TLS handshake; it probably does not trust the certificate"
     if reason == "PEER_DID_NOT_RETURN_A_CERTIFICATE":
-        return "it showed no certificate, and ssl.client.auth=required asks for one"
+        return "the peer sent no certificate, but ssl.client.auth=required"
     return f"the TLS handshake failed: {reason.replace('_', ' ').lower() or error}"
 
 

@@ -44,5 +44,5 @@ def test_invalid_utf_16_is_rejected() -> None:
 
 
 def test_deeply_nested_json_is_rejected() -> None:
-    with pytest.raises(ValueError, match="too many brackets"):
+    with pytest.raises(ValueError, match="nested too deeply"):
         parse_json("[" * 100_000 + "]" * 100_000)

@@ -106,7 +106,7 @@ BAD_FRAMES = {
     "oversized length": (struct.pack(">i", 2**31 - 1), "2147483647"),
     "one byte more than allowed": (struct.pack(">i", 104857601), "104857601"),
     "HTTP": (b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n", "1195725856"),
-    "TLS": (bytes.fromhex("16030100f8010000f40303") + bytes(200), "speaks TLS"),
+    "TLS": (bytes.fromhex("16030100f8010000f40303") + bytes(200), "the peer uses TLS"),
     "shorter than a header": (framed(b"\x00\x12"), "shorter than its header"),
     "unknown API key": (framed(header(9999, 0)), "9999"),
     "negative API key": (framed(header(-1, 0)), "-1"),

@@ -106,8 +106,8 @@ def test_all_problems_are_reported_at_once() -> None:
         ({"listeners": "PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9092"}, "port 9092 is used by both"),
         ({"listeners": "PLAINTEXT://127.0.0.1:99999,CONTROLLER://127.0.0.1:1"}, "from 0 to 65535"),
         ({"listeners": "PLAINTEXT://0.0.0.0:9092,CONTROLLER://127.0.0.1:19092"}, "Set advertised.listeners=PLAINTEXT://<name"),
-        ({"listeners": "SSL://127.0.0.1:9092,CONTROLLER://127.0.0.1:19092"}, "a listener with TLS needs a key and its certificate"),
-        ({"listeners": "SASL_PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:19092"}, "GSSAPI is not served. Choose from PLAIN"),
+        ({"listeners": "SSL://127.0.0.1:9092,CONTROLLER://127.0.0.1:19092"}, "a listener with TLS needs a key and a certificate"),
+        ({"listeners": "SASL_PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:19092"}, "GSSAPI is not supported. Choose from PLAIN"),
         ({"ssl_keystore_locatoin": "x"}, "Did you mean ssl.keystore.location?"),
         ({"listener_name_lan_ssl_keystore_locatoin": "x"}, "Did you mean listener.name.lan.ssl.keystore.location?"),
         ({"listeners": "LAN://127.0.0.1:9092,CONTROLLER://127.0.0.1:19092"}, "Add LAN:PLAINTEXT to listener.security.protocol.map"),
@@ -141,7 +141,7 @@ def test_sasl_ssl_listener_requires_client_certificates_only_with_its_own_prefix
 
     (notice,) = with_auth("ssl.client.auth").notices
     assert notice.endswith("Write listener.name.sasl_ssl.ssl.client.auth.")
-    with pytest.raises(ConfigError, match="who may sign the certificates"):
+    with pytest.raises(ConfigError, match="needs a trust store"):
         with_auth("listener.name.sasl_ssl.ssl.client.auth")
 
 

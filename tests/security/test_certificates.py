@@ -79,17 +79,17 @@ def _shake_hands(server: ssl.SSLContext, client: ssl.SSLContext) -> None:
 @pytest.mark.parametrize(
     ("keys", "reason"),
     [
-        ({"ssl.keystore.type": "PEM", "ssl.keystore.location": "/x", "ssl.keystore.password": "p"}, "Write ssl.key.password"),
-        ({"ssl.keystore.type": "PEM", "ssl.keystore.location": "/x", "ssl.keystore.key": "k"}, "Only one of them can count"),
-        ({"ssl.keystore.type": "PEM", "ssl.keystore.key": "k"}, "a key and its certificates go together"),
-        ({"ssl.keystore.location": "/x"}, "a store of type JKS has a password"),
-        ({"ssl.keystore.type": "ZIP"}, "is none of JKS, PKCS12, PEM"),
-        ({"ssl.client.auth": "maybe"}, "is none of none, requested, required"),
+        ({"ssl.keystore.type": "PEM", "ssl.keystore.location": "/x", "ssl.keystore.password": "p"}, "Use ssl.key.password"),
+        ({"ssl.keystore.type": "PEM", "ssl.keystore.location": "/x", "ssl.keystore.key": "k"}, "Set only one of them"),
+        ({"ssl.keystore.type": "PEM", "ssl.keystore.key": "k"}, "a key needs its certificate chain"),
+        ({"ssl.keystore.location": "/x"}, "a store of type JKS needs a password"),
+        ({"ssl.keystore.type": "ZIP"}, "is not one of JKS, PKCS12, PEM"),
+        ({"ssl.client.auth": "maybe"}, "is not one of none, requested, required"),
         ({"ssl.enabled.protocols": "TLSv1"}, "TLSv1 is not supported"),
         ({"ssl.principal.mapping.rules": "RULE:("}, "is neither DEFAULT nor RULE"),
         ({}, "a listener with TLS needs a key"),
         ({"ssl.keystore.type": "PEM", "ssl.keystore.location": "/nowhere"}, "/nowhere cannot be read: No such file"),
-        ({"ssl.keystore.type": "PEM", "ssl.keystore.location": "/x", "ssl.client.auth": "required"}, "who may sign the certificates"),
+        ({"ssl.keystore.type": "PEM", "ssl.keystore.location": "/x", "ssl.client.auth": "required"}, "needs a trust store"),
     ],
 )
 def test_invalid_tls_config_has_helpful_error(keys: dict[str, str], reason: str) -> None:

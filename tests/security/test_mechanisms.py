@@ -156,15 +156,15 @@ def test_valid_jwt_authenticates_its_subject() -> None:
     ("claims", "reason"),
     [
         ({"exp": NOW_MS // 1000 - 31}, "has expired"),
-        ({"iat": NOW_MS // 1000 + 31}, "of the future"),
+        ({"iat": NOW_MS // 1000 + 31}, "not valid yet"),
         ({"iss": "others"}, "issuer"),
         ({"aud": "others"}, "[Aa]udience"),
         ({"sub": None}, "sub"),
         ({"exp": None}, "exp"),
         ({"kid": "two"}, "does not contain the key"),
         ({"key": ec.generate_private_key(ec.SECP256R1())}, "[Ss]ignature"),
-        ({"key": "a shared secret that is long enough", "algorithm": "HS256"}, "proves nothing here"),
-        ({"key": rsa.generate_private_key(65537, 2048), "algorithm": "RS256"}, "refused"),
+        ({"key": "a shared secret that is long enough", "algorithm": "HS256"}, "is not accepted"),
+        ({"key": rsa.generate_private_key(65537, 2048), "algorithm": "RS256"}, "invalid"),
     ],
 )
 def test_invalid_jwt_is_rejected(claims: dict[str, Any], reason: str) -> None:
@@ -177,7 +177,7 @@ def test_invalid_jwt_is_rejected(claims: dict[str, Any], reason: str) -> None:
 def test_unsigned_jwt_is_rejected_and_unknown_key_requests_jwks_refresh() -> None:
     issuer = Issuer()
     unsigned = jwt.encode({"sub": "admin", "iat": 1, "exp": int(time.time()) + 9}, None, algorithm="none")
-    with pytest.raises(AuthenticationError, match="proves nothing here"):
+    with pytest.raises(AuthenticationError, match="is not accepted"):
         authenticate(OAuthClient(unsigned), OAuthServer(issuer.keys, TokenRules()))
     assert not issuer.keys.wanted
     with pytest.raises(AuthenticationError):

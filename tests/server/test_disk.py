@@ -80,7 +80,7 @@ def test_replaced_file_keeps_old_content_when_disk_is_full(disk: PosixDisk, tmp_
     with file_size_limit(4096), pytest.raises(DiskError, match="snapshot"):
         write(b"new" * 4096)
     assert disk.read_file("snapshot") == b"old"
-    assert os.listdir(tmp_path) == ["snapshot"], "what was begun takes up space"
+    assert os.listdir(tmp_path) == ["snapshot"], "the temporary file must be deleted"
     write(b"new" * 4096)
     assert disk.read_file("snapshot") == b"new" * 4096
 
@@ -100,7 +100,7 @@ def test_bytes_of_failed_append_are_never_read(disk: PosixDisk, tmp_path: Path, 
     with file_size_limit(4096), pytest.raises(DiskError, match="log"):
         file.append(buffers)
     assert file.read(0, 10_000) == b"before"
-    assert (tmp_path / "log").read_bytes() == b"before", "the next process would take it for records"
+    assert (tmp_path / "log").read_bytes() == b"before", "the next process would read the partial append as records"
     file.append([b", after"])
     assert file.read(0, 10_000) == b"before, after"
 
@@ -212,7 +212,7 @@ def test_injected_failure_affects_only_its_directory(disk: PosixDisk) -> None:
         lambda: disk.persist(Persist(1, syncs=("bad/file",))),
         lambda: disk.space("bad"),
     ):
-        with pytest.raises(DiskError, match="on purpose"):
+        with pytest.raises(DiskError, match="injected fault"):
             refused()
     assert not disk.exists("bad/file")
     good.append([b"y"])

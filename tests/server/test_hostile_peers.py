@@ -91,7 +91,7 @@ async def test_slowly_sent_frame_times_out(tmp_path: Path) -> None:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(drip, client)
             assert await client.closed_by_server()
-        assert any("did not arrive whole" in line for line in server.log.reasons())
+        assert any("did not arrive completely" in line for line in server.log.reasons())
 
 
 @pytest.mark.parametrize("sent", [b"\0\0", struct.pack(">i", 16), struct.pack(">i", 16) + b"e", struct.pack(">i", 100_000_000) + b"e"])
@@ -102,7 +102,7 @@ async def test_partial_frame_times_out(tmp_path: Path, sent: bytes, before: byte
         client = await server.connect()
         await client.stream.send_all(before + sent)
         assert await client.closed_by_server()
-        assert any("did not arrive whole" in line for line in server.log.reasons())
+        assert any("did not arrive completely" in line for line in server.log.reasons())
 
 
 async def test_a_reader_that_never_reads_is_closed_when_memory_runs_short(tmp_path: Path) -> None:
@@ -211,7 +211,7 @@ async def test_clients_up_to_the_limit_do_not_keep_other_nodes_out(tmp_path: Pat
         assert await silent.closed_by_server()
         assert await node.round_trip(b"e") == b"e"
         assert await first.round_trip(b"e") == b"e"
-        assert server.node.frame_count == 3, "what a client sent beyond the limit reached the node"
+        assert server.node.frame_count == 3, "a request of a client above the limit reached the node"
 
 
 async def test_provisional_connection_may_authenticate_and_stays_provisional(tmp_path: Path) -> None:

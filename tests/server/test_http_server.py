@@ -103,7 +103,7 @@ async def test_unknown_path_and_invalid_request_are_rejected() -> None:
         assert " 400 " in await round_trip(server, "GET / HTTP/1.1\r\nHost: localhost\r\n folded\r\n\r\n")
         assert " 431 " in await round_trip(server, f"GET / HTTP/1.1\r\nHost: x\r\nX: {'x' * 20_000}")
         assert " 200 " in await round_trip(server, get("/"))
-        assert log.reasons() == ["None"], "nothing to tell but where it listens"
+        assert log.reasons() == ["None"], "only the listening address may be logged"
 
 
 async def test_complete_head_beyond_the_limit_is_rejected() -> None:
@@ -150,7 +150,7 @@ async def test_http_1_0_response_is_not_chunked() -> None:
 async def test_bug_in_route_fails_only_its_request() -> None:
     async with opened() as (server, log):
         assert " 500 " in await round_trip(server, get("/broken"))
-        assert not (await round_trip(server, get("/later"))).endswith("0\r\n\r\n"), "an answer that ends early must not look whole"
+        assert not (await round_trip(server, get("/later"))).endswith("0\r\n\r\n"), "a partial response must not look complete"
         assert " 200 " in await round_trip(server, get("/hello"))
         assert [event for event, _ in log.lines[1:]] == ["http-failed"] * 2
 
@@ -166,7 +166,7 @@ async def test_client_disconnect_is_not_logged_as_error() -> None:
         stream = await trio.open_tcp_stream("127.0.0.1", server.port)
         await stream.send_all(get("/endless").encode())
         assert b" 200 " in await stream.receive_some()
-        assert " 200 " in await round_trip(server, get("/hello")), "who does not read holds up nobody"
+        assert " 200 " in await round_trip(server, get("/hello")), "a client that does not read must not block others"
         await stream.aclose()
         await eventually(lambda: server.open_count == 0)
         assert [event for event, _ in log.lines] == ["http-listening"]

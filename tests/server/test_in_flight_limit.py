@@ -25,7 +25,7 @@ async def test_a_frame_beyond_the_limit_waits_until_another_is_done(tmp_path: Pa
             nursery.start_soon(second.send, FRAME)
             with trio.move_on_after(0.3):
                 await second.receive()
-                raise AssertionError("the second frame was received although the first holds all the room")
+                raise AssertionError("the second frame was received although the first uses the whole limit")
             await first.stream.send_all(framed(FRAME)[HALF:])
             assert await first.receive() == FRAME
             assert await second.receive() == FRAME

@@ -129,7 +129,7 @@ async def test_client_certificate_sets_the_principal(tmp_path: Path, keys: dict[
 @pytest.mark.parametrize(
     ("certificate", "reason"),
     [
-        (None, "it showed no certificate, and ssl.client.auth=required asks for one"),
+        (None, "the peer sent no certificate, but ssl.client.auth=required"),
         (CertificateAuthority.make("others").issue("alice"), "its certificate is not accepted"),
         (AUTHORITY.issue("alice", valid_days=-1), "certificate has expired"),
     ],
@@ -166,11 +166,11 @@ async def test_tls_mismatch_closes_connection_and_is_logged(tmp_path: Path, keys
         plain = await server.connect()
         await plain.send(b"e")
         assert await plain.closed_by_server()
-        await eventually(lambda: "it does not speak TLS" in " ".join(server.log.reasons()))
+        await eventually(lambda: "the peer does not use TLS" in " ".join(server.log.reasons()))
     async with running_server(tmp_path) as server:
         with pytest.raises((trio.BrokenResourceError, OSError)):
             await connect_tls(server, tmp_path=tmp_path)
-        await eventually(lambda: "the other side speaks TLS, and this port does not" in " ".join(server.log.reasons()))
+        await eventually(lambda: "the peer uses TLS, but this listener does not" in " ".join(server.log.reasons()))
 
 
 async def test_renewed_certificate_applies_to_new_connections_and_corrupt_file_is_ignored(tmp_path: Path, keys: dict[str, str]) -> None:

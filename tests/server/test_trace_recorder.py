@@ -40,7 +40,7 @@ def test_request_and_response_are_recorded() -> None:
     node.process_pending(one.now_ms)
     recorded = [(row[1], row[2], row[4], row[5], row[7]) for row in recorder.drain()["messages"] if row[7] == "Metadata"]
     assert recorded == [("a client", "n1", "client", False, "Metadata"), ("n1", "a client", "client", True, "Metadata")]
-    assert client.out, "the answer is there for the shell"
+    assert client.out, "the response must still reach the server"
 
 
 def test_excluded_client_is_not_recorded() -> None:

@@ -407,7 +407,7 @@ def test_layout_of_a_newer_version_is_refused_by_name(layout: ClusterLayout, com
     assert path.read_text() == before
 
 
-def test_http_doors_have_ports_that_no_other_cluster_has(layout: ClusterLayout) -> None:
+def test_http_ports_differ_from_those_of_other_clusters(layout: ClusterLayout) -> None:
     assert [node.http_port for node in layout.nodes] == [0, 0, 0]
     first = with_extra_ports(layout)
     save_layout(first)
@@ -423,7 +423,7 @@ def test_http_doors_have_ports_that_no_other_cluster_has(layout: ClusterLayout) 
     assert moved.nodes[1:] == first.nodes[1:]
 
 
-def test_http_door_is_where_the_settings_say_or_else_where_the_start_says(layout: ClusterLayout) -> None:
+def test_http_listener_config_overrides_the_start_option(layout: ClusterLayout) -> None:
     node = attrs.evolve(layout.nodes[0], http_port=9404)
     write_node_files(layout, node)
     assert processes.broker_command(node)[-2:] == ["--override", "http.listener=127.0.0.1:9404"]

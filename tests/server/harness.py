@@ -15,7 +15,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NotAPeer
 from raftkafka.server.disk import PosixDisk
-from raftkafka.server.listeners import Door, Identify
+from raftkafka.server.listeners import AdmissionControl, Identify
 from raftkafka.server.log import ServerLog
 from raftkafka.server.server import run_server
 from raftkafka.server.settings import ListenerAddress, ServerSettings
@@ -64,7 +64,7 @@ async def running_server(
     directory: Path,
     *,
     node: FakeNode | None = None,
-    admission_control: Door | None = None,
+    admission_control: AdmissionControl | None = None,
     identify: Identify = node_two_by_name,
     tls: ListenerTls | None = None,
     **settings: Any,

@@ -17,6 +17,6 @@ def before_each_sync(monkeypatch: pytest.MonkeyPatch, watch: Callable[[int], obj
 
 
 def path_of(descriptor: int, root: Path) -> str:
-    """The path of an open file or directory, relative to the directory `root` that contains it."""
+    """Returns the path of an open file or directory, relative to the directory `root` that contains it."""
     (path,) = (path for path in (root, *root.rglob("*")) if os.path.samestat(path.stat(), os.fstat(descriptor)))
     return str(path.relative_to(root))

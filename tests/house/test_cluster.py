@@ -1,4 +1,4 @@
-"""Clusters of processes: files, ports, signals and what is printed, with stand-ins for the brokers."""
+"""Tests the development cluster commands (files, ports, signals and output), with fake brokers in place of real ones."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterLayout:
 
 @pytest.fixture
 def running(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> Iterator[ClusterLayout]:
-    """A cluster of three stand-ins that have come up."""
+    """A cluster of three running fake brokers."""
     command = [sys.executable, str(Path(__file__).with_name("stand_in.py"))]
     monkeypatch.setattr(processes, "broker_command", lambda node: [*command, str(node.properties_path)])
     try:
@@ -81,7 +81,7 @@ def running(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> Iterator[
         yield layout
     finally:
         if layout.directory.exists():
-            monkeypatch.setenv("RAFTKAFKA_HOME", str(layout.directory.parent))  # a test may have gone elsewhere
+            monkeypatch.setenv("RAFTKAFKA_HOME", str(layout.directory.parent))  # the test may have changed it
             commands.clean(name="dev")
 
 
@@ -138,7 +138,7 @@ def test_addresses_follow_also_where_a_person_has_written_and_saved_them_otherwi
 
 
 def test_voters_that_a_person_has_fixed_are_seen_however_they_are_written(layout: ClusterLayout) -> None:
-    """Then the node is formatted without a set of its own."""
+    """A node with static voters is formatted without an initial voter set."""
     node = layout.nodes[0]
     write_node_files(layout, node)
     text = node.properties_path.read_text().replace("controller.quorum.auto.join.enable=true", "")
@@ -415,7 +415,7 @@ def test_http_ports_differ_from_those_of_other_clusters(layout: ClusterLayout) -
     assert len({node.http_port for node in (*first.nodes, *second.nodes)} - {0}) == 6
     assert with_extra_ports(first) == first
     with socket.socket() as holder:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # its last user may have been a test
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # an earlier test may have left it in TIME_WAIT
         holder.bind(("127.0.0.1", first.nodes[0].http_port))
         holder.listen()
         moved = with_extra_ports(first)
@@ -452,7 +452,7 @@ def test_node_that_comes_later_asks_the_controllers_for_the_quorum(layout: Clust
 
 def test_taken_port_is_named_with_a_way_out(layout: ClusterLayout) -> None:
     with socket.socket() as holder:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # its last user may have been a test
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # an earlier test may have left it in TIME_WAIT
         holder.bind(("127.0.0.1", layout.nodes[1].port))
         holder.listen()
         with pytest.raises(ClusterError, match=rf"port {layout.nodes[1].port} is in use by .*\(pid {os.getpid()}\).*make cluster PORT=\d+"):
@@ -506,7 +506,7 @@ def test_down_keeps_data_and_clean_deletes_it(running: ClusterLayout) -> None:
 
 @pytest.mark.slow
 def test_node_that_opens_its_logs_is_waited_for_as_long_as_it_goes_on(running: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The stand-in is never ready: what counts is when it is given up."""
+    """The fake broker never becomes ready, so the test checks when the command gives up."""
     monkeypatch.setattr(commands, "START_TIMEOUT_S", 0.6)
     node = running.nodes[0]
     asked = 0
@@ -633,7 +633,7 @@ def test_node_lines_show_what_each_node_is(layout: ClusterLayout) -> None:
 def test_every_cluster_of_a_user_is_listed(
     running: ClusterLayout, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """Those of this folder, those that run, and those that were started elsewhere."""
+    """The list includes the clusters in this home directory, running clusters, and clusters that were started elsewhere."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     elsewhere = tmp_path / "else where" / ".raftkafka"
     monkeypatch.setenv("RAFTKAFKA_HOME", str(elsewhere))
@@ -676,7 +676,7 @@ def test_an_address_that_a_person_advertises_is_the_one_that_is_shown() -> None:
 
 @pytest.mark.linux("macOS has one loopback address")
 def test_who_is_told_a_name_is_listened_to_everywhere() -> None:
-    """To others the name may mean another address than to this machine."""
+    """Other hosts may resolve the name to a different address than this host does."""
     assert [listening_host(host) for host in ("localhost", "127.0.0.3", "192.0.2.7", "build-17", "::1")] == [
         "127.0.0.1",
         "127.0.0.3",

@@ -1,4 +1,4 @@
-"""The client of a cluster against scripted brokers: what it asks again, what it does not, and whom it asks."""
+"""Tests the request routing and retries of `ClusterClient` against scripted brokers."""
 
 from __future__ import annotations
 
@@ -38,11 +38,11 @@ from raftkafka.protocol.messages.metadata import (
 from raftkafka.protocol.registry import APIS
 
 SILENCE = object()
-"""A scripted answer: the connection is closed instead."""
+"""A scripted response that closes the connection instead of responding."""
 
 
 class Broker:
-    """One broker: its scripted answers by the name of the API, each a list whose last entry stays; and what it was asked."""
+    """A fake broker that records its requests. It has a script of responses for each API, and repeats the last response of a script."""
 
     def __init__(self, node_id: int, port: int) -> None:
         self.node_id = node_id
@@ -87,7 +87,7 @@ class Broker:
 
 @contextlib.asynccontextmanager
 async def brokers(count: int) -> AsyncIterator[list[Broker]]:
-    """Brokers 1, 2, ... that know each other; their metadata has no topics until a test says so."""
+    """Starts fake brokers 1, 2, ... whose metadata lists all of them. It lists no topics until a test scripts some."""
     async with trio.open_nursery() as nursery:
         made = []
         for node_id in range(1, count + 1):
@@ -103,7 +103,7 @@ async def brokers(count: int) -> AsyncIterator[list[Broker]]:
 
 
 def metadata(known: Sequence[Broker], leaders: Sequence[int] = (), *, error: ErrorCode = ErrorCode.NONE) -> MetadataResponse:
-    """The metadata of these brokers, and of a topic `t` whose partitions have these leaders."""
+    """Returns metadata with these brokers and a topic `t` whose partitions have these leaders."""
     partitions = [MetadataResponsePartition(partition_index=index, leader_id=leader) for index, leader in enumerate(leaders)]
     return MetadataResponse(
         brokers=[MetadataResponseBroker(node_id=each.node_id, host="127.0.0.1", port=each.port) for each in known],
@@ -116,7 +116,7 @@ def deleted(code: ErrorCode = ErrorCode.NONE) -> DeleteTopicsResponse:
 
 
 def offsets(broker_id: int, code: ErrorCode = ErrorCode.NONE) -> Callable[[ListOffsetsRequest, RequestHeader], ListOffsetsResponse]:
-    """Answers every partition that is asked for with the broker's id as its offset."""
+    """Returns a ListOffsets handler that reports the broker's id as the offset of every requested partition."""
 
     def answer(request: ListOffsetsRequest, _: RequestHeader) -> ListOffsetsResponse:
         return ListOffsetsResponse(
@@ -141,7 +141,7 @@ def ask_offsets(partitions: Sequence[TopicPartition]) -> ListOffsetsRequest:
 
 
 def given(responses: Sequence[tuple[Sequence[TopicPartition], Any]]) -> dict[int, int]:
-    """The offset that each partition was given in the answer that is final for it."""
+    """Returns the offset of each partition, taken from the final response for that partition."""
     return {
         each.partition_index: each.offset
         for final, response in responses

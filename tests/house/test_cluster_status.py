@@ -1,4 +1,4 @@
-"""What `make cluster-status` says of topics, and of partitions that wait for a node."""
+"""Tests the output of `make cluster-status` for topics, and for offline partitions that wait for a node."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def test_nothing_is_said_when_nobody_waits(layout: ClusterLayout) -> None:
 
 
 def watched(*options: str, until: str, times: int) -> tuple[str, int]:
-    """What a terminal gets from `status --watch` until it has said something so often; and the exit code after Ctrl-C."""
+    """Runs `status --watch` in a terminal until it has printed `until` `times` times, then sends Ctrl-C. Returns output and exit code."""
     screen, terminal = pty.openpty()
     command: Sequence[str] = program("cluster", "status", "--name", "other", "--watch", "0.2", *options)
     with subprocess.Popen(command, stdout=terminal, stderr=terminal, env={**os.environ, "TERM": "xterm", "COLUMNS": "200"}) as process:
@@ -93,7 +93,7 @@ def watched(*options: str, until: str, times: int) -> tuple[str, int]:
             while seen.count(until.encode()) < times:
                 seen += os.read(screen, 1 << 16)
             process.send_signal(signal.SIGINT)
-            with contextlib.suppress(OSError):  # the end, on Linux
+            with contextlib.suppress(OSError):  # Linux signals the end of the output with an error
                 while more := os.read(screen, 1 << 16):
                     seen += more
             code = process.wait(timeout=10)  # on macOS a process cannot exit until its terminal output has been read

@@ -1,4 +1,4 @@
-"""The program from the outside: usage, exit codes, and messages on stderr."""
+"""Tests the `raftkafka` command line: usage, exit codes, and messages on stderr."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def raftkafka(*arguments: str) -> subprocess.CompletedProcess[str]:
 
 
 def exit_code(*arguments: str) -> object:
-    """As `raftkafka` ends, without another process."""
+    """Runs `raftkafka` in this process and returns its exit code."""
     with pytest.raises(SystemExit) as stopped:
         main(arguments)
     return stopped.value.code
@@ -57,7 +57,7 @@ def test_usage_error_exits_2_and_missing_file_exits_1() -> None:
 
 
 def test_cluster_has_two_uses() -> None:
-    """kafka-cluster's commands, and those that start and break a cluster on this machine."""
+    """`raftkafka cluster` has the subcommands of kafka-cluster as well as those that manage a development cluster."""
     tool = raftkafka("cluster", "cluster-id")
     assert (tool.returncode, tool.stderr.splitlines()[0]) == (
         1,
@@ -94,7 +94,7 @@ def test_who_stops_reading_is_told_nothing_of_folders(capsys: pytest.CaptureFixt
     def piped_into_head() -> None:
         raise BrokenPipeError(errno.EPIPE, "Broken pipe")
 
-    with pytest.raises(BrokenPipeError):  # which click ends quietly
+    with pytest.raises(BrokenPipeError):  # click exits quietly on this exception
         piped_into_head()
     assert capsys.readouterr().err == ""
 

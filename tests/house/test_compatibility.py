@@ -1,4 +1,4 @@
-"""docs/reference/compatibility.md lists what programs may rely on. Whoever takes something away has to take it from the list too."""
+"""Tests that docs/reference/compatibility.md lists the public interfaces, so that none can be removed unnoticed."""
 
 from __future__ import annotations
 

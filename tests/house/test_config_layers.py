@@ -1,4 +1,4 @@
-"""Where a setting comes from, what DescribeConfigs says, and which values are refused, in the words of Apache Kafka 4.3.1's tools."""
+"""Tests config precedence, DescribeConfigs output and value validation. The expected text is that of Apache Kafka 4.3.1."""
 
 import pytest
 
@@ -26,7 +26,7 @@ from raftkafka.metadata.topic_config import TopicConfigResolver, topic_settings
 
 
 def shown(described: DescribedConfig) -> str:
-    """A line as kafka-configs prints it."""
+    """Formats a config as kafka-configs prints it."""
     synonyms = ", ".join(f"{each.source.name}:{each.name}={each.value}" for each in described.synonyms)
     value = "null" if described.value is None else described.value
     return f"{described.name}={value} sensitive={str(described.sensitive).lower()} synonyms={{{synonyms}}}"

@@ -1,4 +1,4 @@
-"""Growing and shrinking a cluster: what is refused, batched, shown and remembered, without processes."""
+"""Tests the logic of scaling a cluster without starting processes: safety checks, batching, output and saved progress."""
 
 from __future__ import annotations
 
@@ -110,7 +110,7 @@ def test_progress_is_told_in_lines_where_there_is_no_terminal(capsys: pytest.Cap
 
 def test_a_new_node_gets_the_next_id_on_ports_that_nobody_has(layout: ClusterLayout) -> None:
     with socket.socket() as holder:
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # its last user may have been a test
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # an earlier test may have left it in TIME_WAIT
         holder.bind(("127.0.0.1", layout.first_port + 3))
         holder.listen()
         node = next_node(layout, ["controller", "broker"])
@@ -127,7 +127,7 @@ def test_what_was_restarted_is_remembered_by_its_process_for_a_while(layout: Clu
     monkeypatch.setattr("raftkafka.cluster.elastic.rolling.pid_of", lambda node: pids[node.node_id])
     Restarted(layout).add(layout.node(2))
     assert Restarted(layout).node_ids == [2]
-    pids[2] = 44  # Somebody has started it again since.
+    pids[2] = 44  # The node has been restarted again in the meantime.
     assert Restarted(layout).node_ids == []
     pids[2] = 22
     long_ago = time.time() - FORGET_AFTER_S - 1

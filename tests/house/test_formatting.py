@@ -1,4 +1,4 @@
-"""Formatting gives directories an identity once, and a start refuses what does not fit."""
+"""Tests that formatting gives each directory an identity once, and that startup rejects a directory with the wrong identity."""
 
 from pathlib import Path
 
@@ -85,7 +85,7 @@ def test_identity_that_an_editor_has_saved_is_the_same(config: BrokerConfig, tmp
 
 
 def test_identity_of_a_newer_version_is_refused_by_name(config: BrokerConfig, tmp_path: Path) -> None:
-    """And nobody is told to format the directory anew."""
+    """The error must not suggest reformatting the directory."""
     format_directories(config, "cluster")
     path = tmp_path / "a" / "meta.properties"
     path.write_text(path.read_text().replace("version=1", "version=2"))

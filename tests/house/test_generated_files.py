@@ -1,4 +1,4 @@
-"""What `raftkafka generate` writes names only metrics that a node has."""
+"""Tests the Prometheus and Grafana files that `raftkafka generate` writes. They may use only metrics that a node exposes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.broker.one_node import OneNode
 
 def test_every_metric_that_is_asked_for_is_there() -> None:
     components = OneNode().node.components
-    components.services.request_timer = lambda: 0  # as a node has one that is not simulated
+    components.services.request_timer = lambda: 0  # a real node has a request timer, a simulated one does not
     page = "".join([*metrics_page(components), *process_metrics()])
     there = set(re.findall(r"(?m)^# TYPE (\S+)", page))
     named = set(re.findall(r"\b(?:kafka|process)_\w+", monitoring.alerts() + monitoring.grafana_dashboard()))
@@ -32,7 +32,7 @@ def test_prometheus_is_sent_to_the_nodes() -> None:
 
 
 def test_grafana_understands_all_of_the_dashboard() -> None:
-    """Its makers' own model of a dashboard reads ours, and writes the same again."""
+    """The dashboard round-trips through Grafana's own dashboard model."""
     register_default_plugins()
     written = json.loads(monitoring.grafana_dashboard())
     understood = json.loads(JSONEncoder().encode(Dashboard.from_json(written)))

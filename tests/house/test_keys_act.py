@@ -1,4 +1,4 @@
-"""Every broker key of Apache Kafka acts, or has a sentence that says why it does not: no key is taken and forgotten."""
+"""Tests that every broker config of Apache Kafka either takes effect or has a stated reason for being ignored."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the manual tells a reader to type exists: make targets and their variables, commands and their options, pages and headings."""
+"""Tests that everything the docs refer to exists: make targets and variables, commands and options, pages and headings."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ NO_VARIABLES = {"PATH"}
 
 
 def typed(text: str) -> Iterator[str]:
-    """Each line of code in a page, and each piece of it in the text; commands that follow each other in a line come one by one."""
+    """Yields each code line and each inline code span of a page. A line with several shell commands is split into them."""
     in_block = False
     for line in text.replace("\\\n", " ").splitlines():
         if line.startswith("```"):
@@ -48,7 +48,7 @@ def typed(text: str) -> Iterator[str]:
 
 
 def complaints(text: str) -> Iterator[str]:
-    """What a page tells to type, and nobody would understand."""
+    """Yields an error for each unknown target, variable, command or option that a page uses."""
     for piece in typed(text):
         for target, variables in MAKE.findall(piece):
             if not re.search(rf"(?m)^{target}:", MAKEFILE):
@@ -57,21 +57,21 @@ def complaints(text: str) -> Iterator[str]:
         yield from unknown_variables(piece.partition(" ")[0])
         command = COMMAND.match(piece)
         if command is not None and command[1] not in NO_TOOLS:
-            # What stands behind two blanks tells what the command does.
+            # Text after two spaces or a tab describes the command, and is not part of it.
             yield from wrong_in(command[1], re.split(r"  |\t", command[2].strip())[0].split())
         elif piece.startswith("--") and piece.split()[0] not in all_options():
             yield f"{piece}: no command has this option"
 
 
 def unknown_variables(text: str) -> Iterator[str]:
-    """Of words like NODES=3 those that `make` does not heed."""
+    """Yields an error for each assignment such as NODES=3 whose variable the Makefile does not use."""
     for variable in re.findall(r"(?:^| )([A-Z_]+)=", text):
         if variable not in NO_VARIABLES and not re.search(rf"\$\([^)]*\b{variable}\b", MAKEFILE):
             yield f"{variable}=: the Makefile knows no such variable"
 
 
 def wrong_in(program: str, words: list[str]) -> Iterator[str]:
-    """What a program would refuse of its subcommands and options."""
+    """Yields an error for each subcommand or option that the program does not have."""
     line = " ".join([program, *words])
     tool = SCRIPTS.get(program)
     accepted: Collection[str]
@@ -93,7 +93,7 @@ def wrong_in(program: str, words: list[str]) -> Iterator[str]:
 
 
 def click_command(words: list[str]) -> tuple[click.Command | None, set[str]]:
-    """The command that these words lead to, None where they lead nowhere, and the options that it takes."""
+    """Returns the command that these words select, or None if there is none, and the options that it accepts."""
     command: click.Command = commands
     accepted = {"-h", "--help", "--version"}
     for word in words:
@@ -112,7 +112,7 @@ def options_of(command: click.Command) -> set[str]:
 
 @functools.cache
 def help_of_tool(tool: str, *subcommand: str) -> str:
-    """Without its examples, which prove nothing."""
+    """Returns a tool's help text without its examples, because an option in an example may not exist."""
     printed = io.StringIO()
     with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(printed):
         run_tool(tool, [*subcommand, "--help"])
@@ -130,7 +130,7 @@ def subcommands_of_tool(tool: str) -> list[str]:
 
 @functools.cache
 def all_options() -> frozenset[str]:
-    """Of every command and tool."""
+    """Returns the options of all commands and tools."""
     groups: list[click.Group] = [commands]
     found: set[str] = set()
     for group in groups:
@@ -144,7 +144,7 @@ def all_options() -> frozenset[str]:
 
 
 def headings(page: Path) -> set[str]:
-    """The headings of a page as links name them."""
+    """Returns the link anchors of a page's headings."""
     found = re.findall(r"(?m)^#+ (.+)$", page.read_text(encoding="utf-8"))
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in found}
 

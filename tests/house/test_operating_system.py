@@ -33,7 +33,7 @@ MODULE = "raftkafka/operating_system.py"
 
 
 def system_dependencies(source: str) -> Iterator[str]:
-    """The names and strings in the code that work on one system only. Comments and docstrings do not count."""
+    """Yields the names and strings in the code that work on one system only. Comments and docstrings do not count."""
     nodes = list(ast.walk(ast.parse(source)))
     docstrings = {id(node.value) for node in nodes if isinstance(node, ast.Expr)}
     for node in nodes:

@@ -1,4 +1,4 @@
-"""What the tools learn about processes and ports, including the cases in which macOS answers differently from Linux."""
+"""Tests how the tools inspect processes and ports, including the cases in which macOS behaves differently from Linux."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Properties files read as java.util.Properties reads them."""
+"""Tests that properties files are parsed as java.util.Properties parses them."""
 
 import pytest
 from hypothesis import given

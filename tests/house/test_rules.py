@@ -1,4 +1,4 @@
-"""The rules that can be switched off: their names, their texts, and how they reach a node."""
+"""Tests the safety rules that can be disabled: their names, their descriptions, and the config that disables them on a node."""
 
 from __future__ import annotations
 

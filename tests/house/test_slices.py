@@ -1,4 +1,4 @@
-"""Long work is done in bits, a few milliseconds at a time for all of it together."""
+"""Tests the cooperative scheduler, which runs long tasks in steps under one shared budget of a few milliseconds."""
 
 from __future__ import annotations
 

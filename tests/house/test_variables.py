@@ -21,7 +21,7 @@ STORES = {"ssl.keystore.type": "PEM", "ssl.keystore.location": "/node.pem"}
 
 
 def node(**protocols: str) -> dict[str, str]:
-    """The keys of a node with these listeners, and plaintext ones between nodes."""
+    """Returns the configs of a node with these listeners, plus plaintext inter-broker and controller listeners."""
     protocols = {"INTERNAL": "PLAINTEXT", "CONTROLLER": "PLAINTEXT", **protocols}
     return {
         "node.id": "1",

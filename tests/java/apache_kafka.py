@@ -1,6 +1,6 @@
-"""Apache Kafka's own command-line tools for tests: `cluster.apache_kafka`, where what cannot be had skips the test with the reason.
+"""Runs Apache Kafka's command-line tools from tests. It wraps `cluster.apache_kafka`, and skips the test if the tools are unavailable.
 
-requires_java                               the mark for every test that needs them
+requires_java                               the mark for every test that needs the tools
 run_tool("kafka-topics", "--bootstrap-server", ..., "--list")
 """
 
@@ -19,7 +19,7 @@ requires_java = pytest.mark.skipif(missing_reason() is not None, reason=missing_
 
 
 def kafka_home() -> Path:
-    """The directory with `lib/`; skips the calling test when it cannot be had."""
+    """Returns the Apache Kafka directory that contains `lib/`. Skips the calling test if it is unavailable."""
     try:
         return apache_kafka.kafka_home()
     except KafkaUnavailable as error:
@@ -27,18 +27,18 @@ def kafka_home() -> Path:
 
 
 def java_command(tool: str, *arguments: str) -> list[str]:
-    """The whole command that runs a tool."""
+    """Returns the full command line that runs a tool."""
     kafka_home()
     return apache_kafka.java_command(tool, *arguments)
 
 
 def run_tool(tool: str, *arguments: str, stdin: str = "", timeout_s: float = TOOL_TIMEOUT_S) -> ToolResult:
-    """Runs a tool to its end; `subprocess.TimeoutExpired`, with what it printed, when it does not come to one."""
+    """Runs a tool to completion. On timeout, raises `subprocess.TimeoutExpired` with the output so far."""
     kafka_home()
     return apache_kafka.run_tool(tool, *arguments, stdin=stdin, timeout_s=timeout_s)
 
 
 def start_tool(tool: str, *arguments: str) -> subprocess.Popen[str]:
-    """Starts a tool that runs beside the test; the caller ends it."""
+    """Starts a tool in the background. The caller must terminate it."""
     kafka_home()
     return apache_kafka.start_tool(tool, *arguments)

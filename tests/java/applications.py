@@ -1,4 +1,4 @@
-"""Kafka Streams, Kafka Connect and share consumers as processes that a test starts, kills and ends.
+"""Runs Kafka Streams, Kafka Connect and share consumers as processes that a test can start and kill.
 
 with word_count(bootstrap, directory), connect_worker(bootstrap, directory, port): ...
 """
@@ -26,7 +26,7 @@ _SHARE_MEMBER = Path(__file__).with_name("ShareMember.java")
 
 @contextmanager
 def word_count(bootstrap: str, directory: Path) -> Iterator[subprocess.Popen[bytes]]:
-    """The application of WordCount.java; what it says is in `streams.log`."""
+    """Runs the Kafka Streams application WordCount.java, with its output in `streams.log`."""
     state = directory / "streams"
     state.mkdir()
     with _java([str(_WORD_COUNT), bootstrap, str(state)], directory / "streams.log") as process:
@@ -37,7 +37,7 @@ def word_count(bootstrap: str, directory: Path) -> Iterator[subprocess.Popen[byt
 def share_member(
     bootstrap: str, log_path: Path, *, group: str, topic: str, pause_ms: int = 0, released_share: float = 0.0
 ) -> Iterator[subprocess.Popen[bytes]]:
-    """A `KafkaShareConsumer` that says in `log_path` what it gets, and what becomes of it; see ShareMember.java."""
+    """Runs a `KafkaShareConsumer` that logs each record and its outcome to `log_path`. See ShareMember.java."""
     arguments = [str(_SHARE_MEMBER), bootstrap, group, topic, log_path.stem, str(pause_ms), str(released_share)]
     with _java(arguments, log_path) as process:
         yield process
@@ -45,7 +45,7 @@ def share_member(
 
 @contextmanager
 def connect_worker(bootstrap: str, directory: Path, port: int, settings: Mapping[str, object]) -> Iterator[subprocess.Popen[bytes]]:
-    """A worker of Connect with its REST interface on `port`; what it says is in `connect-PORT.log`."""
+    """Runs a Connect worker with its REST API on `port`, and its output in `connect-PORT.log`."""
     properties = directory / f"connect-{port}.properties"
     given = {
         "bootstrap.servers": bootstrap,
@@ -66,7 +66,7 @@ def connect_worker(bootstrap: str, directory: Path, port: int, settings: Mapping
 
 
 def ask_connect(port: int, path: str, *, method: str = "GET", body: Any = None) -> Any:
-    """The answer of a worker's REST interface; None while it does not answer as it should."""
+    """Calls a worker's REST API. Returns the JSON response, or None if the request fails."""
     data = None if body is None else json.dumps(body).encode()
     request = urllib.request.Request(f"http://127.0.0.1:{port}{path}", data, {"Content-Type": "application/json"}, method=method)
     try:

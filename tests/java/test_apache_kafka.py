@@ -1,4 +1,4 @@
-"""Apache Kafka's tools are here and run: without this, a test that uses them would blame the broker."""
+"""Checks that Apache Kafka's tools run, so that a broken installation is not mistaken for a broker bug."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Compares our settings parsers with those of Java and Apache Kafka on generated input.
+"""Compares our config parsers with those of Java and Apache Kafka on generated input.
 
 The input is the same in every run. `RAFTKAFKA_PARSER_CASES=20000` generates more cases per parser.
 """
@@ -161,7 +161,7 @@ def test_principal_rules(oracle: Oracle) -> None:
         return [] if principal is None else [principal]
 
     def has_invalid_replacement(rules: str) -> bool:
-        """Java notices this only when the rule matches a certificate. Here the broker does not start."""
+        """Java detects this error only when the rule matches a certificate, whereas our broker rejects the rule at startup."""
         return any("${cn}" in each and "<cn>" not in each for each in rules.split("RULE:"))
 
     cases = [case for case in generate(make) if not has_invalid_replacement(case[0])]

@@ -1,8 +1,8 @@
-"""Apache Kafka's tools in one JVM that stays: a call costs some 0.2 s instead of the 2 to 4 s of a JVM's start.
+"""Runs Apache Kafka's tools in one long-lived JVM, so that a call takes about 0.2 s instead of the 2 to 4 s of a JVM start.
 
-run_tool("kafka-topics", "--bootstrap-server", ..., "--list")     as `apache_kafka.run_tool`
+    run_tool("kafka-topics", "--bootstrap-server", ..., "--list")     like `apache_kafka.run_tool`
 
-For tools that come to an end by themselves; one that is to be interrupted is started with `apache_kafka.start_tool`.
+Use it only for tools that exit on their own. Use `apache_kafka.start_tool` for a tool that the test must interrupt.
 """
 
 from __future__ import annotations
@@ -24,19 +24,19 @@ _FLAGS = ("-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", 
 
 @attrs.define(eq=False)
 class ToolServer:
-    """The JVM and its two pipes."""
+    """The JVM process, which reads requests from stdin and writes responses to stdout."""
 
     process: subprocess.Popen[str]
 
     def run(self, tool: str, *arguments: str, stdin: str = "", timeout_s: float = TOOL_TIMEOUT_S) -> ToolResult:
-        """Runs a tool to its end; `TimeoutError`, with what it printed, when it does not come to one."""
+        """Runs a tool to completion. On timeout, raises `TimeoutError` with the output so far."""
         assert self.process.stdin is not None and self.process.stdout is not None
         request = {"class": TOOLS[tool], "arguments": list(arguments), "stdin": stdin, "timeout_s": int(timeout_s)}
         self.process.stdin.write(json.dumps(request) + "\n")
         self.process.stdin.flush()
         line = self.process.stdout.readline()
         if not line:
-            # A tool that ends its JVM itself, as argparse4j does for wrong usage, has ended this one: it gets its own.
+            # The tool terminated the shared JVM, as argparse4j does on a usage error. Run it again in its own JVM.
             self.process.wait()
             return apache_kafka.run_tool(tool, *arguments, stdin=stdin, timeout_s=timeout_s)
         answer = json.loads(line)
@@ -49,7 +49,7 @@ _server: ToolServer | None = None
 
 
 def run_tool(tool: str, *arguments: str, stdin: str = "", timeout_s: float = TOOL_TIMEOUT_S) -> ToolResult:
-    """Runs a tool to its end in the one JVM of this test run, which is started by the first call."""
+    """Runs a tool to completion in the shared JVM, which the first call starts."""
     global _server
     if _server is None or _server.process.poll() is not None:
         _server = ToolServer(_start())

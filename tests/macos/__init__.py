@@ -16,7 +16,7 @@ _HERE = Path(__file__).parent
 
 
 def emulating(environment: Mapping[str, str], *, trace: Path | None = None) -> dict[str, str]:
-    """The environment with the emulation added. Each process appends the emulated behaviours that it meets to the file `trace`."""
+    """Returns the environment with the emulation enabled. Each process records the emulated behaviours that it triggers in `trace`."""
     added = {
         "PYTHONPATH": os.pathsep.join(filter(None, [str(_HERE / "startup"), environment.get("PYTHONPATH")])),
         "PATH": os.pathsep.join([str(_HERE / "bin"), environment.get("PATH", os.defpath)]),
@@ -25,7 +25,7 @@ def emulating(environment: Mapping[str, str], *, trace: Path | None = None) -> d
 
 
 def behaviours_met(trace: Path) -> Mapping[int, set[str]]:
-    """The emulated behaviours that each process has met so far, by pid."""
+    """Returns the emulated behaviours that each process has triggered so far, by pid."""
     met: defaultdict[int, set[str]] = defaultdict(set)
     for line in trace.read_text().splitlines():
         pid, _, behaviour = line.partition(" ")

@@ -1,4 +1,4 @@
-"""What a user does on a Mac, under the emulation: `make cluster`, the fault commands, the console, chaos, and the pytest plugin."""
+"""Tests user workflows under the macOS emulation: `make cluster`, fault injection, the console, chaos runs and the pytest plugin."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The clients of Go and Node.js on a closed cluster: each copies a topic exactly once, with the fewest rights, while brokers are killed.
+"""Tests Go and Node.js clients on a secured cluster. Each copies a topic exactly once, with minimal ACLs, while brokers are killed.
 
-Each folder has a program that does so, and aborts every other transaction. Its environment says where and as whom: BOOTSTRAP, LOGIN,
-PASSWORD, and VARIANT where it can do it in two ways.
+Each folder has a program that copies the topic and aborts every second transaction. It reads the environment variables BOOTSTRAP, LOGIN and
+PASSWORD, and VARIANT if it supports two modes.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from tests.cluster.real_cluster import RealCluster, eventually
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 NAME = "copier"
-"""Its group, and its transactional id."""
+"""The program's group id and transactional id."""
 PARTITIONS = 3
 RECORDS_PER_KILL = 30
 SETTINGS = {
@@ -40,7 +40,7 @@ SETTINGS = {
 
 @pytest.fixture
 def command(request: pytest.FixtureRequest, tmp_path: Path) -> list[str]:
-    """What runs the program of a client, built outside of the checkout."""
+    """Builds a client's program outside the checkout, and returns the command that runs it."""
     folder = shutil.copytree(Path(__file__).parent / request.param, tmp_path / "program")
     if (folder / "go.mod").exists():
         build, run = ["go", "build", "-o", NAME], [str(folder / NAME)]

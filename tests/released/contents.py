@@ -1,7 +1,7 @@
-"""One of everything that users store, and what a cluster has of it.
+"""Fills a cluster with every kind of data that users store, and describes a cluster's contents for comparison.
 
-python -m tests.released.contents fill BOOTSTRAP FILE       fills a cluster, and writes down what it has
-python -m tests.released.contents check BOOTSTRAP FILE      compares: exit 1 and the differences when something is not as it was
+python -m tests.released.contents fill BOOTSTRAP FILE       fills a cluster, and writes its contents to FILE
+python -m tests.released.contents check BOOTSTRAP FILE      compares with FILE; prints any differences and exits with 1
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ TOPICS: Mapping[str, tuple[int, dict[str, str]]] = {
     "rolled": (1, {"segment.bytes": "1048576"}),
 }
 GROUPS = {"billing": 0.5, "reports": 1.0}
-"""How much of its topics each group has read."""
+"""The fraction of its topics that each group has consumed."""
 
 PLAIN_TOPICS = ("orders", "hello.kafka", "table", "stamped", "safe", "rolled")
 PRODUCERS = (("none", False), ("none", True), ("lz4", True), ("snappy", True), ("zstd", True), ("gzip", True))
@@ -49,7 +49,7 @@ READ_TO_THE_END: Mapping[str, object] = {
 
 
 def fill(bootstrap: str) -> None:
-    """Creates the topics, and writes, commits, deletes and configures."""
+    """Creates the topics, produces records, commits offsets, deletes records and alters configs."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     _wait(admin.create_topics([NewTopic(topic, count, 3, config=config) for topic, (count, config) in TOPICS.items()]))
     for codec, is_idempotent in PRODUCERS:
@@ -67,7 +67,7 @@ def fill(bootstrap: str) -> None:
 
 
 def describe(bootstrap: str, *, skipped_topics: Collection[str] = ()) -> dict[str, dict[str, Any]]:
-    """What the cluster has: each partition's records, the groups' offsets, the settings of topics and of broker 1."""
+    """Returns the cluster's contents: each partition's records, the groups' offsets, and the configs of the topics and of broker 1."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     consumer = Consumer({"bootstrap.servers": bootstrap, **READ_TO_THE_END})
     topics = {
@@ -83,14 +83,15 @@ def describe(bootstrap: str, *, skipped_topics: Collection[str] = ()) -> dict[st
         groups[group] = {f"{each.topic}-{each.partition}": [each.offset, each.metadata] for each in offsets}
     configs = {}
     for kind, name in [*((ResourceType.TOPIC, topic) for topic in TOPICS), (ResourceType.BROKER, "1")]:
-        own = (1,) if kind is ResourceType.TOPIC else (2, 3)  # a topic's own; a broker's own and the cluster's defaults
+        # the ConfigSource values of dynamic topic configs (1), and of dynamic per-broker (2) and cluster-wide (3) configs
+        own = (1,) if kind is ResourceType.TOPIC else (2, 3)
         (described,) = admin.describe_configs([ConfigResource(kind, name)]).values()
         configs[f"{kind.name}:{name}"] = {key: entry.value for key, entry in described.result(20).items() if entry.source in own}
     return {"topics": topics, "groups": groups, "configs": configs}
 
 
 def differences(before: Mapping[str, Mapping[str, Any]], now: Mapping[str, Mapping[str, Any]]) -> list[str]:
-    """What is not as it was, a line each."""
+    """Returns one line for each entry that has changed."""
     return [
         f"{part} {key}: was {before[part].get(key)}, is {now[part].get(key)}"
         for part in before
@@ -137,7 +138,7 @@ def _commit(bootstrap: str, group: str, share: float) -> None:
 
 
 def _partition(consumer: Consumer, topic: str, number: int, replicas: list[int]) -> dict[str, Any]:
-    """The digest of a partition's records. Of a compacted one the table that it means, since the cleaner may go on."""
+    """Returns a digest of a partition's records. For a compacted topic it covers only the latest values, because cleaning may continue."""
     low, high = _ends(consumer, TopicPartition(topic, number))
     consumer.assign([TopicPartition(topic, number, low)])
     digest, count, table = hashlib.sha256(), 0, {}
@@ -156,7 +157,7 @@ def _partition(consumer: Consumer, topic: str, number: int, replicas: list[int])
 
 
 def _ends(consumer: Consumer, partition: TopicPartition) -> tuple[int, int]:
-    """Both ends of a partition. The client does not ask again by itself when a leader has just moved."""
+    """Returns the start and end offsets of a partition. Retries, because the client does not do so after a leader change."""
     for _ in range(20):
         try:
             low, high = consumer.get_watermark_offsets(partition, timeout=10)

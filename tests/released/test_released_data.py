@@ -1,7 +1,8 @@
-"""What released versions have stored opens, whole. A folder for each version of the formats has a cluster's data and what must be in it.
+"""Tests that this version reads all data that released versions have stored.
 
-`stopped.tar.xz` is the folder of a cluster of three nodes after a clean stop, `killed.tar.xz` after `kill -9` of all of them at once;
-commit dea369a wrote version 1, with what `contents.py` fills in. Commit 9f1aef9 wrote version 2, which adds what `version2.py` describes.
+Each format version has a folder with a cluster's data and its expected contents. `stopped.tar.xz` is the directory of a three-node cluster
+after a graceful shutdown, and `killed.tar.xz` is the directory after `kill -9` of all nodes at once. Commit dea369a wrote version 1, with
+the data of `contents.py`. Commit 9f1aef9 wrote version 2, which adds the data that `version2.py` describes.
 """
 
 from __future__ import annotations

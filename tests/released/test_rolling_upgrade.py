@@ -1,4 +1,4 @@
-"""A cluster of a released version is upgraded one node after the other, under load, and loses nothing."""
+"""Tests that a rolling upgrade from a released version loses no data under load."""
 
 from __future__ import annotations
 
@@ -30,11 +30,11 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 REPOSITORY = Path(__file__).parents[2]
 RELEASES = {"1": "dea369a", "2": "9f1aef9"}
-"""The released commit of each version of the formats."""
+"""The release commit of each format version."""
 
 
 def checkout(commit: str, target: Path) -> Path:
-    """The programs of a commit; skips the test where the repository's history is not there."""
+    """Extracts the source code of a commit into `target`. Skips the test if the clone does not have the commit."""
     done = subprocess.run(
         ["git", "archive", commit, "raftkafka", "cluster", "jepsen_like"], cwd=REPOSITORY, capture_output=True, check=False
     )
@@ -46,7 +46,7 @@ def checkout(commit: str, target: Path) -> Path:
 
 
 def starter(source: Path) -> Callable[[NodeLayout], None]:
-    """Starts nodes with the programs in a folder instead of ours."""
+    """Returns a function that starts a node with the code in `source` instead of this checkout."""
 
     def start(node: NodeLayout) -> None:
         command = [sys.executable, "-m", "raftkafka.cli.main", "broker", str(node.properties_path)]

@@ -17,7 +17,7 @@ from tests.released.requests import TRANSACTION, coordinator_request, describe_t
 from tests.released.version2 import committed_offsets, read_values
 
 _TRANSACTION_TIMEOUT_S = (2**31 - 1) / 1000
-"""The longest that the protocol allows: about 25 days."""
+"""The longest transaction timeout that the protocol allows: about 25 days."""
 _QUIET_S = 0.5
 
 

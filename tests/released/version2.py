@@ -42,7 +42,7 @@ _FEATURES = (
     "share.version",
     "transaction.version",
 )
-"""Later versions may finalize more."""
+"""The features to compare. Later versions may finalize additional ones."""
 _SASL_PORT_OFFSET = 1000
 
 
@@ -105,7 +105,7 @@ def _group_configs(admin: AdminClient, group: str) -> dict[str, str]:
 
 def _group_types(bootstrap: str) -> dict[str, str]:
     def types() -> dict[str, str] | None:
-        """A group whose coordinator moves between two of the requests is in neither response."""
+        """Returns None if a group is missing, which happens when its coordinator moves between two of the requests."""
         listed = {group.group_id: group.group_type.lower() for broker in bootstrap.split(",") for group in _listed_groups(broker)}
         return {group: listed[group] for group in _GROUPS_OF_EACH_TYPE} if listed.keys() >= set(_GROUPS_OF_EACH_TYPE) else None
 
@@ -129,7 +129,7 @@ def _members(bootstrap: str, group: str) -> dict[str, Any]:
 
 
 def _share_start_offsets(bootstrap: str, group: str) -> dict[str, int]:
-    """Leaves out the partitions whose share coordinator is still loading."""
+    """Returns the start offset of each share partition, except those whose share coordinator is still loading."""
     message = DescribeShareGroupOffsetsRequest(groups=[DescribeShareGroupOffsetsRequestGroup(group_id=group, topics=None)])
     described = coordinator_request(bootstrap, GROUP, group, message, select=lambda response: response.groups[0])
     return {

@@ -69,7 +69,7 @@ def _with_two_stored_paths(call: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _stored(path: Any) -> Any:
-    """The path as the disk spells it. Raises `FileNotFoundError` for a path that exists only on Linux."""
+    """Returns the path with the case that it has on disk. Raises `FileNotFoundError` for a path that exists only on Linux."""
     if not isinstance(path, str | bytes | os.PathLike):
         return path
     text = os.fsdecode(path)
@@ -99,7 +99,7 @@ def _find_ignoring_case(path: str) -> str:
 
 
 def _is_called_by_psutil() -> bool:
-    """On a Mac psutil uses system calls instead. Here it needs /proc to give the same answers."""
+    """psutil is exempt. On a Mac it uses system calls, but here it needs /proc to return the same results."""
     frame = sys._getframe()
     while frame := frame.f_back:
         if frame.f_globals.get("__name__", "").startswith("psutil"):

@@ -50,7 +50,7 @@ def fork() -> int:
 
 
 def _package_of_caller() -> str:
-    """The top-level package of the code that called our caller. The spec also names a module that was run with -m."""
+    """Returns the top-level package of the code that called our caller. `__spec__` has the real name of a module that was run with -m."""
     names = sys._getframe(2).f_globals
     spec = names.get("__spec__")
     return (spec.name if spec else names.get("__name__", "")).partition(".")[0]

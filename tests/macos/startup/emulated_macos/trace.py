@@ -1,4 +1,4 @@
-"""Records which emulated behaviours a process has met, so that a test can prove that the emulation was active there."""
+"""Records which emulated behaviours a process has triggered, so that a test can prove that the emulation was active in it."""
 
 import os
 import posix

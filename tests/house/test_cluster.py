@@ -85,7 +85,7 @@ def running(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> Iterator[
             commands.clean(name="dev")
 
 
-def test_generated_properties_make_a_good_configuration(layout: ClusterLayout) -> None:
+def test_generated_properties_are_a_valid_configuration(layout: ClusterLayout) -> None:
     for node in layout.nodes:
         write_node_files(layout, node)
         config = load_config(node.properties_path)
@@ -95,7 +95,7 @@ def test_generated_properties_make_a_good_configuration(layout: ClusterLayout) -
         assert required_identity(config)[0].cluster_id == layout.cluster_id
 
 
-def test_first_controllers_are_voters_with_their_directories_and_empty_ones_that_come_back_are_not(layout: ClusterLayout) -> None:
+def test_initial_controllers_are_voters_and_wiped_ones_are_not(layout: ClusterLayout) -> None:
     for node in layout.nodes:
         write_node_files(layout, node)
     first = {NodeId(number): id_from_text(text) for number, text in layout.first_voters.items()}
@@ -113,7 +113,7 @@ def test_first_controllers_are_voters_with_their_directories_and_empty_ones_that
     assert initial_voters_of(layout.nodes[2]) == {}
 
 
-def test_addresses_of_the_controllers_follow_them_and_nothing_else_is_touched(layout: ClusterLayout) -> None:
+def test_only_the_bootstrap_servers_are_rewritten_when_controllers_change(layout: ClusterLayout) -> None:
     node = layout.nodes[0]
     write_node_files(layout, node)
     node.properties_path.write_text(node.properties_path.read_text() + "num.partitions=7\n")
@@ -124,7 +124,7 @@ def test_addresses_of_the_controllers_follow_them_and_nothing_else_is_touched(la
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_addresses_follow_also_where_a_person_has_written_and_saved_them_otherwise(layout: ClusterLayout, encoding: str) -> None:
+def test_bootstrap_servers_are_rewritten_in_a_hand_edited_file(layout: ClusterLayout, encoding: str) -> None:
     node = layout.nodes[0]
     write_node_files(layout, node)
     head, old = re.split("(?m)^controller.quorum.bootstrap.servers=", node.properties_path.read_text())
@@ -137,7 +137,7 @@ def test_addresses_follow_also_where_a_person_has_written_and_saved_them_otherwi
     assert [contact.port for contact in config.quorum_contacts] == [each.controller_port for each in layout.nodes[:2]]
 
 
-def test_voters_that_a_person_has_fixed_are_seen_however_they_are_written(layout: ClusterLayout) -> None:
+def test_hand_written_static_voters_are_detected(layout: ClusterLayout) -> None:
     """A node with static voters is formatted without an initial voter set."""
     node = layout.nodes[0]
     write_node_files(layout, node)
@@ -175,7 +175,7 @@ def test_data_directory_follows_a_cluster_that_was_moved_or_copied(tmp_path: Pat
     assert moved.nodes[0].properties_path.read_bytes().endswith("# Größe\r\n".encode("latin-1"))
 
 
-def test_data_directory_that_a_person_chose_stays(layout: ClusterLayout, tmp_path: Path) -> None:
+def test_custom_data_directory_is_kept(layout: ClusterLayout, tmp_path: Path) -> None:
     node = layout.nodes[0]
     write_node_files(layout, node)
     chosen = tmp_path / "big-disk" / "dev" / "node1" / "data"
@@ -212,12 +212,12 @@ def directory_id_of(node: NodeLayout) -> bytes:
     return required_identity(load_config(node.properties_path))[0].directory_id
 
 
-def test_lone_node_asks_for_one_replica() -> None:
+def test_single_node_cluster_has_replication_factor_one() -> None:
     lone = new_layout(name="one", node_count=1, first_port=9092)
     assert "offsets.topic.replication.factor=1" in server_properties(lone, lone.nodes[0])
 
 
-def test_edited_properties_are_not_written_over(layout: ClusterLayout) -> None:
+def test_edited_properties_are_not_overwritten(layout: ClusterLayout) -> None:
     node = layout.nodes[0]
     write_node_files(layout, node)
     node.properties_path.write_text("edited")
@@ -225,7 +225,7 @@ def test_edited_properties_are_not_written_over(layout: ClusterLayout) -> None:
     assert node.properties_path.read_text() == "edited"
 
 
-def test_controller_ports_never_meet_client_ports() -> None:
+def test_controller_ports_never_collide_with_client_ports() -> None:
     for first in (1024, 9092, 55_530, 65_533):
         nodes = new_layout(name="x", node_count=3, first_port=first).nodes
         ports = [port for node in nodes for port in (node.port, node.controller_port)]
@@ -234,12 +234,12 @@ def test_controller_ports_never_meet_client_ports() -> None:
     assert controller_port_of(9092) == 19092
 
 
-def test_controller_ports_are_not_those_that_the_system_hands_out() -> None:
+def test_controller_ports_are_outside_the_ephemeral_range() -> None:
     ports = [controller_port_of(port) for port in range(1024, 65_536)]
     assert not [port for port in ports if port in ephemeral_ports() or not 1024 <= port <= 65_535]
 
 
-def test_new_cluster_goes_elsewhere_when_nobody_can_say_who_has_the_port(
+def test_new_cluster_picks_other_ports_when_an_unknown_process_has_the_default(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
@@ -252,12 +252,12 @@ def test_new_cluster_goes_elsewhere_when_nobody_can_say_who_has_the_port(
 
 
 @pytest.mark.parametrize(("nodes", "port"), [(0, 9092), (99, 9092), (3, 65_534), (3, 80)])
-def test_impossible_size_or_port_is_refused(nodes: int, port: int) -> None:
+def test_invalid_size_or_port_is_rejected(nodes: int, port: int) -> None:
     with pytest.raises(ClusterError):
         new_layout(name="x", node_count=nodes, first_port=port)
 
 
-def test_name_that_would_leave_the_directory_is_refused() -> None:
+def test_name_with_path_traversal_is_rejected() -> None:
     with pytest.raises(ClusterError, match="not a cluster name"):
         load_layout("../x")
 
@@ -272,7 +272,7 @@ def notes_in(*folders: Path) -> list[Path]:
 
 @pytest.mark.parametrize("name", ["..", ".", "", "../thesis", "{thesis}", "dev/../../thesis", "dev/", "-x", "a b"])
 @pytest.mark.parametrize("command", ["clean", "down", "up", "wipe", "scale_in", "heal"])
-def test_what_is_no_name_reaches_no_folder(command: str, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_invalid_cluster_name_touches_no_directory(command: str, name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path / "clusters"))
     notes = notes_in(tmp_path, tmp_path / "thesis", tmp_path / "clusters", tmp_path / "clusters" / "dev")
     name = name.format(thesis=tmp_path / "thesis")
@@ -289,7 +289,7 @@ def test_what_is_no_name_reaches_no_folder(command: str, name: str, tmp_path: Pa
     assert all(note.exists() for note in notes)
 
 
-def test_clean_leaves_a_folder_alone_that_is_no_cluster(
+def test_clean_ignores_a_directory_that_is_not_a_cluster(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
@@ -299,7 +299,7 @@ def test_clean_leaves_a_folder_alone_that_is_no_cluster(
     assert "there is no cluster thesis: nothing to delete." in capsys.readouterr().out
 
 
-def test_clean_deletes_what_the_cluster_made_and_names_what_stays(layout: ClusterLayout, capsys: pytest.CaptureFixture[str]) -> None:
+def test_clean_deletes_only_cluster_files_and_lists_the_rest(layout: ClusterLayout, capsys: pytest.CaptureFixture[str]) -> None:
     for node in layout.nodes:
         write_node_files(layout, node)
     notes = notes_in(layout.directory, layout.nodes[1].directory)
@@ -309,7 +309,7 @@ def test_clean_deletes_what_the_cluster_made_and_names_what_stays(layout: Cluste
     assert f"kept {layout.directory}: it contains other files: node2, note" in capsys.readouterr().out
 
 
-def test_clean_of_a_damaged_layout_finds_the_nodes(layout: ClusterLayout) -> None:
+def test_clean_finds_the_nodes_despite_a_corrupt_layout(layout: ClusterLayout) -> None:
     for node in layout.nodes:
         write_node_files(layout, node)
     (layout.directory / "cluster.json").write_text("{")
@@ -319,7 +319,7 @@ def test_clean_of_a_damaged_layout_finds_the_nodes(layout: ClusterLayout) -> Non
     assert not layout.directory.exists()
 
 
-def test_data_behind_a_link_is_not_deleted(layout: ClusterLayout, tmp_path: Path) -> None:
+def test_symlinked_data_directory_is_not_deleted(layout: ClusterLayout, tmp_path: Path) -> None:
     node = layout.nodes[0]
     (note,) = notes_in(tmp_path / "photos")
     node.directory.mkdir(parents=True)
@@ -331,9 +331,7 @@ def test_data_behind_a_link_is_not_deleted(layout: ClusterLayout, tmp_path: Path
     assert not layout.directory.exists()
 
 
-def test_log_directory_that_a_person_added_is_not_deleted(
-    layout: ClusterLayout, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_log_directory_added_by_the_user_is_not_deleted(layout: ClusterLayout, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     node = layout.nodes[0]
     write_node_files(layout, node)
     (note,) = notes_in(tmp_path / "big-disk")
@@ -347,7 +345,7 @@ def test_log_directory_that_a_person_added_is_not_deleted(
     assert f"kept {note.parent}" in capsys.readouterr().out
 
 
-def test_messages_name_the_cluster_that_they_are_about(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_suggested_commands_include_the_cluster_name(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert advise("dev", "start", NODE=2) == "make start NODE=2"
     assert advise("other", "start", NODE=2) == "make start NODE=2 NAME=other"
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
@@ -356,7 +354,7 @@ def test_messages_name_the_cluster_that_they_are_about(tmp_path: Path, monkeypat
 
 
 @pytest.mark.parametrize("arguments", [["balance", "--name", "other"], ["cluster", "status", "--name", "other"]])
-def test_command_for_a_cluster_that_is_not_there_asks_no_other(
+def test_command_for_a_missing_cluster_does_not_fall_back_to_another(
     arguments: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
@@ -367,7 +365,7 @@ def test_command_for_a_cluster_that_is_not_there_asks_no_other(
 
 
 @pytest.mark.parametrize("arguments", [["balance", "--name", "dev"], ["cluster", "up", "--nodes", "1"], ["cluster", "clean"]])
-def test_folder_that_cannot_be_used_costs_one_sentence(
+def test_unusable_home_directory_gives_a_one_line_error(
     arguments: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "file").touch()
@@ -379,7 +377,7 @@ def test_folder_that_cannot_be_used_costs_one_sentence(
     assert "Not a directory. Clusters are kept in" in line
 
 
-def test_layout_is_read_as_it_was_written(layout: ClusterLayout) -> None:
+def test_layout_round_trips(layout: ClusterLayout) -> None:
     assert load_layout("dev") == layout
     assert (layout.formed, list(layout.first_voters)) == (False, [1, 2, 3])
     grown = layout.with_node(added_node(layout, port=layout.first_port + 3, roles=["broker"]))
@@ -396,7 +394,7 @@ def test_layout_of_an_older_version_is_read(layout: ClusterLayout) -> None:
 
 
 @pytest.mark.parametrize("command", [commands.down, commands.clean])
-def test_layout_of_a_newer_version_is_refused_by_name(layout: ClusterLayout, command: Callable[..., None]) -> None:
+def test_layout_of_a_newer_version_is_rejected(layout: ClusterLayout, command: Callable[..., None]) -> None:
     path = layout.directory / "cluster.json"
     path.write_text(json.dumps({**json.loads(path.read_text()), "version": 2}))
     before = path.read_text()
@@ -434,14 +432,14 @@ def test_http_listener_config_overrides_the_start_option(layout: ClusterLayout) 
         assert http_address(node) == chosen
 
 
-def test_id_of_a_node_that_has_gone_is_not_given_again(layout: ClusterLayout) -> None:
+def test_id_of_a_removed_node_is_not_reused(layout: ClusterLayout) -> None:
     grown = layout.with_node(added_node(layout, port=1, roles=["broker"])).without_node(4)
     assert added_node(grown, port=1, roles=["broker"]).node_id == 5
     with pytest.raises(ClusterError, match=r"has no node 4. Its nodes are 1, 2, 3\."):
         grown.node(4)
 
 
-def test_node_that_comes_later_asks_the_controllers_for_the_quorum(layout: ClusterLayout) -> None:
+def test_added_node_discovers_the_quorum_through_bootstrap_servers(layout: ClusterLayout) -> None:
     grown = layout.with_node(added_node(layout, port=layout.first_port + 3, roles=["broker"]))
     text = server_properties(grown, grown.node(4))
     assert "process.roles=broker\n" in text
@@ -450,7 +448,7 @@ def test_node_that_comes_later_asks_the_controllers_for_the_quorum(layout: Clust
     assert load_config(grown.node(4).properties_path).notices == ()
 
 
-def test_taken_port_is_named_with_a_way_out(layout: ClusterLayout) -> None:
+def test_port_in_use_error_names_the_owner_and_an_alternative(layout: ClusterLayout) -> None:
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # an earlier test may have left it in TIME_WAIT
         holder.bind(("127.0.0.1", layout.nodes[1].port))
@@ -464,20 +462,20 @@ def test_existing_cluster_keeps_its_size(layout: ClusterLayout) -> None:
         commands.up(name="dev", node_count=5, first_port=None)
 
 
-def test_node_that_ends_while_starting_shows_the_end_of_its_log(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_startup_failure_shows_the_log_tail(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     failing = [sys.executable, "-c", "raise SystemExit('the disk is on fire')"]
     monkeypatch.setattr(processes, "broker_command", lambda node: [*failing, str(node.properties_path)])
     with pytest.raises(ClusterError, match=r"(?s)exited during startup.*the disk is on fire"):
         commands.up(name="dev", node_count=None, first_port=None)
 
 
-def test_node_that_ends_on_a_full_disk_says_so_where_its_log_cannot(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_startup_failure_reports_a_full_disk(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     node = layout.nodes[0]
     monkeypatch.setattr(processes.shutil, "disk_usage", lambda path: SimpleNamespace(free=4096))
     assert "Its disk is full: 4 KB are left" in str(processes.startup_failure(node))
 
 
-def test_killed_node_is_stopped_and_says_how_to_return(running: ClusterLayout, capsys: pytest.CaptureFixture[str]) -> None:
+def test_kill_stops_the_node_and_prints_the_restart_command(running: ClusterLayout, capsys: pytest.CaptureFixture[str]) -> None:
     commands.kill(name="dev", node_id=2)
     assert [process_state(node) for node in running.nodes] == [ProcessState.RUNNING, ProcessState.STOPPED, ProcessState.RUNNING]
     assert "make start NODE=2" in capsys.readouterr().out
@@ -485,7 +483,7 @@ def test_killed_node_is_stopped_and_says_how_to_return(running: ClusterLayout, c
         commands.kill(name="dev", node_id=2)
 
 
-def test_paused_node_goes_on_when_resumed_and_can_be_stopped(running: ClusterLayout) -> None:
+def test_paused_node_can_be_resumed_or_stopped(running: ClusterLayout) -> None:
     node = running.nodes[0]
     commands.pause(name="dev", node_id=1)
     eventually(lambda: process_state(node) is ProcessState.PAUSED)
@@ -505,7 +503,7 @@ def test_down_keeps_data_and_clean_deletes_it(running: ClusterLayout) -> None:
 
 
 @pytest.mark.slow
-def test_node_that_opens_its_logs_is_waited_for_as_long_as_it_goes_on(running: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_startup_timeout_is_extended_while_logs_are_being_opened(running: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     """The fake broker never becomes ready, so the test checks when the command gives up."""
     monkeypatch.setattr(commands, "START_TIMEOUT_S", 0.6)
     node = running.nodes[0]
@@ -526,9 +524,7 @@ def test_node_that_opens_its_logs_is_waited_for_as_long_as_it_goes_on(running: C
     assert asked > 5
 
 
-def test_stop_that_makes_progress_is_waited_for_and_one_that_is_stuck_is_not(
-    running: ClusterLayout, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_shutdown_is_awaited_only_while_it_makes_progress(running: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(processes, "SHUTDOWN_STALL_S", 0.2)
     node = running.nodes[0]
     lines = iter(["closing-logs left=2\n", "closing-logs left=1\n"])
@@ -545,7 +541,7 @@ def test_stop_that_makes_progress_is_waited_for_and_one_that_is_stuck_is_not(
     assert waited == [0.2, 0.2, 0.2]
 
 
-def test_partition_tells_both_sides_and_heal_undoes_it(running: ClusterLayout) -> None:
+def test_network_partition_applies_to_both_sides_and_heal_removes_it(running: ClusterLayout) -> None:
     def seen(node_id: int) -> dict[str, list[int]] | None:
         path = running.node(node_id).directory / "seen.json"
         return json.loads(path.read_text()) if path.exists() else None
@@ -557,14 +553,14 @@ def test_partition_tells_both_sides_and_heal_undoes_it(running: ClusterLayout) -
     eventually(lambda: seen(1) == seen(2) == {})
 
 
-def test_one_way_cut_loses_only_what_the_first_send(running: ClusterLayout) -> None:
+def test_one_way_partition_drops_traffic_in_one_direction(running: ClusterLayout) -> None:
     commands.partition(name="dev", from_ids=[1], to_ids=[2], one_way=True)
     cuts = [json.loads(running.node(node_id).faults_path.read_text()) for node_id in (1, 2)]
     assert cuts == [{"cut_to": [2], "cut_from": []}, {"cut_to": [], "cut_from": [1]}]
     assert not running.node(3).faults_path.exists()
 
 
-def test_slow_network_loses_nothing_and_cuts_stay(running: ClusterLayout) -> None:
+def test_network_delay_drops_nothing_and_keeps_existing_partitions(running: ClusterLayout) -> None:
     commands.partition(name="dev", from_ids=[1], to_ids=[2], one_way=True)
     commands.partition(name="dev", from_ids=[1], to_ids=[3], one_way=False, delay_ms=150)
     faults = [json.loads(running.node(node_id).faults_path.read_text()) for node_id in (1, 2, 3)]
@@ -575,7 +571,7 @@ def test_slow_network_loses_nothing_and_cuts_stay(running: ClusterLayout) -> Non
     ]
 
 
-def test_other_faults_of_a_node_stay_when_it_is_cut_off(layout: ClusterLayout) -> None:
+def test_network_partition_keeps_the_other_faults_of_a_node(layout: ClusterLayout) -> None:
     path = layout.node(1).faults_path
     path.parent.mkdir(parents=True)
     path.write_text('{"failing_directories": ["/disk2"], "cut_to": ["3"]}', encoding="utf-16")
@@ -583,7 +579,7 @@ def test_other_faults_of_a_node_stay_when_it_is_cut_off(layout: ClusterLayout) -
     assert json.loads(path.read_text()) == {"failing_directories": ["/disk2"], "cut_to": [2, 3], "cut_from": [2]}
 
 
-def test_faults_that_a_newer_version_has_written_are_not_replaced(layout: ClusterLayout) -> None:
+def test_faults_file_of_a_newer_version_is_not_overwritten(layout: ClusterLayout) -> None:
     path = layout.node(1).faults_path
     path.parent.mkdir(parents=True)
     path.write_text('{"version": 2, "cuts": "of another kind"}')
@@ -592,19 +588,19 @@ def test_faults_that_a_newer_version_has_written_are_not_replaced(layout: Cluste
     assert path.read_text() == '{"version": 2, "cuts": "of another kind"}'
 
 
-def test_node_on_both_sides_is_refused(running: ClusterLayout) -> None:
+def test_node_on_both_sides_is_rejected(running: ClusterLayout) -> None:
     with pytest.raises(ClusterError, match="node 2 is on both sides"):
         commands.partition(name="dev", from_ids=[1, 2], to_ids=[2], one_way=False)
 
 
-def test_pid_of_a_stranger_is_never_signalled(layout: ClusterLayout) -> None:
+def test_pid_of_an_unrelated_process_counts_as_stopped(layout: ClusterLayout) -> None:
     node = layout.nodes[0]
     node.directory.mkdir(parents=True)
     node.pid_path.write_text("1\n")
     assert process_state(node) is ProcessState.STOPPED
 
 
-def test_without_a_cluster_the_way_to_one_is_shown(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_cluster_error_suggests_the_start_command(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     with pytest.raises(ClusterError, match="Start one with `make cluster`"):
         commands.down(name="dev")
@@ -614,7 +610,7 @@ def view(*, epoch: int, leader: int, fenced: dict[int, bool] | None = None) -> C
     return ClusterView(fenced=fenced or {}, quorum=QuorumView(leader_id=leader, leader_epoch=epoch, high_watermark=1, end_offsets={}))
 
 
-def test_view_of_the_highest_epoch_counts_and_the_leaders_before_others() -> None:
+def test_best_view_prefers_the_highest_epoch_and_then_the_leader() -> None:
     views = {1: view(epoch=4, leader=1), 2: view(epoch=5, leader=3), 3: view(epoch=5, leader=3), 4: None}
     assert best_view(views) is views[3]
 
@@ -623,7 +619,7 @@ def test_columns_are_aligned() -> None:
     assert table([["A", "LONG"], ["long", "x"]]) == "A     LONG\nlong  x"
 
 
-def test_node_lines_show_what_each_node_is(layout: ClusterLayout) -> None:
+def test_nodes_table_shows_state_and_role(layout: ClusterLayout) -> None:
     states = {1: ProcessState.RUNNING, 2: ProcessState.PAUSED, 3: ProcessState.STOPPED}
     seen = view(epoch=1, leader=1, fenced={1: False, 2: True, 3: True})
     lines = nodes_table(layout, states=states, pids={1: 11, 2: 12, 3: None}, views={1: seen}).splitlines()
@@ -653,7 +649,7 @@ def test_every_cluster_of_a_user_is_listed(
 
 
 @pytest.mark.linux("macOS has one loopback address")
-def test_an_advertised_cluster_listens_for_others_beside_its_own_address(layout: ClusterLayout) -> None:
+def test_advertised_cluster_has_an_external_listener_beside_the_local_one(layout: ClusterLayout) -> None:
     node = with_extra_ports(attrs.evolve(layout, advertised_host="127.0.0.2")).nodes[0]
     usual = next(port for port in range(node.port + 20_000, 1 << 16) if port not in ephemeral_ports())
     assert node.advertised == f"127.0.0.2:{usual}"
@@ -668,14 +664,14 @@ def test_an_advertised_cluster_listens_for_others_beside_its_own_address(layout:
     assert config.inter_broker_listener_name == "PLAINTEXT"
 
 
-def test_an_address_that_a_person_advertises_is_the_one_that_is_shown() -> None:
+def test_address_advertised_by_the_user_is_shown() -> None:
     written = {"advertised.listeners": "PLAINTEXT://127.0.0.1:9092, ADVERTISED://build-17:9999"}
     assert advertised_address("build-17:29092", written) == "build-17:9999"
     assert advertised_address("build-17:29092", {}) == "build-17:29092"
 
 
 @pytest.mark.linux("macOS has one loopback address")
-def test_who_is_told_a_name_is_listened_to_everywhere() -> None:
+def test_advertised_host_name_binds_every_interface() -> None:
     """Other hosts may resolve the name to a different address than this host does."""
     assert [listening_host(host) for host in ("localhost", "127.0.0.3", "192.0.2.7", "build-17", "::1")] == [
         "127.0.0.1",
@@ -687,6 +683,6 @@ def test_who_is_told_a_name_is_listened_to_everywhere() -> None:
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "::", "two words", "http://x", ""])
-def test_what_is_no_host_is_not_advertised(host: str) -> None:
+def test_invalid_host_is_not_advertised(host: str) -> None:
     with pytest.raises(ClusterError, match=r"such as 192\.168\.1\.5"):
         checked_host(host)

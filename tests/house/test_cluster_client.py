@@ -150,7 +150,7 @@ def given(responses: Sequence[tuple[Sequence[TopicPartition], Any]]) -> dict[int
     }
 
 
-async def test_a_request_goes_to_the_broker_that_is_named() -> None:
+async def test_request_goes_to_the_named_broker() -> None:
     async with brokers(2) as (first, second):
         for broker in (first, second):
             broker.script("ListGroups", ListGroupsResponse())
@@ -163,7 +163,7 @@ async def test_a_request_goes_to_the_broker_that_is_named() -> None:
     assert first.asked.count("ListGroups") == 1
 
 
-async def test_a_dead_broker_of_the_bootstrap_list_is_passed_over() -> None:
+async def test_dead_bootstrap_server_is_skipped() -> None:
     async with brokers(1) as (only,), open_cluster(f"127.0.0.1:1,127.0.0.1:{only.port}") as cluster:
         assert [broker.node_id for broker in await cluster.brokers()] == [1]
 
@@ -176,7 +176,7 @@ async def test_an_api_that_the_broker_lacks_is_unsupported() -> None:
             await cluster.send(DeleteTopicsRequest())
 
 
-async def test_a_question_is_asked_again_when_the_connection_breaks_and_a_command_is_not() -> None:
+async def test_broken_connection_retries_a_read_but_not_a_mutation() -> None:
     async with brokers(1) as (only,):
         only.script("ListGroups", SILENCE, ListGroupsResponse())
         only.script("DeleteTopics", SILENCE, deleted())
@@ -188,7 +188,7 @@ async def test_a_question_is_asked_again_when_the_connection_breaks_and_a_comman
     assert only.asked == ["ListGroups", "ListGroups", "DeleteTopics"]
 
 
-async def test_the_controller_is_asked_again_while_it_is_another() -> None:
+async def test_not_controller_is_retried() -> None:
     async with brokers(1) as (only,):
         only.script("DeleteTopics", deleted(ErrorCode.NOT_CONTROLLER), deleted(ErrorCode.NOT_CONTROLLER), deleted())
         async with open_cluster(f"127.0.0.1:{only.port}") as cluster:
@@ -199,7 +199,7 @@ async def test_the_controller_is_asked_again_while_it_is_another() -> None:
     assert len(only.asked) == 4
 
 
-async def test_a_coordinator_is_found_anew_when_it_has_moved_or_is_gone() -> None:
+async def test_coordinator_is_rediscovered_after_it_moves_or_fails() -> None:
     async with brokers(2) as (first, second):
 
         def coordinator(node_id: int, port: int) -> FindCoordinatorResponse:
@@ -217,7 +217,7 @@ async def test_a_coordinator_is_found_anew_when_it_has_moved_or_is_gone() -> Non
     assert (first.asked.count("DeleteGroups"), second.asked.count("DeleteGroups")) == (1, 2)
 
 
-async def test_each_leader_is_asked_for_its_partitions() -> None:
+async def test_partitions_are_routed_to_their_leaders() -> None:
     async with brokers(2) as (first, second):
         first.script("Metadata", metadata([first, second], [1, 2, 1]))
         first.script("ListOffsets", offsets(1))
@@ -227,7 +227,7 @@ async def test_each_leader_is_asked_for_its_partitions() -> None:
     assert given(responses) == {0: 1, 1: 2, 2: 1}
 
 
-async def test_a_leader_that_has_moved_or_is_gone_is_found_anew() -> None:
+async def test_leader_is_rediscovered_after_it_moves_or_fails() -> None:
     async with brokers(2) as (first, second):
         gone = Broker(3, 1)
         first.script(
@@ -262,7 +262,7 @@ async def test_a_partition_without_a_leader_is_named_with_the_reason(
     assert given(raised.value.responses) == ({0: 1} if leaders else {})
 
 
-async def test_it_is_told_why_no_broker_answers() -> None:
+async def test_unreachable_cluster_reports_the_reason() -> None:
     told: list[str] = []
     with pytest.raises(Unreachable, match=r"^No broker is reachable: cannot connect to 127\.0\.0\.1:1\.$"):
         async with open_cluster("127.0.0.1:1", timeout_s=0.35, on_unreachable=told.append):
@@ -271,10 +271,10 @@ async def test_it_is_told_why_no_broker_answers() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "localhost", "localhost:", ":9092", "localhost:0", "localhost:99999", "a:1,b"])
-def test_what_is_no_bootstrap_list_is_refused(text: str) -> None:
+def test_invalid_bootstrap_list_is_rejected(text: str) -> None:
     with pytest.raises(ValueError):
         parse_bootstrap(text)
 
 
-def test_a_bootstrap_list() -> None:
+def test_bootstrap_list_is_parsed() -> None:
     assert parse_bootstrap("a:1, [::1]:2,PLAINTEXT://b:3,") == [("a", 1), ("::1", 2), ("b", 3)]

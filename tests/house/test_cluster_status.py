@@ -32,19 +32,19 @@ def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterLayout:
     return new_layout(name="other", node_count=3, first_port=20_092)
 
 
-def test_report_names_replicas_that_are_behind() -> None:
+def test_report_names_out_of_sync_replicas() -> None:
     report = partitions_report([partition("t", 0, (1, 2, 3)), partition("t", 1, (2, 3))])
     assert "(broker 1 out of sync)" in report
     assert "1 topic, 2 partitions: node 1 leads 1, node 2 leads 1" in report
 
 
-def test_topics_of_the_user_come_first_and_internal_ones_take_one_line() -> None:
+def test_user_topics_come_first_and_internal_topics_take_one_line() -> None:
     lines = partitions_report([*OFFSETS, partition("orders", 0, (1, 2, 3)), partition("orders", 1, (2, 1, 3))]).splitlines()
     assert [line.split()[:3] for line in lines[1:4]] == [["orders", "0", "1"], ["orders", "1", "2"], ["__consumer_offsets", "0-49", "1"]]
     assert "2 topics, 52 partitions: node 1 leads 51, node 2 leads 1" in lines
 
 
-def test_report_of_many_partitions_has_a_line_for_each_topic_and_each_trouble() -> None:
+def test_large_report_has_one_line_per_topic_and_per_unhealthy_partition() -> None:
     many = [partition(topic, number, (1, 2, 3)) for topic in ("a", "b") for number in range(500)]
     assert [line.split()[:2] for line in partitions_report(many).splitlines()[:3]] == [
         ["TOPIC", "PARTITION"],
@@ -60,7 +60,7 @@ def test_report_of_many_partitions_has_a_line_for_each_topic_and_each_trouble() 
     assert len(partitions_report(topics).splitlines()) < MAX_LINES + 10
 
 
-def test_partition_without_a_leader_names_the_node_it_waits_for_and_the_way_on_without_it(layout: ClusterLayout) -> None:
+def test_offline_partition_report_names_the_eligible_node_and_unclean_election(layout: ClusterLayout) -> None:
     eligible = attrs.evolve(partition("orders", 0, ()), elr=(3,))
     fenced = {1: False, 2: False, 3: True}
     said = waiting_report(layout, [eligible, partition("orders", 1, (1, 2))], fenced=fenced, running=[1, 2])
@@ -70,7 +70,7 @@ def test_partition_without_a_leader_names_the_node_it_waits_for_and_the_way_on_w
     assert "may lose records" in said
 
 
-def test_node_that_runs_is_not_to_be_started(layout: ClusterLayout) -> None:
+def test_report_does_not_suggest_starting_a_running_node(layout: ClusterLayout) -> None:
     eligible = attrs.evolve(partition("orders", 0, ()), elr=(1, 3))
     said = waiting_report(layout, [eligible], fenced={1: True, 3: True}, running=[3])
     assert "node 1 or node 3" in said
@@ -78,7 +78,7 @@ def test_node_that_runs_is_not_to_be_started(layout: ClusterLayout) -> None:
     assert "unclean" not in said, "nobody else could lead"
 
 
-def test_nothing_is_said_when_nobody_waits(layout: ClusterLayout) -> None:
+def test_waiting_report_is_empty_when_all_partitions_have_leaders(layout: ClusterLayout) -> None:
     assert waiting_report(layout, OFFSETS, fenced={}, running=[]) == ""
 
 
@@ -104,7 +104,7 @@ def watched(*options: str, until: str, times: int) -> tuple[str, int]:
 
 
 @pytest.mark.usefixtures("interruptible")
-def test_status_is_shown_in_place_again_and_again_until_control_c(layout: ClusterLayout) -> None:
+def test_watch_redraws_in_place_until_control_c(layout: ClusterLayout) -> None:
     save_layout(layout)
     text, code = watched(until="No node responds. Start the cluster with", times=3)
     assert code == 0
@@ -114,7 +114,7 @@ def test_status_is_shown_in_place_again_and_again_until_control_c(layout: Cluste
 
 
 @pytest.mark.usefixtures("interruptible")
-def test_programs_get_a_line_each_time(layout: ClusterLayout) -> None:
+def test_watch_with_json_prints_one_line_per_update(layout: ClusterLayout) -> None:
     save_layout(layout)
     text, code = watched("--json", until='{"cluster": "other", "well": false, "view": null}\r\n', times=3)
     assert code == 0

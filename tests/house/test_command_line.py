@@ -56,7 +56,7 @@ def test_usage_error_exits_2_and_missing_file_exits_1() -> None:
     assert "there is no such file" in missing.stderr
 
 
-def test_cluster_has_two_uses() -> None:
+def test_cluster_command_serves_two_purposes() -> None:
     """`raftkafka cluster` has the subcommands of kafka-cluster as well as those that manage a development cluster."""
     tool = raftkafka("cluster", "cluster-id")
     assert (tool.returncode, tool.stderr.splitlines()[0]) == (
@@ -76,12 +76,12 @@ def test_format_then_info(tmp_path: Path, capsys: pytest.CaptureFixture[str]) ->
     assert "cluster.id=abc" in capsys.readouterr().out
 
 
-def test_standalone_is_refused_where_the_voters_are_fixed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_standalone_is_rejected_with_static_voters(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert run_tool("storage", ["format", "-c", str(properties_file(tmp_path)), "-t", "abc", "--standalone"]) == 1
     assert "You cannot specify controller.quorum.voters" in capsys.readouterr().err
 
 
-def test_config_check_tells_good_from_bad(tmp_path: Path) -> None:
+def test_config_check_accepts_valid_and_rejects_invalid_files(tmp_path: Path) -> None:
     good = CliRunner().invoke(commands, ["config", "check", str(properties_file(tmp_path))])
     assert (good.exit_code, good.output.endswith("valid.\n")) == (0, True)
     bad = CliRunner().invoke(commands, ["config", "check", str(properties_file(tmp_path, **{"num.partitons": "3"}))])
@@ -89,7 +89,7 @@ def test_config_check_tells_good_from_bad(tmp_path: Path) -> None:
     assert "Did you mean num.partitions?" in bad.output
 
 
-def test_who_stops_reading_is_told_nothing_of_folders(capsys: pytest.CaptureFixture[str]) -> None:
+def test_broken_pipe_is_not_reported_as_a_directory_error(capsys: pytest.CaptureFixture[str]) -> None:
     @reports_errors
     def piped_into_head() -> None:
         raise BrokenPipeError(errno.EPIPE, "Broken pipe")
@@ -108,14 +108,14 @@ def test_wrong_node_list_is_a_usage_error() -> None:
 @pytest.mark.parametrize(
     "command", ["sim --html", "sim --history", "sim-shrink --output", "bench --output", "chaos --output", "check h --out"]
 )
-def test_where_nothing_can_be_written_is_said_before_anything_runs(command: str, tmp_path: Path) -> None:
+def test_unwritable_output_path_is_reported_before_the_run(command: str, tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     result = CliRunner().invoke(commands, [*command.split(), str(tmp_path / "file" / "page")])
     assert result.exit_code == 2
     assert "cannot write to" in result.output
 
 
-def test_a_benchmark_that_is_told_to_end_cleans_up_first(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_benchmark_cleans_up_on_sigterm(monkeypatch: pytest.MonkeyPatch) -> None:
     cleaned_up = []
 
     def measure(**_options: object) -> int:
@@ -134,7 +134,7 @@ def test_a_benchmark_that_is_told_to_end_cleans_up_first(monkeypatch: pytest.Mon
     assert cleaned_up
 
 
-def test_the_folder_of_a_page_is_made(tmp_path: Path) -> None:
+def test_directory_of_the_html_output_is_created(tmp_path: Path) -> None:
     script = tmp_path / "short.plan"
     script.write_text("seed 2\nprofile default\nset duration_ms 100\n")
     page = tmp_path / "new" / "folder" / "page.html"

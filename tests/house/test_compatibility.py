@@ -9,5 +9,5 @@ from tests.house.promises import promised
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "compatibility.md"
 
 
-def test_the_page_lists_what_there_is() -> None:
+def test_page_lists_the_current_public_interfaces() -> None:
     assert promised() in PAGE.read_text(), f"{PAGE} is out of date: replace its lists with the output of `python -m tests.house.promises`"

@@ -125,7 +125,7 @@ def test_every_default_is_allowed() -> None:
         ("retention.ms", "9223372036854775808", "Not a number of type LONG"),
     ],
 )
-def test_bad_topic_value_is_refused_in_kafkas_words(name: str, value: str, says: str) -> None:
+def test_invalid_topic_value_is_rejected_with_the_apache_kafka_message(name: str, value: str, says: str) -> None:
     with pytest.raises(ApiError) as refused:
         check_topic_configs({name: value})
     assert refused.value.code is ErrorCode.INVALID_CONFIG
@@ -136,7 +136,7 @@ def test_bad_topic_value_is_refused_in_kafkas_words(name: str, value: str, says:
     ("name", "value"),
     [("retention.ms", "-1"), ("cleanup.policy", "compact,delete"), ("compression.gzip.level", "-1"), ("preallocate", "TRUE")],
 )
-def test_good_topic_value_is_accepted(name: str, value: str) -> None:
+def test_valid_topic_value_is_accepted(name: str, value: str) -> None:
     check_topic_configs({name: value})
 
 

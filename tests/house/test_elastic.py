@@ -59,7 +59,7 @@ def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterLayout:
     return made
 
 
-def test_moves_go_in_batches_that_are_bounded_in_number_and_in_bytes() -> None:
+def test_move_batches_are_limited_by_count_and_by_bytes() -> None:
     many = [Target(partition=partition(number, (1,)), replicas=(2,)) for number in range(BATCH_PARTITIONS + 1)]
     assert [len(batch) for batch in batches(many)] == [BATCH_PARTITIONS, 1]
     big = [Target(partition=partition(number, (1,), size=BATCH_BYTES // 2), replicas=(2,)) for number in range(3)]
@@ -68,14 +68,14 @@ def test_moves_go_in_batches_that_are_bounded_in_number_and_in_bytes() -> None:
     assert [len(batch) for batch in batches(reordered)] == [3], "nothing is copied for another order"
 
 
-def test_a_copy_under_way_arrives_at_its_new_broker_still() -> None:
+def test_replica_that_is_being_added_still_counts_as_arriving() -> None:
     moving = attrs.evolve(partition(0, (4, 2, 1)), isr=(1, 2), adding=(4,), removing=(1,))
     assert moving.target == (4, 2)
     assert Target(partition=moving, replicas=(4, 2)).arriving == (4,)
     assert not moving.healthy
 
 
-def test_a_voter_whose_absence_leaves_no_majority_stays() -> None:
+def test_voter_that_the_majority_needs_cannot_be_removed() -> None:
     require_quorum_without(view(), ONE, alive=(1, 2, 3))
     require_quorum_without(view(voters=(2, 3)), ONE, alive=())
     with pytest.raises(
@@ -98,7 +98,7 @@ def test_table_of_shares_shows_what_has_changed() -> None:
     ]
 
 
-def test_progress_is_told_in_lines_where_there_is_no_terminal(capsys: pytest.CaptureFixture[str]) -> None:
+def test_progress_is_printed_as_lines_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
     with progress("draining node 4") as tell:
         tell(0.0, "0 of 2 replicas")
         tell(0.5, "1 of 2 replicas")
@@ -108,7 +108,7 @@ def test_progress_is_told_in_lines_where_there_is_no_terminal(capsys: pytest.Cap
     assert [bytes_text(count) for count in (12, 1_500, 2_000_000, 3e9)] == ["12 B", "1.5 kB", "2.0 MB", "3.0 GB"]
 
 
-def test_a_new_node_gets_the_next_id_on_ports_that_nobody_has(layout: ClusterLayout) -> None:
+def test_new_node_gets_the_next_id_and_free_ports(layout: ClusterLayout) -> None:
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # an earlier test may have left it in TIME_WAIT
         holder.bind(("127.0.0.1", layout.first_port + 3))
@@ -122,7 +122,7 @@ def test_a_new_node_gets_the_next_id_on_ports_that_nobody_has(layout: ClusterLay
             next_node(layout, roles)
 
 
-def test_what_was_restarted_is_remembered_by_its_process_for_a_while(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_restarted_nodes_are_remembered_by_pid_until_the_record_expires(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     pids = {1: 11, 2: 22, 3: 33}
     monkeypatch.setattr("raftkafka.cluster.elastic.rolling.pid_of", lambda node: pids[node.node_id])
     Restarted(layout).add(layout.node(2))
@@ -137,19 +137,19 @@ def test_what_was_restarted_is_remembered_by_its_process_for_a_while(layout: Clu
     assert not (layout.directory / "roll.json").exists()
 
 
-def test_what_a_newer_version_has_written_down_is_refused_by_name(layout: ClusterLayout) -> None:
+def test_state_files_of_a_newer_version_are_rejected(layout: ClusterLayout) -> None:
     for name, read in (("roll.json", Restarted), ("throttles.json", lambda layout: Throttle(layout, NOBODY))):
         (layout.directory / name).write_text('{"version": 2, "brokers": {}}')
         with pytest.raises(ClusterError, match=rf"{name} was written by a newer version of raftkafka \(format 2; this one reads up to 1\)"):
             read(layout)
 
 
-def test_damaged_list_of_throttles_says_what_is_to_be_looked_for(layout: ClusterLayout) -> None:
+def test_corrupt_throttles_file_error_says_how_to_find_the_throttles(layout: ClusterLayout) -> None:
     (layout.directory / "throttles.json").write_text('{"brokers": [')
     with pytest.raises(ClusterError, match=r"throttles\.json is corrupt: .* `raftkafka configs --describe`"):
         Throttle(layout, NOBODY)
 
 
-def test_damaged_list_of_restarted_nodes_begins_the_roll_anew(layout: ClusterLayout) -> None:
+def test_corrupt_roll_file_restarts_the_rolling_restart(layout: ClusterLayout) -> None:
     (layout.directory / "roll.json").write_text("[")
     assert Restarted(layout).node_ids == []

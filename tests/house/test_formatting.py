@@ -37,7 +37,7 @@ def test_formatted_directory_is_never_formatted_again(config: BrokerConfig) -> N
     assert format_directories(config, "cluster", ignore_formatted=True) == ()
 
 
-def test_directory_of_another_cluster_is_refused(config: BrokerConfig) -> None:
+def test_directory_of_another_cluster_is_rejected(config: BrokerConfig) -> None:
     format_directories(config, "one")
     with pytest.raises(FormatError, match="belongs to cluster one"):
         format_directories(config, "two", ignore_formatted=True)
@@ -51,7 +51,7 @@ def test_start_needs_every_directory_formatted(config: BrokerConfig) -> None:
         required_identity(config)
 
 
-def test_start_goes_on_without_a_directory_that_cannot_be_read(config: BrokerConfig, tmp_path: Path) -> None:
+def test_startup_continues_without_an_unreadable_directory(config: BrokerConfig, tmp_path: Path) -> None:
     format_directories(config, "cluster")
     (tmp_path / "b").rename(tmp_path / "was-b")
     (tmp_path / "b").write_text("where a directory was")
@@ -62,13 +62,13 @@ def test_start_goes_on_without_a_directory_that_cannot_be_read(config: BrokerCon
         required_identity(attrs.evolve(config, metadata_log_dir=f"{tmp_path}/b"))
 
 
-def test_start_refuses_the_directory_of_another_node(config: BrokerConfig) -> None:
+def test_startup_rejects_the_directory_of_another_node(config: BrokerConfig) -> None:
     format_directories(config, "cluster")
     with pytest.raises(FormatError, match=r"belongs to node 1, but node.id is 7"):
         required_identity(attrs.evolve(config, node_id=7))
 
 
-def test_damaged_identity_is_reported_with_its_path(config: BrokerConfig, tmp_path: Path) -> None:
+def test_corrupt_meta_properties_is_reported_with_its_path(config: BrokerConfig, tmp_path: Path) -> None:
     format_directories(config, "cluster")
     (tmp_path / "a" / "meta.properties").write_text("version=1\n")
     with pytest.raises(FormatError, match=r"/a/meta\.properties: .*Restore the file"):
@@ -76,7 +76,7 @@ def test_damaged_identity_is_reported_with_its_path(config: BrokerConfig, tmp_pa
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_identity_that_an_editor_has_saved_is_the_same(config: BrokerConfig, tmp_path: Path, encoding: str) -> None:
+def test_meta_properties_survives_reencoding_by_an_editor(config: BrokerConfig, tmp_path: Path, encoding: str) -> None:
     format_directories(config, "cluster")
     before = required_identity(config)
     path = tmp_path / "a" / "meta.properties"
@@ -84,7 +84,7 @@ def test_identity_that_an_editor_has_saved_is_the_same(config: BrokerConfig, tmp
     assert required_identity(config) == before
 
 
-def test_identity_of_a_newer_version_is_refused_by_name(config: BrokerConfig, tmp_path: Path) -> None:
+def test_meta_properties_of_a_newer_version_is_rejected(config: BrokerConfig, tmp_path: Path) -> None:
     """The error must not suggest reformatting the directory."""
     format_directories(config, "cluster")
     path = tmp_path / "a" / "meta.properties"
@@ -107,14 +107,14 @@ def test_initial_voters_are_written_once_with_the_directory_that_they_name(confi
     assert (tmp_path / "a" / METADATA_DIRECTORY / INITIAL_VOTERS_FILE).read_bytes() == written
 
 
-def test_who_is_not_among_the_initial_voters_gets_a_directory_of_its_own(config: BrokerConfig) -> None:
+def test_node_outside_the_initial_voters_gets_a_new_directory_id(config: BrokerConfig) -> None:
     initial = parse_initial_controllers(f"2@h:1:{id_to_text(b'2' * 16)}", node_id=ONE, listener="C")
     assert initial.directory_id is None
     format_directories(config, "cluster", initial=initial)
     assert next(each.meta.directory_id for each in inspect_directories(config) if each.meta) != b"2" * 16
 
 
-def test_a_controller_that_stands_alone_is_its_only_voter(config: BrokerConfig) -> None:
+def test_standalone_controller_is_the_only_voter(config: BrokerConfig) -> None:
     alone = standalone(config, DirectoryId(b"d" * 16))
     assert list(alone.voters) == [config.node_id]
     assert alone.voters[config.node_id].endpoints[0][0] == "CONTROLLER"

@@ -16,7 +16,7 @@ from raftkafka.server.metrics_page import process_metrics
 from tests.broker.one_node import OneNode
 
 
-def test_every_metric_that_is_asked_for_is_there() -> None:
+def test_every_queried_metric_exists() -> None:
     components = OneNode().node.components
     components.services.request_timer = lambda: 0  # a real node has a request timer, a simulated one does not
     page = "".join([*metrics_page(components), *process_metrics()])
@@ -26,7 +26,7 @@ def test_every_metric_that_is_asked_for_is_there() -> None:
     assert named <= there
 
 
-def test_prometheus_is_sent_to_the_nodes() -> None:
+def test_prometheus_config_targets_the_nodes() -> None:
     (job,) = json.loads(monitoring.prometheus_config(["127.0.0.1:9404"]))["scrape_configs"]
     assert job == {"job_name": "kafka", "static_configs": [{"targets": ["127.0.0.1:9404"]}]}
 

@@ -20,20 +20,20 @@ FALLBACK_KEYS = sorted(EFFECTIVE_KEYS - set(DERIVED_KEYS) - set(ATTRIBUTE_OF_KEY
 
 
 @pytest.mark.parametrize("key", sorted(BROKER_DEFS))
-def test_key_acts_or_says_why_not(key: str) -> None:
+def test_config_takes_effect_or_has_a_reason_to_be_ignored(key: str) -> None:
     acts, reason = key in EFFECTIVE_KEYS, ignored_reason(key)
     assert acts or reason, "a key that is set must act, or broker/config/ignored_configs.py must say why it has no effect"
     assert not (acts and reason), f"it acts, and broker/config/ignored_configs.py says that it does not: {reason}"
 
 
-def test_what_a_key_sets_is_read_somewhere() -> None:
+def test_every_config_attribute_is_read_by_the_code() -> None:
     text = "\n".join(path.read_text() for path in SOURCES.rglob("*.py") if path != SOURCES / "broker" / "config" / "broker_config.py")
     read = set(re.findall(r"\.([a-z][a-z0-9_]+)\b", text))
     assert [key for key, attribute in ATTRIBUTE_OF_KEY.items() if attribute not in read] == []
 
 
 @pytest.mark.parametrize("key", FALLBACK_KEYS)
-def test_broker_key_changes_the_settings_of_topics(key: str) -> None:
+def test_broker_config_changes_the_topic_defaults(key: str) -> None:
     definition = BROKER_DEFS[key]
     match definition.type:
         case ConfigType.BOOLEAN:
@@ -47,7 +47,7 @@ def test_broker_key_changes_the_settings_of_topics(key: str) -> None:
     assert topic_settings({}, BrokerLayers(static={key: other})) != topic_settings({}, BrokerLayers())
 
 
-def test_keys_without_effect_are_named_once_with_the_reason() -> None:
+def test_ignored_configs_are_listed_once_with_the_reason() -> None:
     notices = no_effect_notices(["num.io.threads", "ssl.provider", "num.network.threads", "num.partitions"], effective=EFFECTIVE_KEYS)
     assert notices == [
         "accepted but ignored, because the node runs on a single event loop: num.io.threads, num.network.threads",

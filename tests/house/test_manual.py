@@ -150,12 +150,12 @@ def headings(page: Path) -> set[str]:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_what_a_page_tells_to_type_exists(page: Path) -> None:
+def test_commands_in_a_page_exist(page: Path) -> None:
     assert not list(complaints(page.read_text(encoding="utf-8")))
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_links_lead_somewhere(page: Path) -> None:
+def test_links_resolve(page: Path) -> None:
     for link in LINK.findall(page.read_text(encoding="utf-8")):
         if "://" not in link:
             path, _, heading = link.partition("#")
@@ -178,5 +178,5 @@ def test_links_lead_somewhere(page: Path) -> None:
         ("`QUICKLY=1` does not ask.", "no such variable"),
     ],
 )
-def test_a_wrong_name_is_found(text: str, complaint: str) -> None:
+def test_unknown_name_is_detected(text: str, complaint: str) -> None:
     assert [complaint in each for each in complaints(text)] == [True]

@@ -19,7 +19,7 @@ def denied(*_: object) -> NoReturn:
 
 
 @pytest.mark.parametrize("pid", [-1, 2**31 - 1, 2**70])
-def test_pid_of_a_damaged_pid_file_names_no_process(pid: int) -> None:
+def test_pid_from_a_corrupt_pid_file_matches_no_process(pid: int) -> None:
     assert (command_line_of(pid), is_paused(pid)) == ("", False)
 
 

@@ -30,23 +30,23 @@ def test_file_is_read_by_java_rules(text: str, expected: dict[str, str]) -> None
     assert read(text) == expected
 
 
-def test_entry_names_the_first_line_it_stands_on() -> None:
+def test_entry_origin_is_its_first_line() -> None:
     entries = parse_properties("\n# x\na=1,\\\n2\nb=3", source="server.properties")
     assert [entry.origin for entry in entries] == ["server.properties:3", "server.properties:5"]
 
 
-def test_line_without_key_is_refused_with_its_number() -> None:
+def test_line_without_key_is_rejected_with_its_number() -> None:
     with pytest.raises(PropertiesError, match="f:2: there is no key"):
         read("a=1\n=2")
 
 
-def test_broken_unicode_escape_is_refused() -> None:
+def test_invalid_unicode_escape_is_rejected() -> None:
     with pytest.raises(PropertiesError, match="four hexadecimal digits"):
         read("a=\\u12")
 
 
 @given(st.text())
-def test_any_text_ends_in_entries_or_a_refusal(text: str) -> None:
+def test_any_text_parses_or_raises_properties_error(text: str) -> None:
     try:
         read(text)
     except PropertiesError:
@@ -57,7 +57,7 @@ def test_any_text_ends_in_entries_or_a_refusal(text: str) -> None:
     ("variable", "key"),
     [("KAFKA_LOG_DIRS", "log.dirs"), ("KAFKA_A__B", "a_b"), ("KAFKA_A___B", "a-b"), ("KAFKA_NODE_ID", "node.id")],
 )
-def test_environment_variable_stands_for_a_key(variable: str, key: str) -> None:
+def test_environment_variable_maps_to_a_key(variable: str, key: str) -> None:
     assert environment_key(variable) == key
 
 

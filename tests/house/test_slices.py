@@ -14,7 +14,7 @@ def counting(seen: list[str], name: str, *, bits: int, bit_us: int = 1_000) -> I
         yield bit_us
 
 
-def test_one_budget_holds_for_all_works_together() -> None:
+def test_all_tasks_share_one_budget() -> None:
     scheduler, seen = CooperativeScheduler(), list[str]()
     scheduler.add(counting(seen, "a", bits=5))
     scheduler.add(counting(seen, "b", bits=5))
@@ -23,7 +23,7 @@ def test_one_budget_holds_for_all_works_together() -> None:
     assert scheduler.spent_us == BUDGET_US
 
 
-def test_a_long_work_holds_up_no_short_one() -> None:
+def test_long_task_does_not_block_a_short_one() -> None:
     scheduler, seen = CooperativeScheduler(), list[str]()
     scheduler.add(counting(seen, "long", bits=1_000))
     scheduler.add(counting(seen, "short", bits=1))
@@ -31,7 +31,7 @@ def test_a_long_work_holds_up_no_short_one() -> None:
     assert seen[:3] == ["long0", "short0", "long1"]
 
 
-def test_it_wants_to_go_on_at_once_until_nothing_is_left() -> None:
+def test_deadline_is_immediate_while_tasks_remain() -> None:
     scheduler, seen = CooperativeScheduler(), list[str]()
     assert scheduler.next_deadline_ms() == NEVER_MS
     work = scheduler.add(counting(seen, "a", bits=9))
@@ -43,14 +43,14 @@ def test_it_wants_to_go_on_at_once_until_nothing_is_left() -> None:
     assert scheduler.next_deadline_ms() == NEVER_MS
 
 
-def test_a_bit_that_costs_nothing_does_not_end_the_run() -> None:
+def test_zero_cost_steps_do_not_use_the_budget() -> None:
     scheduler, seen = CooperativeScheduler(), list[str]()
     scheduler.add(counting(seen, "a", bits=100, bit_us=0))
     scheduler.run(0)
     assert len(seen) == 100
 
 
-def test_a_cancelled_work_does_no_further_bit_also_when_it_cancels_itself() -> None:
+def test_cancelled_task_runs_no_further_step_even_if_it_cancels_itself() -> None:
     scheduler, seen = CooperativeScheduler(), list[str]()
 
     def cancels_itself() -> Iterator[int]:
@@ -67,7 +67,7 @@ def test_a_cancelled_work_does_no_further_bit_also_when_it_cancels_itself() -> N
     assert seen == ["once", "a0"]
 
 
-def test_a_work_may_begin_another_one() -> None:
+def test_task_may_add_another_task() -> None:
     scheduler, seen = CooperativeScheduler(), list[str]()
 
     def begins_another() -> Iterator[int]:
@@ -79,7 +79,7 @@ def test_a_work_may_begin_another_one() -> None:
     assert seen == ["next0"]
 
 
-def test_short_work_is_done_when_begin_returns_and_a_long_one_goes_on() -> None:
+def test_begin_finishes_a_short_task_inline_and_schedules_a_long_one() -> None:
     scheduler, seen = CooperativeScheduler(), list[str]()
     scheduler.begin(counting(seen, "short", bits=1))
     assert (seen, len(scheduler)) == (["short0"], 0)

@@ -34,7 +34,7 @@ def unpacked(archive: Path, home: Path) -> RealCluster:
 
 
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda archive: f"{archive.parent.name}-{archive.name.partition('.')[0]}")
-def test_what_a_released_version_has_stored_is_all_there(archive: Path, tmp_path: Path) -> None:
+def test_data_of_a_released_version_is_intact(archive: Path, tmp_path: Path) -> None:
     expected = json.loads((archive.parent / "expected.json").read_text())
     open_transactions = expected.pop("open", None)
     describe = DESCRIBE[archive.parent.name]
@@ -53,7 +53,7 @@ def test_what_a_released_version_has_stored_is_all_there(archive: Path, tmp_path
         cluster.close()
 
 
-def test_there_is_data_of_each_way_to_end() -> None:
+def test_every_version_has_a_killed_and_a_stopped_archive() -> None:
     assert [path.relative_to(HERE).as_posix() for path in ARCHIVES] == [
         f"{version}/{end}.tar.xz" for version in DESCRIBE for end in ("killed", "stopped")
     ]

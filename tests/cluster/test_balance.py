@@ -14,7 +14,7 @@ import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
-from raftkafka.cluster.balance_demo.reasons import ask
+from raftkafka.cluster.balance_demo.reasons import fetch_balance
 from raftkafka.cluster.balance_demo.run import BYTES_PER_SECOND, LIMIT, PARTITIONS, TOPIC, create_topic_with_one_leader, shifted
 from raftkafka.cluster.balance_demo.sampler import LoadSampler, balanced_after_s, peak_to_mean
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterResponse
@@ -75,7 +75,7 @@ def test_replicas_move_when_leader_moves_cannot_balance_the_load(own_cluster: Ca
             what="balanced by replicas",
         )
         eventually(lambda: not _throttles(cluster), what="no throttle is left")
-        balance = ask(cluster.bootstrap)
+        balance = fetch_balance(cluster.bootstrap)
     finally:
         sampler.stop()
         load.stop()
@@ -103,7 +103,7 @@ def _at_rest(cluster: RealCluster) -> BalanceClusterResponse | None:
 
     Preferred leader elections are ignored, because they change the load very little.
     """
-    balance = ask(cluster.bootstrap)
+    balance = fetch_balance(cluster.bootstrap)
     moves = [*balance.moves, *(move for move in balance.recent if move.age_ms < 1_000 * STEADY_S)]
     return balance if balance.settled and all(_goes_home(move.reason) for move in moves) else None
 

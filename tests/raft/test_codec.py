@@ -95,7 +95,7 @@ def test_message_with_one_field_replaced_is_decoded_or_rejected(message: RaftMes
         decoded = decode_message(encoded)
     except PeerError:
         return
-    assert attrs.matches_directory(type(decoded))
+    assert attrs.has(type(decoded))
 
 
 def test_incomplete_batch_is_rejected() -> None:

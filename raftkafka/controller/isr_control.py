@@ -138,7 +138,8 @@ def _validate_isr(
         raise ApiError(ErrorCode.INVALID_REQUEST, "the leader recovery state cannot go from RECOVERED to RECOVERING")
     ineligible = [f"{member.node_id} ({reason})" for member in item.new_isr if (reason := why_ineligible(image, member, disabled_rules))]
     for node_id in members if partition.directories else ():
-        if not image.brokers[node_id].has_online(partition.directory(node_id)):
+        broker = image.brokers.get(node_id)
+        if broker is not None and not broker.has_online(partition.directory(node_id)):
             ineligible.append(f"{node_id} (its log directory has failed)")
     if ineligible:
         raise ApiError(ErrorCode.INELIGIBLE_REPLICA, ", ".join(ineligible))

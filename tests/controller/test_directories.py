@@ -11,6 +11,7 @@ from raftkafka.metadata.image import from_snapshot, to_snapshot
 from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.metadata.topics import PartitionRegistration
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
+from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from tests.controller.world import CLUSTER_ID, World
 
 
@@ -183,6 +184,12 @@ def test_lost_replica_leaves_isr_and_leadership(world: World) -> None:
 def test_replica_in_failed_directory_cannot_join_isr(world: World) -> None:
     assign(world, 3, directory(3, 1))
     fail(world, 3, 1)
+    assert world.propose_isr("t", [1, 2, 3]).error == ErrorCode.INELIGIBLE_REPLICA
+
+
+def test_unregistered_replica_cannot_join_isr(world: World) -> None:
+    assign(world, 1, directory(1, 1))
+    world.call(UnregisterBrokerRequest(broker_id=3))
     assert world.propose_isr("t", [1, 2, 3]).error == ErrorCode.INELIGIBLE_REPLICA
 
 

@@ -1,4 +1,4 @@
-"""Parses `sasl.jaas.config`: one login module, a control flag, and options.
+"""Parses `sasl.jaas.config`: one login module, a control flag, and options. A JAAS file has named sections of such entries.
 
     org.apache.kafka.common.security.plain.PlainLoginModule required username="admin" password="a" user_alice="b";
 
@@ -56,6 +56,16 @@ class JaasConfig:
         return {key.removeprefix(_USER): value for key, value in self.options.items() if key.startswith(_USER)}
 
 
+@attrs.frozen
+class JaasEntry:
+    """An entry of a JAAS file. `text` has the form that `parse_jaas` takes."""
+
+    module: str
+    text: str = attrs.field(repr=False)
+    has_placeholder: bool
+    """Whether an option contains `${...}`, which Java replaces with a system property in a file only."""
+
+
 class _Token(NamedTuple):
     position: int
     text: str | None = None
@@ -88,6 +98,28 @@ def parse_jaas(text: str, *, mechanism: str, is_client: bool = False) -> JaasCon
     if (extra := next(tokens, None)) is not None:
         raise JaasError(f"unexpected text after the ; at character {extra.position + 1}. Only one login module is allowed.")
     return JaasConfig(module, options)
+
+
+def parse_jaas_file(text: str) -> dict[str, list[JaasEntry]]:
+    """Returns the entries of each section of a JAAS file, without checking their options. Raises `JaasError`."""
+    tokens, end = _tokens(text), _Token(len(text))
+    sections: dict[str, list[JaasEntry]] = {}
+    while (name := next(tokens, end)) is not end:
+        if name.symbol == ";":
+            continue
+        if name.text is None or name.text in sections or next(tokens, end).symbol != "{":
+            raise JaasError(f"expected a new section name and {{ at character {name.position + 1}")
+        entries = sections[name.text] = []
+        while (module := next(tokens, end)).symbol != "}":
+            if module.symbol == ";":
+                continue
+            has_placeholder = False
+            while (token := next(tokens, end)).symbol != ";":
+                if token is end or token.symbol in ("{", "}"):
+                    raise JaasError(f"a ; or }} is missing before character {token.position + 1}")
+                has_placeholder |= "${" in (token.text or "")
+            entries.append(JaasEntry(module.text or "", text[module.position : token.position + 1], has_placeholder))
+    return sections
 
 
 def module_of(mechanism: str) -> str:

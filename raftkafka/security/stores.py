@@ -10,6 +10,7 @@ Sources: KIP-651 (PEM). Since Java 9, keytool writes PKCS12 even into files name
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 import ssl
 import tempfile
@@ -122,15 +123,24 @@ def _private_file(pem: bytes) -> Iterator[str]:
         yield file.name
 
 
+def old_format_error(location: str) -> str | None:
+    """Returns how to convert a store in the old JKS format. Returns None for any other file, also for one that cannot be read."""
+    with contextlib.suppress(OSError, ValueError):
+        if os.path.isfile(location):  # reading from a pipe would consume it
+            with open(location, "rb") as file:
+                if file.read(len(_JKS_MAGIC)) == _JKS_MAGIC:
+                    return (
+                        f"{location} has Java's legacy JKS format. Convert it with `keytool -importkeystore -srckeystore {location} "
+                        "-destkeystore store.p12 -deststoretype PKCS12`."
+                    )
+    return None
+
+
 def _pkcs12(store: Store) -> bytes:
+    if error := old_format_error(store.location):
+        raise StoreError(f"{error} Then use the new file instead.")
     with open(store.location, "rb") as file:
-        data = file.read()
-    if data.startswith(_JKS_MAGIC):
-        raise StoreError(
-            f"{store.location} has Java's legacy JKS format. Convert it with `keytool -importkeystore -srckeystore {store.location} "
-            f"-destkeystore store.p12 -deststoretype PKCS12`, and configure the new file with the type PKCS12."
-        )
-    return data
+        return file.read()
 
 
 def _key_of_pkcs12(store: Store) -> bytes:

@@ -151,6 +151,17 @@ def test_missing_secret_file_is_reported_with_the_variable_and_its_replacement(s
     assert variable in error and replacement in error
 
 
+@pytest.mark.parametrize("store", ["KEYSTORE", "TRUSTSTORE"])
+@pytest.mark.parametrize("suffix", ["FILENAME", "LOCATION"])
+def test_old_jks_store_is_reported_with_the_variable_and_its_replacement(secrets: Path, store: str, suffix: str) -> None:
+    (secrets / "old.jks").write_bytes(bytes.fromhex("feedfeed00000002"))
+    variables = {f"KAFKA_SSL_{store}_{suffix}": str(secrets / "old.jks"), "KAFKA_SSL_KEYSTORE_PASSWORD": SECRET}
+    error = error_of(secrets, node(SSL="SSL") | {"ssl.keystore.location": "/node.p12"}, **variables)
+    assert error.startswith(f"$KAFKA_SSL_{store}_{suffix}")
+    assert "keytool -importkeystore" in error and f"Its variable is KAFKA_SSL_{store}_LOCATION" in error
+    load(secrets, node(), **variables)  # a node without TLS does not read the store
+
+
 def with_jaas_file(folder: Path, text: str) -> dict[str, str]:
     (folder / "jaas.conf").write_text(text)
     return {"KAFKA_OPTS": f"-Xss1m -Djava.security.auth.login.config={folder}/jaas.conf", "KAFKA_SASL_ENABLED_MECHANISMS": "PLAIN"}
@@ -164,7 +175,8 @@ def test_jaas_file_supplies_the_users_of_listeners_that_have_none_of_their_own(t
             {PLAIN} required /* user_old="x"; */
                 user_all="a;}}//b";
         }};
-        two_b.KafkaServer {{ {PLAIN} required user_two="2"; }};
+        / Java takes a single slash for a comment too; }}
+        two_b.KafkaServer {{ "{PLAIN}" required user_two="2"; }};
     """
     keys = node(ONE="SASL_PLAINTEXT", TWO_B="SASL_PLAINTEXT", THREE="SASL_PLAINTEXT")
     keys["listener.name.three.plain.sasl.jaas.config"] = f'{PLAIN} required user_three="3";'
@@ -181,6 +193,7 @@ def test_jaas_file_supplies_the_users_of_listeners_that_have_none_of_their_own(t
         (f'{PLAIN} required user_a="{SECRET}";', "is not a JAAS file"),
         (f'KafkaServer {{ example.LdapLoginModule required key="{SECRET}"; }};', "only these login modules are supported"),
         (f'KafkaServer {{ {PLAIN} required user_a="{SECRET}"; {PLAIN} required; }};', "appears more than once"),
+        (f'KafkaServer {{ {PLAIN} required user_a="${{{SECRET}}}"; }};', "refers to a Java system property"),
         (f'KafkaServer {{ {PLAIN} always user_a="{SECRET}"; }};', "section KafkaServer"),
     ],
 )

@@ -10,21 +10,18 @@ Sources: KIP-85, KIP-103; the file syntax of javax.security.auth.login.Configura
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.broker.config.properties import PropertyEntry
 from raftkafka.broker.config.security_checks import NodeSecurity
-from raftkafka.security.jaas import MECHANISMS_OF_MODULE
+from raftkafka.security.jaas import MECHANISMS_OF_MODULE, JaasEntry, JaasError, parse_jaas_file
 from raftkafka.security.listener_keys import JAAS_CONFIG, prefix_of
 
 JAVA_OPTIONS = "KAFKA_OPTS"
 _JAAS_OPTION = "-Djava.security.auth.login.config"
 _TLS_OPTIONS = ("-Djavax.net.ssl.", "-Djdk.tls.", "-Dcom.sun.net.ssl.", "-Djava.security.properties")
 _SECTION = "KafkaServer"
-_TOKEN = re.compile(r"""(//[^\n]*|/\*.*?(?:\*/|\Z))|"(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])*'?|[^"'/{};]+|.""", re.DOTALL)
-"""A comment (group 1), a quoted string, or other text. Braces and semicolons are tokens of their own."""
 
 
 class JavaOptionError(ValueError):
@@ -58,42 +55,30 @@ def _key(listener: str, mechanism: str) -> str:
     return f"{prefix_of(listener)}{mechanism.lower()}.{JAAS_CONFIG}"
 
 
-def _line_of(mechanism: str, lines: list[str], *, where: str) -> str | None:
+def _line_of(mechanism: str, entries: list[JaasEntry], *, where: str) -> str | None:
     """Returns the login module entry of a section that configures this mechanism, or None."""
-    modules = [line.split()[0] for line in lines]
-    if any(module not in MECHANISMS_OF_MODULE for module in modules):
+    if any(entry.module not in MECHANISMS_OF_MODULE for entry in entries):
         raise JavaOptionError(f"{where}: only these login modules are supported: {', '.join(MECHANISMS_OF_MODULE)}.")
-    matching = [line for line, module in zip(lines, modules, strict=True) if mechanism in MECHANISMS_OF_MODULE[module]]
+    matching = [entry for entry in entries if mechanism in MECHANISMS_OF_MODULE[entry.module]]
     if len(matching) > 1:
         raise JavaOptionError(f"{where}: the login module of {mechanism} appears more than once. Merge its entries.")
-    return matching[0] if matching else None
+    if matching and matching[0].has_placeholder:
+        raise JavaOptionError(
+            f"{where}: ${{...}} refers to a Java system property, which is not supported. Write the value itself, or set "
+            "KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG and use a config provider there."
+        )
+    return matching[0].text if matching else None
 
 
-def _read_sections(path: Path) -> dict[str, list[str]]:
-    """Returns the entries of each section of a JAAS file, in the form that `sasl.jaas.config` takes."""
+def _read_sections(path: Path) -> dict[str, list[JaasEntry]]:
+    """Returns the entries of each section of a JAAS file."""
     advice = "Correct the file, or set KAFKA_LISTENER_NAME_<LISTENER>_<MECHANISM>_SASL_JAAS_CONFIG instead."
     try:
         text = read_text_file(path)
     except (OSError, UnreadableText) as error:
         reason = error.strerror if isinstance(error, OSError) else error
         raise JavaOptionError(f"the JAAS file {path} cannot be read: {reason}. {advice}") from None
-    malformed = JavaOptionError(f'{path} is not a JAAS file of the form Name {{ module flag option="value"; }};. {advice}')
-    sections: dict[str, list[str]] = {}
-    section: list[str] | None = None
-    pending = ""
-    for token in _TOKEN.finditer(text):
-        if token[0] not in ("{", "}", ";"):
-            pending += " " if token[1] else token[0]
-            continue
-        words, pending = pending.strip(), ""
-        if token[0] == "{" and section is None and words and words.strip('"') not in sections:
-            section = sections[words.strip('"')] = []
-        elif token[0] == ";" and section is not None and words:
-            section.append(f"{words};")
-        elif token[0] == "}" and section is not None and not words:
-            section = None
-        elif token[0] != ";" or words:
-            raise malformed
-    if section is not None or pending.strip():
-        raise malformed
-    return sections
+    try:
+        return parse_jaas_file(text)
+    except JaasError as error:
+        raise JavaOptionError(f'{path} is not a JAAS file of the form Name {{ module flag option="value"; }};: {error}. {advice}') from None

@@ -47,6 +47,7 @@ from raftkafka.metadata.control_messages import ListenerEndpoint
 from raftkafka.security.authorizer import AUTHORIZER_KEY
 from raftkafka.security.listener_keys import CLIENT_AUTH, is_security_key, keys_of_listener, prefix_of, tls_keys_of_listener
 from raftkafka.security.sasl import SaslError, sasl_settings
+from raftkafka.security.stores import old_format_error
 from raftkafka.security.tls import TlsError, require_complete, tls_settings
 
 Parsed = TypeVar("Parsed")
@@ -161,6 +162,7 @@ class _Reader:
         security_keys = security.keys
         if not self.problems:
             self._check_security(listeners, security_keys, inter_broker)
+            self._check_store_formats(security)
         if self.problems:
             return None
         log_dirs = self._log_dirs()
@@ -423,6 +425,18 @@ class _Reader:
                 sasl_settings(keys_of_listener(name, security_keys), serves=False).client(mechanism, nonce=b"checked")
             except SaslError as error:
                 self.problems.append(f"{key}: this node must authenticate on the listener {name}. {error}")
+
+    def _check_store_formats(self, node: NodeSecurity) -> None:
+        """Rejects stores in the old JKS format here, where the line or variable that names them is still known."""
+        used = {
+            own if (own := prefix_of(listener) + key) in node.keys else key
+            for listener, protocol in node.protocols.items()
+            for key in ("ssl.keystore.location", "ssl.truststore.location")
+            if protocol.endswith("SSL")
+        }
+        for key in sorted(used & node.keys.keys()):
+            if error := old_format_error(node.keys[key]):
+                self._problem(key, f"{error} Set {key} to the new file, in place of this setting.")
 
     @staticmethod
     def _authenticates(listener: ListenerEndpoint, security_keys: Mapping[str, str]) -> bool:

@@ -30,6 +30,7 @@ from raftkafka.security.listener_keys import (
     prefix_of,
     security_key_error,
     split_key,
+    tls_keys_of_listener,
 )
 from raftkafka.security.sasl import enabled_mechanisms
 from raftkafka.security.tls import TLS_KEYS
@@ -149,13 +150,28 @@ def dynamic_change_error(key: str, value: str, node: NodeSecurity) -> str | None
     if name not in TLS_KEYS:
         is_read_at_start = name in EFFECTIVE_KEYS or name not in BROKER_DEFS
         return "this key cannot be changed while the broker runs. Set it in server.properties and restart." if is_read_at_start else None
-    node = attrs.evolve(node, keys={**node.keys, key: value})
-    if error := scope_error(key, node):
+    static_keys, node = node.keys, attrs.evolve(node, keys={**node.keys, key: value})
+    if error := scope_error(key, node) or _controller_tls_error(key, node, static_keys):
         return error
     if key == CLIENT_AUTH and value != "none" and "SSL" not in node.protocols.values():
         return f"this key does not apply to SASL_SSL listeners. Set {prefix_of('<listener>')}{CLIENT_AUTH} instead."
     reason = _unused_reason(key, node)
     return reason and f"it would have no effect, because {reason}."
+
+
+def _controller_tls_error(key: str, node: NodeSecurity, static_keys: Mapping[str, str]) -> str | None:
+    """Rejects a dynamic change of a controller listener's TLS. A restarted node uses that listener before it has its dynamic configs."""
+    for listener in node.controller_listeners:
+        protocol = node.protocols[listener]
+        before, after = (tls_keys_of_listener(listener, protocol, keys) for keys in (static_keys, node.keys))
+        if protocol.endswith("SSL") and before != after:
+            scoped = split_key(key)
+            other = "" if scoped.listener else f" For another listener, set {prefix_of('<listener>')}{scoped.name}."
+            return (
+                f"this would change the controller listener {listener}, which a restarted node uses before it can load dynamic configs. "
+                f"Set the key in server.properties and restart. To renew a store, replace its file; that needs no restart.{other}"
+            )
+    return None
 
 
 def _unused_reason(key: str, node: NodeSecurity) -> str | None:

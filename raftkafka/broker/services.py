@@ -108,14 +108,14 @@ class Services:
 
     def apply_request_quota(self, connection: Connection, client_id: str | None, now_ms: int) -> int:
         """Mutes a client's connection if its earlier requests exceeded `request_percentage`. Returns the throttle time in ms."""
-        throttle_ms = self.quotas.request_wait_ms(client_id, now_ms)
+        throttle_ms = self.quotas.request_wait_ms(connection.principal, client_id, now_ms)
         if throttle_ms:
             self.throttle(connection, REQUEST_PERCENTAGE, client_id, until_ms=now_ms + throttle_ms)
         return throttle_ms
 
     def throttle(self, connection: Connection, key: str, client_id: str | None, *, until_ms: int) -> None:
         """Mutes the connection of a client that has exceeded the quota `key`, unless that quota has been removed since."""
-        limit = self.quotas.limit(key, client_id)
+        limit = self.quotas.limit(key, connection.principal, client_id)
         if limit is not None:
             self.muted.throttle(connection, QuotaWait(key, client_id or "", limit, until_ms))
 

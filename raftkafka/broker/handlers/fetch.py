@@ -57,7 +57,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     elif len(frame) > MAX_FETCH_BYTES:
         raise DecodeError(f"a Fetch request of {len(frame)} bytes is too large; request fewer partitions")
     elif quotas.limits_fetch or quotas.limits_requests:
-        request.max_bytes = min(request.max_bytes, quotas.fetch_bytes(context.client_id))
+        request.max_bytes = min(request.max_bytes, quotas.fetch_bytes(connection.principal, context.client_id))
         waits_ms = services.apply_request_quota(connection, context.client_id, context.now_ms)
 
     kind = FOLLOWERS_FETCH if request.replica_id >= 0 else API_KEY
@@ -118,7 +118,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
 def apply_fetch_quota(services: Services, context: RequestContext, size_bytes: int) -> int:
     """Records fetched bytes against the consumer's quota, mutes its connection if necessary, and returns the throttle time."""
     now_ms = services.clock()
-    throttle_ms = services.quotas.fetched(context.client_id, size_bytes, now_ms)
+    throttle_ms = services.quotas.fetched(context.connection.principal, context.client_id, size_bytes, now_ms)
     if throttle_ms:
         services.throttle(context.connection, CONSUMER_BYTE_RATE, context.client_id, until_ms=now_ms + throttle_ms)
     return throttle_ms

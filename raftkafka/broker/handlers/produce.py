@@ -73,7 +73,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         rejected += [_error_result(partition, error) for partition, error in unauthorized]
     throttle_ms = context.throttle_ms
     if services.quotas.limits_produce:
-        wait_ms = services.quotas.produced(context.client_id, len(frame), context.now_ms)
+        wait_ms = services.quotas.produced(connection.principal, context.client_id, len(frame), context.now_ms)
         if wait_ms:
             services.throttle(connection, PRODUCER_BYTE_RATE, context.client_id, until_ms=context.now_ms + wait_ms)
             throttle_ms = max(throttle_ms, wait_ms)

@@ -112,7 +112,9 @@ class ControllerHost:
             reply(ForwardReply(body=write_message(self._describe_quorum(request, now_ms, wall_offset_ms), version)))
             return
 
-        admitted = self._mutations.admit(request, self.controller.pending, client_id=forward.client_id, version=version, now_ms=now_ms)
+        admitted = self._mutations.admit(
+            request, self.controller.pending, principal=forward.principal, client_id=forward.client_id, version=version, now_ms=now_ms
+        )
 
         def decided(response: Any) -> None:
             try:

@@ -21,7 +21,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 
-from raftkafka.broker.quota.lookup import ANONYMOUS, SharedQuota, is_limited, quota_of
+from raftkafka.broker.quota.lookup import SharedQuota, is_limited, quota_of, user_of
 from raftkafka.broker.quota.rates import SampledRate
 from raftkafka.metadata.client_quotas import CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, REQUEST_PERCENTAGE, ClientQuotasImage
 
@@ -43,7 +43,7 @@ class ClientQuotas:
         self._window_count = window_count
         self._window_ms = window_ms
         self._rates: OrderedDict[tuple[str, tuple[str, str]], SampledRate] = OrderedDict()
-        self._known: dict[tuple[str, str], SharedQuota | None] = {}
+        self._known: dict[tuple[str, str, str], SharedQuota | None] = {}
 
     def configure(self, quotas: ClientQuotasImage) -> None:
         """Applies new quotas. The measured usage is kept."""
@@ -53,41 +53,41 @@ class ClientQuotas:
         self.limits_fetch = is_limited(quotas, CONSUMER_BYTE_RATE)
         self.limits_requests = is_limited(quotas, REQUEST_PERCENTAGE)
 
-    def limit(self, key: str, client_id: str | None) -> float | None:
+    def limit(self, key: str, principal: str, client_id: str | None) -> float | None:
         """Returns the limit that applies to a client, or None if it has no such quota."""
-        quota = self._quota(key, client_id)
+        quota = self._quota(key, principal, client_id)
         return None if quota is None else quota.limit
 
-    def produced(self, client_id: str | None, size_bytes: int, now_ms: int) -> int:
+    def produced(self, principal: str, client_id: str | None, size_bytes: int, now_ms: int) -> int:
         """Records the bytes of a Produce request, and returns the throttle time in ms."""
-        return self._used(PRODUCER_BYTE_RATE, client_id, size_bytes, now_ms)
+        return self._used(PRODUCER_BYTE_RATE, principal, client_id, size_bytes, now_ms)
 
-    def fetched(self, client_id: str | None, size_bytes: int, now_ms: int) -> int:
+    def fetched(self, principal: str, client_id: str | None, size_bytes: int, now_ms: int) -> int:
         """Records the bytes of a Fetch response, and returns the throttle time in ms."""
-        return self._used(CONSUMER_BYTE_RATE, client_id, size_bytes, now_ms)
+        return self._used(CONSUMER_BYTE_RATE, principal, client_id, size_bytes, now_ms)
 
-    def fetch_bytes(self, client_id: str | None) -> int:
+    def fetch_bytes(self, principal: str, client_id: str | None) -> int:
         """Returns the maximum size of one fetch: the bytes that the quota allows in all windows but one, and at least 1."""
-        quota = self._quota(CONSUMER_BYTE_RATE, client_id)
+        quota = self._quota(CONSUMER_BYTE_RATE, principal, client_id)
         if quota is None:
             return NO_LIMIT
         return max(1, int(quota.limit * (self._window_count - 1) * self._window_ms / 1_000))
 
-    def took(self, client_id: str | None, duration_us: int, now_ms: int) -> None:
+    def took(self, principal: str, client_id: str | None, duration_us: int, now_ms: int) -> None:
         """Records the processing time of a request."""
-        quota = self._quota(REQUEST_PERCENTAGE, client_id)
+        quota = self._quota(REQUEST_PERCENTAGE, principal, client_id)
         if quota is not None:
             self._rate(REQUEST_PERCENTAGE, quota).record(duration_us / MICROSECONDS_PER_PERCENT, now_ms)
 
-    def request_wait_ms(self, client_id: str | None, now_ms: int) -> int:
+    def request_wait_ms(self, principal: str, client_id: str | None, now_ms: int) -> int:
         """Returns the throttle time for the processing time that a client has used. It is at most one window."""
-        quota = self._quota(REQUEST_PERCENTAGE, client_id)
+        quota = self._quota(REQUEST_PERCENTAGE, principal, client_id)
         if quota is None:
             return 0
         return min(self._rate(REQUEST_PERCENTAGE, quota).wait_ms(quota.limit, now_ms), self._window_ms)
 
-    def _used(self, key: str, client_id: str | None, amount: float, now_ms: int) -> int:
-        quota = self._quota(key, client_id)
+    def _used(self, key: str, principal: str, client_id: str | None, amount: float, now_ms: int) -> int:
+        quota = self._quota(key, principal, client_id)
         if quota is None:
             return 0
         rate = self._rate(key, quota)
@@ -95,13 +95,13 @@ class ClientQuotas:
         self._forget_idle(now_ms)
         return rate.wait_ms(quota.limit, now_ms)
 
-    def _quota(self, key: str, client_id: str | None) -> SharedQuota | None:
+    def _quota(self, key: str, principal: str, client_id: str | None) -> SharedQuota | None:
         name = client_id or ""
-        known = (key, name)
+        known = (key, principal, name)
         if known not in self._known:
             if len(self._known) >= MAX_TRACKED_CLIENTS:
                 self._known.clear()
-            self._known[known] = quota_of(self._quotas, key, user=ANONYMOUS, client_id=name)
+            self._known[known] = quota_of(self._quotas, key, user=user_of(principal), client_id=name)
         return self._known[known]
 
     def _rate(self, key: str, quota: SharedQuota) -> SampledRate:

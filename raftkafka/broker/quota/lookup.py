@@ -24,6 +24,14 @@ class SharedQuota(NamedTuple):
     shared_by: tuple[str, str]
 
 
+def user_of(principal: str) -> str:
+    """Returns the name under which a principal's quotas are set: `alice` for `User:alice`.
+
+    A broker's own requests and requests that an older node forwards have no name, and count as unauthenticated.
+    """
+    return principal.partition(":")[2] or ANONYMOUS
+
+
 def quota_of(quotas: ClientQuotasImage, key: str, *, user: str, client_id: str) -> SharedQuota | None:
     """Returns the quota of type `key` that applies to a client, or None."""
     get = quotas.get

@@ -23,7 +23,7 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicId
-from raftkafka.broker.quota.lookup import ANONYMOUS, quota_of
+from raftkafka.broker.quota.lookup import quota_of, user_of
 from raftkafka.broker.quota.rates import TokenBucket
 from raftkafka.metadata.client_quotas import CONTROLLER_MUTATION_RATE
 from raftkafka.metadata.image import MetadataImage
@@ -58,11 +58,11 @@ class MutationQuota:
         self._default_partitions = default_partitions
         self._buckets: OrderedDict[tuple[str, str], TokenBucket] = OrderedDict()
 
-    def admit(self, request: Any, image: MetadataImage, *, client_id: str | None, version: int, now_ms: int) -> Admitted:
+    def admit(self, request: Any, image: MetadataImage, *, principal: str, client_id: str | None, version: int, now_ms: int) -> Admitted:
         """Applies the quota to a request. Requests that do not create or delete partitions are always accepted."""
         if type(request) not in FIRST_STRICT_VERSION or not image.quotas.by_entity or getattr(request, "validate_only", False):
             return Admitted(request)
-        quota = quota_of(image.quotas, CONTROLLER_MUTATION_RATE, user=ANONYMOUS, client_id=client_id or "")
+        quota = quota_of(image.quotas, CONTROLLER_MUTATION_RATE, user=user_of(principal), client_id=client_id or "")
         if quota is None:
             return Admitted(request)
         bucket, limit = self._bucket(quota.shared_by, quota.limit, now_ms), quota.limit

@@ -22,8 +22,8 @@ MAX_HELD_BYTES = 64 << 20
 """The limit for all connections together. The runtime stops reading, so only the frames of one event loop turn can accumulate."""
 
 Serve = Callable[[Connection, memoryview, int], None]
-QuotaLimit = Callable[[str, str], float | None]
-"""Returns the current limit for a quota key and a client id, or None if there is no such quota."""
+QuotaLimit = Callable[[str, str, str], float | None]
+"""Returns the current limit for a quota key, a principal and a client id, or None if there is no such quota."""
 
 
 class QuotaWait(NamedTuple):
@@ -81,7 +81,7 @@ class MutedConnections:
         """Shortens the waits whose quota was raised or removed. A lower quota applies from the connection's next request on."""
         for connection, waits in self._quota_waits.items():
             for name, wait in waits.items():
-                limit = limit_of(wait.key, wait.client_id)
+                limit = limit_of(wait.key, connection.principal, wait.client_id)
                 if limit is None:
                     waits[name] = wait._replace(until_ms=now_ms)
                 elif limit > wait.limit:

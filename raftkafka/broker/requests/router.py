@@ -131,7 +131,7 @@ class Router:
             self._dispatch(header, frame, offset, context)
         finally:
             if not connection.is_follower:
-                services.quotas.took(header.client_id, (timer() - begun_ns) // 1_000, context.now_ms)
+                services.quotas.took(connection.principal, header.client_id, (timer() - begun_ns) // 1_000, context.now_ms)
 
     def _handle_generic(self, header: RequestHeader, frame: memoryview, offset: int, context: RequestContext) -> None:
         if len(frame) > MAX_REQUEST_BYTES:

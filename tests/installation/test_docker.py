@@ -16,7 +16,7 @@ import attrs
 import pytest
 import yaml
 
-from raftkafka.broker.config_loader import load_config
+from raftkafka.broker.config.loader import load_config
 from tests.cluster.real_cluster import eventually
 from tests.installation.network import WAIT_S, Client, Network
 from tests.installation.sources import ROOT, clean_environment, run

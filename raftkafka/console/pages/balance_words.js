@@ -25,6 +25,8 @@ const KOREAN = {
   "REASON": "이유",
   "AGO": "경과 시간",
   "active": "활성",
+  "fenced": "펜싱됨",
+  "shutting_down": "종료 중",
   "leader {source} to {target}": "리더 {source} → {target}",
   "replica {source} to {target}": "복제본 {source} → {target}",
   "replica {source} to {target}, new replicas {replicas}": "복제본 {source} → {target}, 새 복제본 목록 {replicas}",

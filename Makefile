@@ -207,7 +207,7 @@ layers: $(VENV)/.dev
 # The fast tests are split into two halves of similar duration, which run in parallel on two cores.
 FAST := HYPOTHESIS_PROFILE=fast $(PY) -m pytest -m "not slow and not cluster and not java"
 
-HALF := tests/protocol tests/house tests/broker tests/controller tests/raft tests/replication
+HALF := tests/protocol tests/project tests/broker tests/controller tests/raft tests/replication
 
 fast-tests: $(VENV)/.dev
 	@$(FAST) $(HALF)

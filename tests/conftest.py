@@ -31,7 +31,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _notes_of_clusters(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+def _isolated_cluster_registry(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Keeps the tests from changing the user's cluster registry, which `raftkafka cluster list` reads."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))

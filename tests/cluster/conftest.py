@@ -27,8 +27,8 @@ def own_cluster(tmp_path: Path) -> Iterator[Callable[..., RealCluster]]:
     """A function that starts a cluster for this test alone: `own_cluster(node_count=3, settings={...})`."""
     made: list[RealCluster] = []
 
-    def start(**wishes: object) -> RealCluster:
-        cluster = RealCluster(tmp_path / f"cluster{len(made)}", **wishes)  # type: ignore[arg-type]
+    def start(**options: object) -> RealCluster:
+        cluster = RealCluster(tmp_path / f"cluster{len(made)}", **options)  # type: ignore[arg-type]
         made.append(cluster)
         cluster.up()
         return cluster

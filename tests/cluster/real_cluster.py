@@ -42,10 +42,10 @@ def eventually(probe: Callable[[], T | None], *, timeout_s: float = 20.0, what: 
     """Polls `probe` and returns its first truthy result. On timeout, fails the test with `what` and the last result."""
     deadline = time.monotonic() + timeout_s
     while True:
-        answer = probe()
-        if answer:
-            return answer
-        assert time.monotonic() < deadline, f"{what}: not within {timeout_s:.0f} s, the last answer was {answer!r}"
+        result = probe()
+        if result:
+            return result
+        assert time.monotonic() < deadline, f"{what}: not within {timeout_s:.0f} s, the last answer was {result!r}"
         time.sleep(_POLL_S)
 
 

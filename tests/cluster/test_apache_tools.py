@@ -120,13 +120,13 @@ def test_topics_are_created_listed_described_expanded_and_deleted(tool: Tool, fr
     ],
 )
 def test_invalid_topics_are_rejected_with_apache_kafka_messages(tool: Tool, arguments: list[str], sentence: str) -> None:
-    refused = tool("kafka-topics", "--create", *arguments, fails=True)
-    assert refused.lines == [f"Error while executing topic command : {sentence}"]
+    rejected = tool("kafka-topics", "--create", *arguments, fails=True)
+    assert rejected.lines == [f"Error while executing topic command : {sentence}"]
 
 
 def test_existing_topic_is_rejected_with_apache_kafka_message(tool: Tool, topic: str) -> None:
-    refused = tool("kafka-topics", "--create", "--topic", topic, fails=True)
-    assert refused.lines == [f"Error while executing topic command : Topic '{topic}' already exists."]
+    rejected = tool("kafka-topics", "--create", "--topic", topic, fails=True)
+    assert rejected.lines == [f"Error while executing topic command : Topic '{topic}' already exists."]
 
 
 # --- the console and the performance tools
@@ -218,8 +218,8 @@ def test_topic_configs_are_altered_described_and_validated(tool: Tool, topic: st
         "  min.insync.replicas=2 sensitive=false synonyms={DYNAMIC_TOPIC_CONFIG:min.insync.replicas=2, "
         "DYNAMIC_DEFAULT_BROKER_CONFIG:min.insync.replicas=1, DEFAULT_CONFIG:min.insync.replicas=1}",
     ]
-    refused = tool("kafka-configs", "--topic", topic, "--alter", "--add-config", "retention.ms=abc", fails=True)
-    assert "InvalidConfigurationException: Invalid value abc for configuration retention.ms: Not a number of type LONG" in refused.stderr
+    rejected = tool("kafka-configs", "--topic", topic, "--alter", "--add-config", "retention.ms=abc", fails=True)
+    assert "InvalidConfigurationException: Invalid value abc for configuration retention.ms: Not a number of type LONG" in rejected.stderr
 
 
 def test_broker_configs_are_altered_described_and_deleted(tool: Tool, shared_cluster: RealCluster) -> None:
@@ -240,9 +240,9 @@ def test_broker_configs_are_altered_described_and_deleted(tool: Tool, shared_clu
 
 
 def test_advertised_api_versions_are_usable_by_the_java_client(tool: Tool, shared_cluster: RealCluster) -> None:
-    said = tool("kafka-broker-api-versions").stdout
+    output = tool("kafka-broker-api-versions").stdout
     for node in shared_cluster.layout.nodes:
-        assert f"{node.address} (id: {node.node_id} rack: null isFenced: false) -> (" in said
+        assert f"{node.address} (id: {node.node_id} rack: null isFenced: false) -> (" in output
     for api, range_and_best in {
         "Produce(0)": "0 to 13 [usable: 13]",
         "Fetch(1)": "4 to 18 [usable: 18]",
@@ -254,7 +254,7 @@ def test_advertised_api_versions_are_usable_by_the_java_client(tool: Tool, share
         "CreateDelegationToken(38)": "UNSUPPORTED",
         "AddPartitionsToTxn(24)": "0 to 5 [usable: 5]",
     }.items():
-        assert said.count(f"\t{api}: {range_and_best},") == 3, api
+        assert output.count(f"\t{api}: {range_and_best},") == 3, api
 
 
 def test_metadata_quorum_is_described(tool: Tool, shared_cluster: RealCluster) -> None:

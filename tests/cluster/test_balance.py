@@ -24,8 +24,8 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 BALANCED_S = 10.0
 STEADY_S = 15.0
-REST_S = 45.0
-HOME_S = 5.0
+STABLE_TIMEOUT_S = 45.0
+PREFERRED_ELECTION_TIMEOUT_S = 5.0
 REPLICAS_S = 60.0
 
 
@@ -40,7 +40,9 @@ def test_skewed_load_is_balanced_without_oscillation(own_cluster: Callable[..., 
         shift_s = sampler.now_s
         load.shares = shifted(load.shares, sampler.leaders)
         _wait_until(sampler, shift_s + BALANCED_S)
-        balance = eventually(lambda: _at_rest(cluster), timeout_s=REST_S, what=f"{STEADY_S} s without a move because of load")
+        balance = eventually(
+            lambda: _stable_balance(cluster), timeout_s=STABLE_TIMEOUT_S, what=f"{STEADY_S} s without a move because of load"
+        )
         since_shift_ms = 1_000 * (sampler.now_s - shift_s)
     finally:
         sampler.stop()
@@ -50,13 +52,15 @@ def test_skewed_load_is_balanced_without_oscillation(own_cluster: Callable[..., 
         assert peak_to_mean(window[:3]) > LIMIT, "there was nothing to balance"
         balanced_s = balanced_after_s(window, limit=LIMIT)
         assert balanced_s is not None and balanced_s <= BALANCED_S, [(sample.at_s, sample.loads, sample.moved) for sample in window]
-    followed = Counter(move.partition for move in balance.recent if move.age_ms < since_shift_ms and not _goes_home(move.reason))
+    followed = Counter(
+        move.partition for move in balance.recent if move.age_ms < since_shift_ms and not _is_preferred_election(move.reason)
+    )
     assert max(followed.values()) == 1, f"moved to and fro: {balance.recent}"
     loads = [each.load for each in balance.brokers]
     assert max(loads) <= LIMIT * sum(loads) / len(loads), "the controller's own account"
     seen = Counter(partition for sample in sampler.samples for partition in sample.moved)
-    told = Counter(move.partition for move in balance.recent if move.topic == TOPIC)
-    assert told == seen == _in_logs(cluster), "every move is told with its reason"
+    reported = Counter(move.partition for move in balance.recent if move.topic == TOPIC)
+    assert reported == seen == _in_logs(cluster), "every move is told with its reason"
     assert all("MB/s" in move.reason for move in balance.recent)
 
 
@@ -92,23 +96,27 @@ def test_preferred_leaders_are_elected_when_their_broker_returns(own_cluster: Ca
     eventually(lambda: _leaders(cluster, "homes").get(2, 0) == 0, what="others lead")
     cluster.start(2)
     began = time.monotonic()
-    eventually(lambda: _leaders(cluster, "homes").get(2) == 10, timeout_s=HOME_S, what=f"broker 2 leads its own after {HOME_S} s")
+    eventually(
+        lambda: _leaders(cluster, "homes").get(2) == 10,
+        timeout_s=PREFERRED_ELECTION_TIMEOUT_S,
+        what=f"broker 2 leads its own after {PREFERRED_ELECTION_TIMEOUT_S} s",
+    )
     lines = [line for node_id in cluster.node_ids for line in cluster.log_of(node_id).splitlines() if " leader-moved " in line]
     assert len(lines) == 10 and all("target=2" in line for line in lines), lines
     print(f"home after {time.monotonic() - began:.2f} s")
 
 
-def _at_rest(cluster: RealCluster) -> BalanceClusterResponse | None:
+def _stable_balance(cluster: RealCluster) -> BalanceClusterResponse | None:
     """Returns the controller's balance report if no load-based move is recent or planned, else None.
 
     Preferred leader elections are ignored, because they change the load very little.
     """
     balance = fetch_balance(cluster.bootstrap)
     moves = [*balance.moves, *(move for move in balance.recent if move.age_ms < 1_000 * STEADY_S)]
-    return balance if balance.settled and all(_goes_home(move.reason) for move in moves) else None
+    return balance if balance.settled and all(_is_preferred_election(move.reason) for move in moves) else None
 
 
-def _goes_home(reason: str) -> bool:
+def _is_preferred_election(reason: str) -> bool:
     return "preferred leader" in reason
 
 

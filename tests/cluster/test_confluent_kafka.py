@@ -246,15 +246,15 @@ def test_configs_of_a_topic_are_described_and_altered(admin: AdminClient, topic:
 def test_invalid_topics_are_rejected_with_their_error_code(
     admin: AdminClient, name: str, partitions: int, replicas: int, code: int
 ) -> None:
-    with pytest.raises(KafkaException) as refusal:
+    with pytest.raises(KafkaException) as rejection:
         admin.create_topics([NewTopic(name, num_partitions=partitions, replication_factor=replicas)])[name].result(10)
-    assert refusal.value.args[0].code() == code
+    assert rejection.value.args[0].code() == code
 
 
 def test_existing_topic_is_rejected(admin: AdminClient, topic: str) -> None:
-    with pytest.raises(KafkaException) as refusal:
+    with pytest.raises(KafkaException) as rejection:
         admin.create_topics([NewTopic(topic, num_partitions=1, replication_factor=1)])[topic].result(10)
-    assert refusal.value.args[0].code() == KafkaError.TOPIC_ALREADY_EXISTS
+    assert rejection.value.args[0].code() == KafkaError.TOPIC_ALREADY_EXISTS
 
 
 def test_groups_are_listed_described_and_deleted(shared_cluster: RealCluster, admin: AdminClient, topic: str, fresh_name: Names) -> None:
@@ -266,9 +266,9 @@ def test_groups_are_listed_described_and_deleted(shared_cluster: RealCluster, ad
         described = admin.describe_consumer_groups([group])[group].result(10)
         assert (described.state.name, len(described.members)) == ("STABLE", 1)
         assert group in {each.group_id for each in admin.list_consumer_groups().result(10).valid}
-        with pytest.raises(KafkaException) as refusal:
+        with pytest.raises(KafkaException) as rejection:
             admin.delete_consumer_groups([group])[group].result(10)
-        assert refusal.value.args[0].code() == KafkaError.NON_EMPTY_GROUP
+        assert rejection.value.args[0].code() == KafkaError.NON_EMPTY_GROUP
     admin.delete_consumer_groups([group])[group].result(10)
     assert group not in {each.group_id for each in admin.list_consumer_groups().result(10).valid}
 

@@ -58,7 +58,7 @@ class Readers:
         for consumer in list(self.consumers):
             self.stop(consumer)
 
-    def go_on(self, seconds: float) -> None:
+    def run_for(self, seconds: float) -> None:
         """Produces records and polls every consumer for this many seconds."""
         until = time.monotonic() + seconds
         while time.monotonic() < until:
@@ -78,7 +78,7 @@ class Readers:
         """Waits until the consumers' assignments have these sizes, in any order."""
 
         def shared() -> Sequence[int] | None:
-            self.go_on(0.1)
+            self.run_for(0.1)
             now = sorted(len(consumer.assignment()) for consumer in self.consumers)
             return now if now == sorted(shares) else None
 
@@ -133,7 +133,7 @@ def test_group_rebalances_across_a_coordinator_failure(own_cluster: Start, reade
     readers.start()
     readers.wait_for(3, 3)
     cluster.kill(cluster.leader_of(OFFSETS_TOPIC, partition_for(readers.group, 5)))
-    readers.go_on(1)
+    readers.run_for(1)
     readers.start()
     readers.wait_for(2, 2, 2)
     readers.stop(first)
@@ -159,7 +159,7 @@ def test_partitions_of_a_killed_java_consumer_are_reassigned(own_cluster: Start,
     try:
         readers.wait_for(3)
         cluster.kill(cluster.leader_of(OFFSETS_TOPIC, partition_for(readers.group, 5)))
-        readers.go_on(2)
+        readers.run_for(2)
         readers.wait_for(3)
     finally:
         java.kill()
@@ -182,7 +182,7 @@ def test_group_migrates_between_protocols_under_load(own_cluster: Start, readers
     old = [readers.start("classic", **settings) for _ in range(3)]
     readers.wait_for(2, 2, 2)
     assert kind() == "CLASSIC"
-    readers.go_on(0.5)
+    readers.run_for(0.5)
     first = readers.written  # records consumed while the classic group was still forming are not checked
     new = []
     for member in old:
@@ -196,7 +196,7 @@ def test_group_migrates_between_protocols_under_load(own_cluster: Start, readers
         readers.wait_for(2, 2, 2)
 
     def is_classic() -> bool:
-        readers.go_on(0.2)
+        readers.run_for(0.2)
         return kind() == "CLASSIC"
 
     eventually(is_classic, what="a classic group")

@@ -25,7 +25,7 @@ Start = Callable[..., RealCluster]
 KILL_GAP_S = 5.0
 STOP_GAP_S = 3.0
 
-IMPATIENT = {"request.timeout.ms": 3000, "socket.timeout.ms": 5000, "topic.metadata.refresh.interval.ms": 1000}
+SHORT_TIMEOUTS = {"request.timeout.ms": 3000, "socket.timeout.ms": 5000, "topic.metadata.refresh.interval.ms": 1000}
 """Short client timeouts, for faults that leave connections open. The client must detect such a fault itself, which takes librdkafka minutes
 by default. (As in Apache Kafka, a leader that is isolated from the controllers does not know that it has been replaced.)
 """
@@ -89,7 +89,7 @@ def test_all_nodes_killed_at_once_and_restarted(own_cluster: Start) -> None:
 def test_no_write_is_acknowledged_while_two_of_three_nodes_are_down(own_cluster: Start) -> None:
     """Without a quorum the ISR cannot shrink. The surviving leader still knows that its followers are down, and rejects writes."""
     cluster = own_cluster()
-    with load_on(cluster, **IMPATIENT) as load:
+    with load_on(cluster, **SHORT_TIMEOUTS) as load:
         survivor = cluster.leader_of(load.topic, 0)
         others = [node_id for node_id in cluster.node_ids if node_id != survivor]
         cluster.kill(*others)
@@ -122,7 +122,7 @@ def test_partition_below_min_isr_rejects_writes_and_serves_reads(own_cluster: St
     error = produce_one(cluster, "guarded", b"refused", retries=0)
     assert error is not None
     assert error.code() == KafkaError.NOT_ENOUGH_REPLICAS
-    assert read_values(cluster, "guarded", count=2, patience_s=3) == [b"before"]
+    assert read_values(cluster, "guarded", count=2, timeout_s=3) == [b"before"]
 
     cluster.start(*killed)
     cluster.wait_healed()
@@ -139,14 +139,14 @@ def produce_one(cluster: RealCluster, topic: str, value: bytes, *, partition: in
     return errors[0]
 
 
-def read_values(cluster: RealCluster, topic: str, *, count: int, patience_s: float = 10.0) -> list[bytes]:
+def read_values(cluster: RealCluster, topic: str, *, count: int, timeout_s: float = 10.0) -> list[bytes]:
     """Returns the first values of partition 0 that arrive before the timeout."""
     # Auto-commit must be off. If this group's coordinator is down, close() would block on the commit until the sessions of other groups
     # expire.
     client = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody", "enable.auto.commit": False})
     try:
         client.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
-        return [message.value() for message in client.consume(count, patience_s) if message.error() is None]
+        return [message.value() for message in client.consume(count, timeout_s) if message.error() is None]
     finally:
         client.close()
 
@@ -228,7 +228,7 @@ def test_rolling_restart_of_all_nodes(own_cluster: Start) -> None:
 
 def test_paused_leader_is_replaced_and_rejoins_without_data_loss(own_cluster: Start) -> None:
     cluster = own_cluster()
-    with load_on(cluster, **IMPATIENT) as load:
+    with load_on(cluster, **SHORT_TIMEOUTS) as load:
         leader = cluster.leader_of(load.topic, 0)
         cluster.pause(leader)
         eventually(lambda: (view := cluster.partition_view(load.topic, 0)) and view.leader_id not in (leader, -1), what="another leader")
@@ -244,7 +244,7 @@ def test_paused_leader_is_replaced_and_rejoins_without_data_loss(own_cluster: St
 def test_leader_isolated_by_a_network_partition(own_cluster: Start, one_way: bool) -> None:
     """Clients can still reach the old leader, which must not acknowledge records that the other replicas lack."""
     cluster = own_cluster()
-    with load_on(cluster, **IMPATIENT) as load:
+    with load_on(cluster, **SHORT_TIMEOUTS) as load:
         leader = cluster.leader_of(load.topic, 0)
         cluster.partition(leader, one_way=one_way)
         eventually(lambda: _moved(cluster, load.topic, leader), what="another leader", timeout_s=30)

@@ -26,7 +26,7 @@ def test_not_leader_error_names_the_leader_and_its_address(shared_cluster: RealC
     leader = shared_cluster.leader_of(topic)
     endpoint = (leader, "127.0.0.1", shared_cluster.node(leader).port)
     other = next(node_id for node_id in shared_cluster.node_ids if node_id != leader)
-    produced, fetched = trio.run(ask_the_wrong_broker, shared_cluster.node(other).port, topic)
+    produced, fetched = trio.run(send_to_non_leader, shared_cluster.node(other).port, topic)
     of_produce = produced.responses[0].partition_responses[0]
     of_fetch = fetched.responses[0].partitions[0]
     for answer in (of_produce, of_fetch):
@@ -35,7 +35,7 @@ def test_not_leader_error_names_the_leader_and_its_address(shared_cluster: RealC
         assert [(node.node_id, node.host, node.port) for node in response.node_endpoints] == [endpoint]
 
 
-async def ask_the_wrong_broker(port: int, topic: str) -> tuple[ProduceResponse, FetchResponse]:
+async def send_to_non_leader(port: int, topic: str) -> tuple[ProduceResponse, FetchResponse]:
     async with connect("127.0.0.1", port, client_id="hints", timeout_s=10) as connection:
         metadata: MetadataResponse = await connection.request(MetadataRequest(topics=[MetadataRequestTopic(name=topic)]))
         topic_id = metadata.topics[0].topic_id

@@ -158,8 +158,8 @@ def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, tmp
     for partition in outside:
         assert cluster.isr_of(partition) == [1, 2, 3]
     load.send(600)
-    said = run_tool("kafka-log-dirs", "--bootstrap-server", cluster.bootstrap, "--describe", "--broker-list", "2", "--topic-list", TOPIC)
-    (directories,) = [broker["logDirs"] for broker in json.loads(said.stdout.splitlines()[-1])["brokers"]]
+    output = run_tool("kafka-log-dirs", "--bootstrap-server", cluster.bootstrap, "--describe", "--broker-list", "2", "--topic-list", TOPIC)
+    (directories,) = [broker["logDirs"] for broker in json.loads(output.stdout.splitlines()[-1])["brokers"]]
     errors = {each["logDir"]: each["error"] for each in directories}
     assert errors == {
         str(cluster.node(2).data_dir): None,

@@ -69,7 +69,9 @@ class Mover:
 
     def verify_until_done(self, assignment: Assignment) -> str:
         done = [f"Reassignment of partition T-{partition} is completed." for partition in assignment]
-        return eventually(lambda: (told := self.reassign("--verify")) and all(line in told for line in done) and told, what="completion")
+        return eventually(
+            lambda: (output := self.reassign("--verify")) and all(line in output for line in done) and output, what="completion"
+        )
 
     def describe(self) -> list[str]:
         """Returns the line that kafka-topics prints for each partition, starting at the partition number."""
@@ -141,8 +143,8 @@ def test_reassignment_output_matches_apache_kafka(make: Callable[..., Mover], cl
     assert mover.describe()[0] == "0\tLeader: 2\tReplicas: 1,2,3\tIsr: 2,3\tAdding Replicas: 1\tRemoving Replicas: \tElr: \tLastKnownElr: "
     cancelled = mover.reassign("--cancel")
     assert cancelled.startswith("Successfully cancelled partition reassignments for: T-0,T-1,T-2")
-    told = "There is no active reassignment of partition T-0, but replica set is 2,3 rather than 1,2,3."
-    assert told in mover.reassign("--verify")
+    output = "There is no active reassignment of partition T-0, but replica set is 2,3 rather than 1,2,3."
+    assert output in mover.reassign("--verify")
     assert mover.configs() == "min.insync.replicas=2"
     assert mover.describe()[0].startswith("0\tLeader: 2\tReplicas: 2,3\tIsr: 2,3")
 
@@ -212,16 +214,16 @@ def _read_all(cluster: RealCluster, topic: str) -> list[str]:
 def test_leaders_are_elected_on_request(make: Callable[..., Mover], cluster: RealCluster) -> None:
     mover = make("1:2,2:3")
     elect = ("kafka-leader-election", "--topic", mover.topic, "--partition")
-    told = mover.tool(*elect, "0", "--election-type", "preferred").stdout
-    assert told.strip() == f"Valid replica already elected for partitions {mover.topic}-0"
-    told = mover.tool(*elect, "0", "--election-type", "unclean").stdout
-    assert told.strip() == f"Valid replica already elected for partitions {mover.topic}-0"
+    output = mover.tool(*elect, "0", "--election-type", "preferred").stdout
+    assert output.strip() == f"Valid replica already elected for partitions {mover.topic}-0"
+    output = mover.tool(*elect, "0", "--election-type", "unclean").stdout
+    assert output.strip() == f"Valid replica already elected for partitions {mover.topic}-0"
     mover.plan({0: [2, 1], 1: [2, 3]})
     mover.reassign("--execute")
-    told = mover.tool(*elect, "0", "--election-type", "preferred").stdout
+    output = mover.tool(*elect, "0", "--election-type", "preferred").stdout
     moved = f"Successfully completed leader election (PREFERRED) for partitions {mover.topic}-0"
-    went_home = f"Valid replica already elected for partitions {mover.topic}-0"
-    assert told.strip() in (moved, went_home)  # the controller also runs preferred leader elections on its own
+    already_elected = f"Valid replica already elected for partitions {mover.topic}-0"
+    assert output.strip() in (moved, already_elected)  # the controller also runs preferred leader elections on its own
     assert mover.describe()[0].startswith("0\tLeader: 2\tReplicas: 2,1")
     done = run_tool("kafka-leader-election", "--bootstrap-server", cluster.bootstrap, *elect[1:], "9", "--election-type", "preferred")
     assert done.exit_code == 1

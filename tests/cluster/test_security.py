@@ -49,15 +49,15 @@ from raftkafka.protocol.messages.alter_user_scram_credentials import AlterUserSc
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.security.scram import MECHANISM_CODES, salted_password
-from tests.cluster.closed_system import allow
 from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.secured_system import allow
 from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 TOPIC = "orders"
-OF_PRODUCER_AND_CONSUMER = (Operation.WRITE, Operation.DESCRIBE, Operation.CREATE, Operation.READ)
+CLIENT_OPERATIONS = (Operation.WRITE, Operation.DESCRIBE, Operation.CREATE, Operation.READ)
 """The topic operations that `kafka-acls --producer --consumer` allows. They must suffice for every client, including idempotent ones."""
 BOB_PASSWORD = "b,=secret"
 ODD_NAME = "b,=ob"
@@ -65,9 +65,9 @@ ODD_NAME = "b,=ob"
 
 
 @pytest.fixture(scope="module")
-def closed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
+def secured_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
     """Three secured brokers with one topic. The user bob authenticates with SCRAM, and may produce to it and consume it in group `bobs`."""
-    cluster = RealCluster(tmp_path_factory.mktemp("closed"), secured=True)
+    cluster = RealCluster(tmp_path_factory.mktemp("secured"), secured=True)
     try:
         cluster.layout = with_extra_ports(cluster.layout)
         cluster.up()
@@ -88,7 +88,7 @@ async def _prepare(cluster: RealCluster) -> None:
             response = await client.send_to_controller(AlterUserScramCredentialsRequest(upsertions=[user]))
             assert response.results[0].error_code == 0
         for name in ("bob", ODD_NAME):
-            for operation in OF_PRODUCER_AND_CONSUMER:
+            for operation in CLIENT_OPERATIONS:
                 await allow(client, name, operation, AclResource.TOPIC, TOPIC)
             await allow(client, name, Operation.READ, AclResource.GROUP, "bobs")
     admin = AdminClient(_rdkafka(cluster, "PLAIN"))
@@ -97,7 +97,7 @@ async def _prepare(cluster: RealCluster) -> None:
     admin.create_topics([NewTopic(TOPIC, 1, 3)])[TOPIC].result(15)
 
 
-def _who(folder: Path, mechanism: str) -> tuple[str, str]:
+def _credentials(folder: Path, mechanism: str) -> tuple[str, str]:
     if mechanism == "PLAIN":
         text = (folder / USER).read_text()
         found = re.search('password="([^"]*)"', text)
@@ -108,7 +108,7 @@ def _who(folder: Path, mechanism: str) -> tuple[str, str]:
 
 def _rdkafka(cluster: RealCluster, mechanism: str, **other: Any) -> dict[str, Any]:
     folder = cluster.layout.directory / FOLDER
-    user, password = _who(folder, mechanism)
+    user, password = _credentials(folder, mechanism)
     return {
         "bootstrap.servers": cluster.bootstrap,
         "security.protocol": "SASL_SSL",
@@ -125,13 +125,13 @@ MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
-def test_confluent_kafka_writes_and_reads(closed: RealCluster, mechanism: str) -> None:
-    producer = Producer(_rdkafka(closed, mechanism, enable_idempotence=True))
+def test_confluent_kafka_writes_and_reads(secured_cluster: RealCluster, mechanism: str) -> None:
+    producer = Producer(_rdkafka(secured_cluster, mechanism, enable_idempotence=True))
     value = f"of {mechanism}".encode()
-    refused: list[KafkaError] = []
-    producer.produce(TOPIC, value, on_delivery=lambda error, message: refused.append(error) if error else None)
-    assert producer.flush(15) == 0 and not refused
-    consumer = Consumer(_rdkafka(closed, mechanism, group_id="bobs", auto_offset_reset="earliest", enable_auto_commit=False))
+    rejected: list[KafkaError] = []
+    producer.produce(TOPIC, value, on_delivery=lambda error, message: rejected.append(error) if error else None)
+    assert producer.flush(15) == 0 and not rejected
+    consumer = Consumer(_rdkafka(secured_cluster, mechanism, group_id="bobs", auto_offset_reset="earliest", enable_auto_commit=False))
     consumer.subscribe([TOPIC])
     try:
         eventually(
@@ -142,28 +142,28 @@ def test_confluent_kafka_writes_and_reads(closed: RealCluster, mechanism: str) -
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
-def test_kafka_python_and_aiokafka_write_and_read(closed: RealCluster, mechanism: str) -> None:
-    folder = closed.layout.directory / FOLDER
-    user, password = _who(folder, mechanism)
+def test_kafka_python_and_aiokafka_write_and_read(secured_cluster: RealCluster, mechanism: str) -> None:
+    folder = secured_cluster.layout.directory / FOLDER
+    user, password = _credentials(folder, mechanism)
     trusted = str(folder / TRUSTED)
     login = {"security_protocol": "SASL_SSL", "sasl_mechanism": mechanism, "sasl_plain_username": user, "sasl_plain_password": password}
-    producer = KafkaProducer(bootstrap_servers=closed.bootstrap.split(","), ssl_cafile=trusted, **login)
+    producer = KafkaProducer(bootstrap_servers=secured_cluster.bootstrap.split(","), ssl_cafile=trusted, **login)
     written = producer.send(TOPIC, b"x").get(timeout=15)
     producer.close()
     reading = {"group_id": "bobs", "auto_offset_reset": "earliest", "enable_auto_commit": False}
-    consumer = KafkaConsumer(TOPIC, bootstrap_servers=closed.bootstrap.split(","), ssl_cafile=trusted, **reading, **login)
+    consumer = KafkaConsumer(TOPIC, bootstrap_servers=secured_cluster.bootstrap.split(","), ssl_cafile=trusted, **reading, **login)
     assert any(message.offset == written.offset for message in consumer)
     consumer.close()
 
     async def write_and_read() -> None:
         context = create_ssl_context(cafile=trusted)
-        producer = aiokafka.AIOKafkaProducer(bootstrap_servers=closed.bootstrap, ssl_context=context, **login)
+        producer = aiokafka.AIOKafkaProducer(bootstrap_servers=secured_cluster.bootstrap, ssl_context=context, **login)
         await producer.start()
         try:
             written = await producer.send_and_wait(TOPIC, b"y")
         finally:
             await producer.stop()
-        consumer = aiokafka.AIOKafkaConsumer(TOPIC, bootstrap_servers=closed.bootstrap, ssl_context=context, **reading, **login)
+        consumer = aiokafka.AIOKafkaConsumer(TOPIC, bootstrap_servers=secured_cluster.bootstrap, ssl_context=context, **reading, **login)
         await consumer.start()
         try:
             while (await asyncio.wait_for(consumer.getone(), 15)).offset != written.offset:
@@ -174,8 +174,8 @@ def test_kafka_python_and_aiokafka_write_and_read(closed: RealCluster, mechanism
     asyncio.run(write_and_read())
 
 
-def test_user_name_that_needs_escaping_authenticates(closed: RealCluster) -> None:
-    producer = Producer(_rdkafka(closed, "SCRAM-SHA-256") | {"sasl.username": ODD_NAME})
+def test_user_name_that_needs_escaping_authenticates(secured_cluster: RealCluster) -> None:
+    producer = Producer(_rdkafka(secured_cluster, "SCRAM-SHA-256") | {"sasl.username": ODD_NAME})
     assert list(producer.list_topics(timeout=10).topics) == [TOPIC], "it learns of no other"
 
 
@@ -188,30 +188,30 @@ def test_user_name_that_needs_escaping_authenticates(closed: RealCluster) -> Non
         ({"ssl.ca.location": None}, "certificate verify failed"),
     ],
 )
-def test_authentication_failure_reports_the_reason(closed: RealCluster, changes: dict[str, Any], reason: str) -> None:
-    heard: list[str] = []
-    settings = _rdkafka(closed, "PLAIN") | changes | {"error_cb": lambda error: heard.append(str(error))}
+def test_authentication_failure_reports_the_reason(secured_cluster: RealCluster, changes: dict[str, Any], reason: str) -> None:
+    errors: list[str] = []
+    settings = _rdkafka(secured_cluster, "PLAIN") | changes | {"error_cb": lambda error: errors.append(str(error))}
     producer = Producer({key: value for key, value in settings.items() if value is not None})
     with pytest.raises(KafkaException):
         producer.list_topics(timeout=3)
-    eventually(lambda: producer.poll(0.1) >= 0 and any(reason in each for each in heard), what=f"{reason!r} among {heard}")
+    eventually(lambda: producer.poll(0.1) >= 0 and any(reason in each for each in errors), what=f"{reason!r} among {errors}")
 
 
-def test_unauthenticated_peer_learns_nothing(closed: RealCluster) -> None:
+def test_unauthenticated_peer_learns_nothing(secured_cluster: RealCluster) -> None:
     """No topic, group or user name leaks. The broker responds only to ApiVersions, and only over TLS."""
-    for node in closed.layout.nodes:
+    for node in secured_cluster.layout.nodes:
         for port in (node.port, node.controller_port):
-            assert _answer_in_clear(port, encode_request(3, 12, 1, "x", MetadataRequest(topics=None))) == b""
+            assert _plaintext_response(port, encode_request(3, 12, 1, "x", MetadataRequest(topics=None))) == b""
         for path in ("/", "/metrics", "/film", "/nowhere"):
-            with pytest.raises(urllib.error.HTTPError) as refused:
+            with pytest.raises(urllib.error.HTTPError) as rejected:
                 urllib.request.urlopen(f"http://{http_address(node)}{path}", timeout=5)
-            assert refused.value.code == 401
-            assert TOPIC not in refused.value.read().decode()
+            assert rejected.value.code == 401
+            assert TOPIC not in rejected.value.read().decode()
 
     async def over_tls(message: Any, key: int, version: int) -> bytes:
-        context = security_of(closed.layout.directory).context
+        context = security_of(secured_cluster.layout.directory).context
         assert context is not None
-        plain = await trio.open_tcp_stream("127.0.0.1", closed.layout.nodes[0].port)
+        plain = await trio.open_tcp_stream("127.0.0.1", secured_cluster.layout.nodes[0].port)
         async with trio.SSLStream(plain, context, server_hostname="127.0.0.1", https_compatible=True) as stream:
             await stream.send_all(encode_request(key, version, 1, "x", message))
             with trio.move_on_after(5):
@@ -226,7 +226,7 @@ def test_unauthenticated_peer_learns_nothing(closed: RealCluster) -> None:
     assert len(versions) > 100
 
 
-def _answer_in_clear(port: int, frame: bytes) -> bytes:
+def _plaintext_response(port: int, frame: bytes) -> bytes:
     with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
         connection.sendall(frame)
         try:
@@ -237,11 +237,11 @@ def _answer_in_clear(port: int, frame: bytes) -> bytes:
         return b"" if received[:1] == struct.pack("B", 21) else received
 
 
-def test_metrics_are_served_with_the_password(closed: RealCluster) -> None:
-    password = http_password(closed.layout.directory)
+def test_metrics_are_served_with_the_password(secured_cluster: RealCluster) -> None:
+    password = http_password(secured_cluster.layout.directory)
     assert password is not None
     manager = urllib.request.HTTPPasswordMgrWithDefaultRealm()
-    address = f"http://{http_address(closed.layout.nodes[0])}/metrics"
+    address = f"http://{http_address(secured_cluster.layout.nodes[0])}/metrics"
     manager.add_password(None, address, ADMIN_NAME, password)
     with urllib.request.build_opener(urllib.request.HTTPBasicAuthHandler(manager)).open(address, timeout=5) as page:
         assert b"kafka_server" in page.read()
@@ -249,12 +249,14 @@ def test_metrics_are_served_with_the_password(closed: RealCluster) -> None:
 
 @requires_java
 @pytest.mark.java
-def test_apache_kafka_tools_manage_users_and_acls(closed: RealCluster) -> None:
+def test_apache_kafka_tools_manage_users_and_acls(secured_cluster: RealCluster) -> None:
     """`--producer` and `--consumer` suffice for a Java client, which is idempotent by default. The user name needs SCRAM escaping."""
-    name, folder = "c,=arol", closed.layout.directory / FOLDER
+    name, folder = "c,=arol", secured_cluster.layout.directory / FOLDER
 
-    def tool(command: str, *arguments: str, who: str = ADMIN, stdin: str = "") -> str:
-        done = run_tool(command, "--bootstrap-server", closed.bootstrap, "--command-config", str(folder / who), *arguments, stdin=stdin)
+    def tool(command: str, *arguments: str, config_file: str = ADMIN, stdin: str = "") -> str:
+        done = run_tool(
+            command, "--bootstrap-server", secured_cluster.bootstrap, "--command-config", str(folder / config_file), *arguments, stdin=stdin
+        )
         assert done.exit_code == 0, done
         return done.stdout + done.stderr
 
@@ -269,11 +271,11 @@ def test_apache_kafka_tools_manage_users_and_acls(closed: RealCluster) -> None:
         tool("kafka-acls", *rules, "--producer")
         tool("kafka-acls", *rules, "--consumer", "--group", "carols")
         assert f"User:{name}, host=*, operation=WRITE, permissionType=ALLOW" in tool("kafka-acls", "--list", "--topic", TOPIC)
-        tool("kafka-console-producer", "--topic", TOPIC, who="carol.properties", stdin="from carol\n")
+        tool("kafka-console-producer", "--topic", TOPIC, config_file="carol.properties", stdin="from carol\n")
         reading = ("--topic", TOPIC, "--group", "carols", "--from-beginning", "--timeout-ms", "8000")
-        assert "from carol" in tool("kafka-console-consumer", *reading, who="carol.properties")
+        assert "from carol" in tool("kafka-console-consumer", *reading, config_file="carol.properties")
         assert "Not authorized to access group: others" in tool(
-            "kafka-console-consumer", "--topic", TOPIC, "--group", "others", "--timeout-ms", "3000", who="carol.properties"
+            "kafka-console-consumer", "--topic", TOPIC, "--group", "others", "--timeout-ms", "3000", config_file="carol.properties"
         )
         tool("kafka-acls", "--remove", "--force", "--allow-principal", f"User:{name}", "--topic", TOPIC, "--producer")
         assert "operation=WRITE" not in tool("kafka-acls", "--list", "--principal", f"User:{name}")
@@ -281,30 +283,30 @@ def test_apache_kafka_tools_manage_users_and_acls(closed: RealCluster) -> None:
         (folder / "carol.properties").unlink()
 
 
-def test_no_log_contains_a_password(closed: RealCluster) -> None:
+def test_no_log_contains_a_password(secured_cluster: RealCluster) -> None:
     """Checks the logs that the earlier tests in this module have produced."""
-    folder = closed.layout.directory / FOLDER
+    folder = secured_cluster.layout.directory / FOLDER
     files = "".join((folder / file).read_text() for file in (ADMIN, USER))
     secrets = {BOB_PASSWORD, "c-secret", *re.findall('password="([^"]*)"', files)}
     assert len(secrets) == 4
-    for node in closed.layout.nodes:
+    for node in secured_cluster.layout.nodes:
         log = node.log_path.read_text()
         assert log and not [secret for secret in secrets if secret in log]
 
 
-def test_raftkafka_commands_authenticate(closed: RealCluster, tmp_path: Path) -> None:
-    home = {**os.environ, "RAFTKAFKA_HOME": str(closed.layout.directory.parent)}
-    login = str(closed.layout.directory / FOLDER / ADMIN)
+def test_raftkafka_commands_authenticate(secured_cluster: RealCluster, tmp_path: Path) -> None:
+    home = {**os.environ, "RAFTKAFKA_HOME": str(secured_cluster.layout.directory.parent)}
+    login = str(secured_cluster.layout.directory / FOLDER / ADMIN)
 
-    def said(*words: str) -> str:
+    def output(*words: str) -> str:
         done = subprocess.run(program(*words), env=home, capture_output=True, text=True, timeout=120, check=False)
         assert done.returncode == 0, done
         return done.stdout
 
-    assert "3 brokers active" in said("balance", "--name", closed.layout.name)
-    assert "3 brokers active" in said("balance", "--bootstrap-server", closed.bootstrap, "--command-config", login)
+    assert "3 brokers active" in output("balance", "--name", secured_cluster.layout.name)
+    assert "3 brokers active" in output("balance", "--bootstrap-server", secured_cluster.bootstrap, "--command-config", login)
     clients = ("--workers", "1", "--transactional-workers", "1")
-    chaos = said("chaos", "--name", closed.layout.name, "--time", "4", "--faults", "pause", *clients, "--output", str(tmp_path))
+    chaos = output("chaos", "--name", secured_cluster.layout.name, "--time", "4", "--faults", "pause", *clients, "--output", str(tmp_path))
     assert re.search(r"whole run +1 +\S+ +[1-9]", chaos), "nothing was acknowledged"
 
 
@@ -345,7 +347,7 @@ def test_security_is_enabled_without_downtime(own_cluster: Callable[..., RealClu
     cluster = own_cluster()
     cluster.create_topic(TOPIC, replicas=3)
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "linger.ms": 5, "log_level": 0})
-    refused: list[KafkaError] = []
+    rejected: list[KafkaError] = []
     sent = 0
 
     def secure_it(*words: str) -> str:
@@ -356,22 +358,22 @@ def test_security_is_enabled_without_downtime(own_cluster: Callable[..., RealClu
         with subprocess.Popen(command, env=home, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
             while process.poll() is None:
                 if not words:
-                    producer.produce(TOPIC, b"x", on_delivery=lambda error, _: refused.append(error) if error else None)
+                    producer.produce(TOPIC, b"x", on_delivery=lambda error, _: rejected.append(error) if error else None)
                     sent += 1
                 producer.poll(0.02)
             assert process.stdout is not None
-            said = process.stdout.read()
-        assert process.returncode == 0, said
-        return said
+            output = process.stdout.read()
+        assert process.returncode == 0, output
+        return output
 
     opened = cluster.bootstrap
-    said = secure_it()
+    output = secure_it()
     assert producer.flush(20) == 0
-    assert not refused
+    assert not rejected
     assert sent > 50
-    closed = re.search(r"secured +(\S+)", said)
-    assert closed is not None, said
-    settings = _rdkafka(cluster, "PLAIN", group_id="g", auto_offset_reset="earliest") | {"bootstrap.servers": closed[1]}
+    secured_cluster = re.search(r"secured +(\S+)", output)
+    assert secured_cluster is not None, output
+    settings = _rdkafka(cluster, "PLAIN", group_id="g", auto_offset_reset="earliest") | {"bootstrap.servers": secured_cluster[1]}
 
     def read_all() -> None:
         consumer = Consumer(settings)
@@ -388,12 +390,12 @@ def test_security_is_enabled_without_downtime(own_cluster: Callable[..., RealClu
     read_all()
     folder = cluster.layout.directory / FOLDER
     assert {path.name for path in folder.iterdir()} <= set(FILES), "what is not known there is not deleted with the cluster"
-    assert closed[1] in secure_it("--only")
+    assert secured_cluster[1] in secure_it("--only")
     settings["group.id"] = "h"
     read_all()
     with pytest.raises(KafkaException):
         AdminClient({"bootstrap.servers": opened, "log_level": 0}).list_topics(timeout=2)
 
 
-def test_node_directories_are_private_to_their_owner(closed: RealCluster) -> None:
-    assert [node.properties_path.parent.stat().st_mode & 0o077 for node in closed.layout.nodes] == [0, 0, 0]
+def test_node_directories_are_private_to_their_owner(secured_cluster: RealCluster) -> None:
+    assert [node.properties_path.parent.stat().st_mode & 0o077 for node in secured_cluster.layout.nodes] == [0, 0, 0]

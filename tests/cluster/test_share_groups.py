@@ -31,7 +31,7 @@ QUICK = {
 Start = Callable[..., RealCluster]
 
 
-class Said(NamedTuple):
+class MemberEvent(NamedTuple):
     """One line of a member's output."""
 
     at_ms: int
@@ -58,18 +58,18 @@ def write(cluster: RealCluster, count: int) -> None:
     assert producer.flush(20) == 0
 
 
-def lines_of(paths: Iterable[Path]) -> list[Said]:
+def lines_of(paths: Iterable[Path]) -> list[MemberEvent]:
     """Returns the events in the members' output files, in time order."""
-    said = []
+    events = []
     for path in paths:
         for line in path.read_text().splitlines():
             words = line.split()
             if len(words) >= 4 and words[1] in ("got", "accepted", "released", "failed"):
-                said.append(Said(int(words[0]), words[1], int(words[2]), int(words[3])))
-    return sorted(said)
+                events.append(MemberEvent(int(words[0]), words[1], int(words[2]), int(words[3])))
+    return sorted(events)
 
 
-def outcomes(said: Iterable[Said]) -> tuple[dict[tuple[int, int], int], set[tuple[int, int]]]:
+def outcomes(events: Iterable[MemberEvent]) -> tuple[dict[tuple[int, int], int], set[tuple[int, int]]]:
     """Returns the time at which each record was finally accepted, and the set of records whose outcome is unknown.
 
     An outcome is unknown if the acknowledgement failed: the broker may have persisted it and been killed before it responded.
@@ -77,7 +77,7 @@ def outcomes(said: Iterable[Said]) -> tuple[dict[tuple[int, int], int], set[tupl
     open_releases: Counter[tuple[int, int]] = Counter()
     done: dict[tuple[int, int], int] = {}
     unanswered: set[tuple[int, int]] = set()
-    for each in said:
+    for each in events:
         if each.what == "released":
             open_releases[each.slot] += 1
         elif each.what != "got" and open_releases[each.slot]:

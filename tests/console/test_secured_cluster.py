@@ -16,7 +16,7 @@ import pytest
 from raftkafka.base.program import program
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.security.basic import authorization
-from tests.cluster.closed_system import ADMIN, PASSWORDS, client_keys, closed_system
+from tests.cluster.secured_system import ADMIN, PASSWORDS, client_keys, secured_system
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -47,7 +47,7 @@ def page(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Page]:
     directory = tmp_path_factory.mktemp("closed")
     login = directory / "admin.properties"
     login.write_text("".join(f"{key}={value}\n" for key, value in client_keys(ADMIN).items()))
-    with closed_system("ours", directory / "cluster") as system:
+    with secured_system("ours", directory / "cluster") as system:
         (port,) = unused_ports(1)
         command = program("console", "--bootstrap-server", system.bootstrap, "--command-config", str(login), "--port", str(port))
         console = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)

@@ -124,10 +124,10 @@ def test_owner_of_a_taken_port_is_named(mac: Mac, cluster: RealCluster) -> None:
 
 def test_missing_loopback_address_is_not_advertised(mac: Mac) -> None:
     try:
-        said = mac.make("cluster", "NAME=second", f"PORT={free_first_port(3)}", "ADVERTISE=127.0.0.2", exit_code=2)
+        output = mac.make("cluster", "NAME=second", f"PORT={free_first_port(3)}", "ADVERTISE=127.0.0.2", exit_code=2)
     finally:
         mac.make("cluster-clean", "NAME=second")
-    assert "does not have the loopback address 127.0.0.2" in said
+    assert "does not have the loopback address 127.0.0.2" in output
 
 
 @pytest.mark.parametrize(

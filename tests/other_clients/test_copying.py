@@ -22,8 +22,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from raftkafka.client.cluster import open_cluster
 from raftkafka.cluster.securing import ADMIN, ADMIN_NAME, FOLDER, TRUSTED, USER, USER_NAME, security_of
 from raftkafka.metadata.acls import AclResource, Operation
-from tests.cluster.closed_system import allow
 from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.secured_system import allow
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -57,10 +57,10 @@ def command(request: pytest.FixtureRequest, tmp_path: Path) -> list[str]:
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[RealCluster]:
-    with closing(RealCluster(tmp_path, secured=True, settings=SETTINGS)) as closed:
-        closed.up()
-        trio.run(allow_copying, closed)
-        yield closed
+    with closing(RealCluster(tmp_path, secured=True, settings=SETTINGS)) as secured_cluster:
+        secured_cluster.up()
+        trio.run(allow_copying, secured_cluster)
+        yield secured_cluster
 
 
 async def allow_copying(cluster: RealCluster) -> None:

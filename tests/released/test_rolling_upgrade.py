@@ -68,7 +68,7 @@ def upgrade(cluster: RealCluster, wait_for_progress: Callable[[], None]) -> None
         wait_for_progress()
 
 
-def steady_workplace(cluster: RealCluster, history_path: Path) -> WorkerContext:
+def steady_context(cluster: RealCluster, history_path: Path) -> WorkerContext:
     """Creates the topics of a steady load and opens its history."""
     settings = WorkloadSettings(workers=2, steady_records_per_s=300)
     client = {"bootstrap.servers": cluster.bootstrap}
@@ -81,12 +81,12 @@ def steady_workplace(cluster: RealCluster, history_path: Path) -> WorkerContext:
     )
 
 
-def wait_for_every_client(place: WorkerContext) -> None:
+def wait_for_every_client(context: WorkerContext) -> None:
     """Waits until a transaction has been committed and each of the three groups has read new records."""
-    recording = place.recording
+    recording = context.recording
 
     def counts() -> dict[str, int]:
-        read = {group: sum(len(recording.values_read(group, key)) for key in place.settings.keys) for group in recording.groups()}
+        read = {group: sum(len(recording.values_read(group, key)) for key in context.settings.keys) for group in recording.groups()}
         return {"transactions": recording.progress.transactions, **read}
 
     eventually(lambda: len(recording.groups()) == 3, what="three groups")
@@ -115,13 +115,13 @@ def test_an_upgrade_from_version_2_under_transactions_and_all_kinds_of_group_los
     with contextlib.ExitStack() as cleanup:
         cleanup.callback(cluster.close)
         cluster.up(start_old)
-        place = steady_workplace(cluster, tmp_path / "history.jsonl")
-        cleanup.callback(place.recording.close)
-        load = SteadyLoad(place)
+        context = steady_context(cluster, tmp_path / "history.jsonl")
+        cleanup.callback(context.recording.close)
+        load = SteadyLoad(context)
         cleanup.callback(load.stop)
         for worker in load.workers:
             worker.start()
-        upgrade(cluster, lambda: wait_for_every_client(place))
+        upgrade(cluster, lambda: wait_for_every_client(context))
         assert load.finish() == []
     verdict = check(read_history(tmp_path / "history.jsonl"))
     assert verdict.outcome is Outcome.VALID, [anomaly.text for anomaly in verdict.anomalies[:5]]

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.cluster.apache_kafka import ToolResult
-from tests.cluster.closed_system import ADMIN, client_keys, closed_system
+from tests.cluster.secured_system import ADMIN, client_keys, secured_system
 from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, run_ours
@@ -25,7 +25,7 @@ def access(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, ...]
     directory = tmp_path_factory.mktemp("acls")
     path = directory / "admin.properties"
     path.write_text("".join(f"{key}={value}\n" for key, value in client_keys(ADMIN).items()))
-    with closed_system("ours", Path(directory / "node")) as system:
+    with secured_system("ours", Path(directory / "node")) as system:
         yield ("--bootstrap-server", system.bootstrap, "--command-config", str(path))
 
 

@@ -31,8 +31,8 @@ from raftkafka.cluster.ports import free_range
 from raftkafka.security.jaas import module_of
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.properties_file import librdkafka_settings, read_untrimmed_properties
-from tests.cluster import closed_system
-from tests.cluster.closed_system import ADMIN, PASSWORDS
+from tests.cluster import secured_system
+from tests.cluster.secured_system import ADMIN, PASSWORDS
 from tests.tools.compare import run_ours
 
 AUTHORITY = CertificateAuthority.make("clients")
@@ -40,7 +40,7 @@ NODE_PEM = AUTHORITY.issue("node", hosts=LOCAL_HOSTS)
 SIGNING_KEY = ec.generate_private_key(ec.SECP256R1())
 OAUTH = f"{module_of('OAUTHBEARER')} required"
 URL_KEY = "sasl.oauthbearer.token.endpoint.url"
-PLAIN_LOGIN = closed_system.client_keys(ADMIN, "sesame")
+PLAIN_LOGIN = secured_system.client_keys(ADMIN, "sesame")
 
 
 def signed_token() -> str:
@@ -250,7 +250,7 @@ def address(folder: Path) -> Iterator[str]:
     }
 
     def settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
-        plain = closed_system.settings(number, port, controller_port)
+        plain = secured_system.settings(number, port, controller_port)
         return {
             **plain,
             **{f"listener.name.sasl_ssl.{key}": value for key, value in own.items()},
@@ -262,7 +262,7 @@ def address(folder: Path) -> Iterator[str]:
     running = systems.raftkafka(folder / "node", 1, settings)
     running.start()
     try:
-        systems.wait_until(lambda: closed_system.answers(running), timeout_s=90, what="a response to the administrator")
+        systems.wait_until(lambda: secured_system.is_responding(running), timeout_s=90, what="a response to the administrator")
         yield address
     finally:
         for node in running.nodes:
@@ -303,7 +303,7 @@ def test_one_config_file_works_for_both_kinds_of_tools(
         "endpoint": issuer.settings('clientId="app" clientSecret="sesame" extension_cluster="east"'),
         "token-file": issuer.settings("") | {URL_KEY: (folder / "token.jwt").as_uri()},
         "provider": {
-            **closed_system.client_keys(ADMIN, "${env:APP_PASSWORD}"),
+            **secured_system.client_keys(ADMIN, "${env:APP_PASSWORD}"),
             "config.providers": "env",
             "config.providers.env.class": "org.apache.kafka.common.config.provider.EnvVarConfigProvider",
         },
@@ -327,7 +327,7 @@ def test_one_config_file_works_for_both_kinds_of_tools(
 @pytest.mark.slow
 def test_a_change_of_voters_authenticates(address: str, folder: Path) -> None:
     trust = {"ssl.ca.location": f"{folder}/ca.pem", "security.protocol": "SASL_SSL"}
-    settings = closed_system.client_keys(ADMIN) | key_store("pkcs12", folder) | trust
+    settings = secured_system.client_keys(ADMIN) | key_store("pkcs12", folder) | trust
     (folder / "admin.properties").write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
     common = ("--bootstrap-server", address, "--command-config", str(folder / "admin.properties"))
     removed = run_ours("kafka-metadata-quorum", *common, "remove-controller", "-i", "9", "-d", "3kFHlYBASI2ehLdkxqIQRA")

@@ -15,7 +15,7 @@ from raftkafka.protocol.framing import RequestHeader, encode_response, read_requ
 from raftkafka.protocol.messages.api_versions import ApiVersion, ApiVersionsResponse
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 
-Answer = Callable[[RequestHeader], bytes | None]
+Responder = Callable[[RequestHeader], bytes | None]
 SUPPORTED_APIS = ApiVersionsResponse(
     api_keys=[ApiVersion(api_key=18, min_version=0, max_version=4), ApiVersion(api_key=60, min_version=0, max_version=1)]
 )
@@ -28,7 +28,7 @@ def well_behaved(header: RequestHeader) -> bytes:
 
 
 @asynccontextmanager
-async def broker(answer: Answer) -> AsyncIterator[int]:
+async def broker(answer: Responder) -> AsyncIterator[int]:
     """Runs a fake broker that responds to each request with the result of the callback. None closes the connection."""
 
     async def serve(stream: trio.SocketStream) -> None:
@@ -61,8 +61,8 @@ async def test_highest_common_version_is_used() -> None:
 async def test_api_versions_is_retried_with_version_0_for_an_old_broker() -> None:
     def old(header: RequestHeader) -> bytes:
         if header.api_key == 18 and header.api_version > 0:
-            refusal = ApiVersionsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
-            return encode_response(RequestHeader(18, 0, header.correlation_id, None), refusal)
+            rejection = ApiVersionsResponse(error_code=ErrorCode.UNSUPPORTED_VERSION)
+            return encode_response(RequestHeader(18, 0, header.correlation_id, None), rejection)
         return well_behaved(header)
 
     async with broker(old) as port, connect("127.0.0.1", port) as connection:

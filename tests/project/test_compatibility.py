@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from tests.house.promises import promised
+from tests.project.public_interfaces import interfaces_markdown
 
 PAGE = Path(__file__).parents[2] / "docs" / "reference" / "compatibility.md"
 
 
 def test_page_lists_the_current_public_interfaces() -> None:
-    assert promised() in PAGE.read_text(), f"{PAGE} is out of date: replace its lists with the output of `python -m tests.house.promises`"
+    assert interfaces_markdown() in PAGE.read_text(), (
+        f"{PAGE} is out of date: replace its lists with the output of `python -m tests.project.public_interfaces`"
+    )

@@ -72,5 +72,5 @@ def test_rules_command_lists_rules_shows_one_and_rejects_unknown_names() -> None
     assert all(rule.value in listed.output for rule in Rule)
     shown = runner.invoke(rules, ["truncate-by-epoch"])
     assert "KIP-101" in shown.output
-    refused = runner.invoke(rules, ["truncate-by-epochs"])
-    assert (refused.exit_code, "truncate-by-epoch" in refused.output) == (2, True)
+    rejected = runner.invoke(rules, ["truncate-by-epochs"])
+    assert (rejected.exit_code, "truncate-by-epoch" in rejected.output) == (2, True)

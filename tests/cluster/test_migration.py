@@ -81,7 +81,7 @@ class Application:
         self._stop.set()
         self._thread.join(30)
 
-    def goes_on(self, consumer: Consumer) -> bool:
+    def consume_rest(self, consumer: Consumer) -> bool:
         """Continues to consume with a consumer of the other cluster. Returns whether all records have been consumed."""
         self.read += numbers_of(consumer)
         return len(self.read) >= self.sent
@@ -165,7 +165,7 @@ def test_running_application_migrates_between_clusters(part: int, way: str, ours
         eventually(lambda: committed(target, "orders") == len(application.read), "all that the group has read, committed there")
         consumer = consumer_of(target, GROUP)
         consumer.subscribe(["orders"])
-        eventually(lambda: application.goes_on(consumer), "the rest of the records", timeout_s=30)
+        eventually(lambda: application.consume_rest(consumer), "the rest of the records", timeout_s=30)
         consumer.close()
         assert sorted(application.read) == list(range(application.sent)), "the group did not go on where it was"
     except AssertionError as error:

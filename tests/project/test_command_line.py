@@ -18,7 +18,7 @@ from raftkafka.cli.commands import commands
 from raftkafka.cli.main import main
 from raftkafka.cluster.bench import run
 from raftkafka.tools.run import run_tool
-from tests.house.test_broker_config import GOOD
+from tests.project.test_broker_config import GOOD
 
 
 def properties_file(directory: Path, **extra: str) -> Path:

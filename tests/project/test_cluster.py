@@ -70,14 +70,14 @@ def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterLayout:
 @pytest.fixture
 def running(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> Iterator[ClusterLayout]:
     """A cluster of three running fake brokers."""
-    command = [sys.executable, str(Path(__file__).with_name("stand_in.py"))]
+    command = [sys.executable, str(Path(__file__).with_name("fake_broker.py"))]
     monkeypatch.setattr(processes, "broker_command", lambda node: [*command, str(node.properties_path)])
     try:
         for node in layout.nodes:
             write_node_files(layout, node)
             start_process(node)
         for node in layout.nodes:
-            eventually(lambda node=node: "standing in" in node.log_path.read_text())  # type: ignore[misc]
+            eventually(lambda node=node: "fake broker started" in node.log_path.read_text())  # type: ignore[misc]
         yield layout
     finally:
         if layout.directory.exists():
@@ -642,8 +642,8 @@ def test_every_cluster_of_a_user_is_listed(
     listed = json.loads(capsys.readouterr().out)
     assert [(each["name"], each["running"], each["nodes"]) for each in listed] == [("dev", 3, 3), ("resting", 0, 2)]
     commands.list_all(as_json=False)
-    assert "0 of 2 run" in (said := capsys.readouterr().out)
-    assert str(tmp_path / "else where") in said
+    assert "0 of 2 run" in (output := capsys.readouterr().out)
+    assert str(tmp_path / "else where") in output
     commands.clean(name="nobody")
     assert len(list((Path(os.environ["XDG_STATE_HOME"]) / "raftkafka" / "clusters").iterdir())) == 1
 

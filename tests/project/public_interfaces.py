@@ -22,7 +22,7 @@ from raftkafka.testing import Cluster, plugin
 from raftkafka.tools.registry import SCRIPTS
 
 MAKEFILE = Path(__file__).parents[2] / "Makefile"
-OF_THE_MAKEFILE_ALONE = {
+INTERNAL_MAKE_VARIABLES = {
     "CLUSTER",
     "COMPUTING",
     "FAST",
@@ -65,7 +65,7 @@ JSON_OF = {
 }
 
 
-def promised() -> str:
+def interfaces_markdown() -> str:
     """Returns the lists as Markdown."""
     text = re.sub(r"(?m)^#.*$", "", MAKEFILE.read_text())
     targets = re.findall(r"(?m)^([a-z][a-z-]*):.*## ", text)
@@ -75,7 +75,7 @@ def promised() -> str:
         "",
         f"Targets: {_listed(sorted(set(targets)))}.",
         "",
-        f"Variables: {_listed(sorted(variables - OF_THE_MAKEFILE_ALONE))}.",
+        f"Variables: {_listed(sorted(variables - INTERNAL_MAKE_VARIABLES))}.",
         "",
         "### `raftkafka`",
         "",
@@ -96,11 +96,13 @@ def promised() -> str:
         f"`python -m jepsen_like`; `jepsen_like.history.read_history`; `jepsen_like.checker` with {_listed(jepsen_like.checker.__all__)}.",
         "",
         f"`raftkafka.testing` with {_listed(_current(raftkafka.testing.__all__))}, "
-        f"and of `Cluster` {_listed(_current(_verbs(Cluster)))}; the fixtures "
+        f"and of `Cluster` {_listed(_current(_public_methods(Cluster)))}; the fixtures "
         f"{_listed(FIXTURES)} of its plugin for pytest.",
         "",
         "These names from 0.2.0 still work as aliases, with their original keyword arguments: "
-        + ", ".join(f"`{name}` (now `{ALIASES[name]}`)" for name in (*raftkafka.testing.__all__, *_verbs(Cluster)) if name in ALIASES)
+        + ", ".join(
+            f"`{name}` (now `{ALIASES[name]}`)" for name in (*raftkafka.testing.__all__, *_public_methods(Cluster)) if name in ALIASES
+        )
         + ".",
     ]
     return "\n".join(lines)
@@ -120,7 +122,7 @@ def _current(names: list[str]) -> list[str]:
     return [name for name in names if name not in ALIASES]
 
 
-def _verbs(cls: type) -> list[str]:
+def _public_methods(cls: type) -> list[str]:
     return sorted(name for name in vars(cls) if not name.startswith("_"))
 
 
@@ -140,4 +142,4 @@ def _listed(names: list[str]) -> str:
 
 
 if __name__ == "__main__":
-    print(promised())
+    print(interfaces_markdown())

@@ -25,7 +25,7 @@ def main() -> None:
 
     signal.signal(signal.SIGUSR1, show_faults)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    print("standing in", flush=True)
+    print("fake broker started", flush=True)
     while True:
         signal.pause()
 

@@ -1,6 +1,6 @@
 """Each link in the code tour leads to the line that defines the name in its text.
 
-`python -m tests.house.test_code_tour` updates the line numbers after the source has changed.
+`python -m tests.project.test_code_tour` updates the line numbers after the source has changed.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def with_current_lines(text: str) -> str:
 def test_every_source_link_leads_to_its_definition() -> None:
     text = TOUR.read_text(encoding="utf-8")
     assert len(SOURCE_LINK.findall(text)) == text.count(".py#") > 0
-    assert with_current_lines(text) == text, "run: python -m tests.house.test_code_tour"
+    assert with_current_lines(text) == text, "run: python -m tests.project.test_code_tour"
 
 
 def test_a_link_to_a_missing_function_is_detected() -> None:

@@ -20,8 +20,8 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster import systems
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
-from tests.cluster import closed_system
-from tests.cluster.closed_system import ADMIN, BOB, PASSWORDS, allow, as_user
+from tests.cluster import secured_system
+from tests.cluster.secured_system import ADMIN, BOB, PASSWORDS, allow, as_user
 from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 
@@ -46,7 +46,7 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]
 
     def settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
         return {
-            **closed_system.settings(number, port, controller_port),
+            **secured_system.settings(number, port, controller_port),
             "sasl.enabled.mechanisms": "PLAIN,OAUTHBEARER",
             "sasl.oauthbearer.jwks.endpoint.url": (directory / "keys.json").as_uri(),
             "sasl.oauthbearer.expected.audience": "kafka",
@@ -56,7 +56,7 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]
     running = systems.raftkafka(directory / "node", 1, settings)
     running.start()
     try:
-        systems.wait_until(lambda: closed_system.answers(running), timeout_s=30, what="an answer to the administrator")
+        systems.wait_until(lambda: secured_system.is_responding(running), timeout_s=30, what="an answer to the administrator")
 
         async def prepare(client: ClusterClient) -> None:
             topics = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in (TOPIC, COUNTED)]
@@ -75,17 +75,17 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]
 
 def _write_for(producer: Producer, seconds: float) -> tuple[int, list[KafkaError]]:
     """Produces for this many seconds. Returns the number of acknowledged records and the delivery errors."""
-    acknowledged, refused = [], []
+    acknowledged, rejected = [], []
 
-    def told(error: KafkaError | None, message: Any) -> None:
-        (refused if error else acknowledged).append(error)
+    def on_delivery(error: KafkaError | None, message: Any) -> None:
+        (rejected if error else acknowledged).append(error)
 
     end = time.monotonic() + seconds
     while time.monotonic() < end:
-        producer.produce(TOPIC, b"x", on_delivery=told)
+        producer.produce(TOPIC, b"x", on_delivery=on_delivery)
         producer.poll(0.01)
     assert producer.flush(15) == 0
-    return len(acknowledged), [error for error in refused if error]
+    return len(acknowledged), [error for error in rejected if error]
 
 
 def _settings(system: systems.System, **other: Any) -> dict[str, Any]:
@@ -94,8 +94,8 @@ def _settings(system: systems.System, **other: Any) -> dict[str, Any]:
 
 def test_confluent_kafka_reauthenticates_while_producing(system: systems.System) -> None:
     login = {"sasl.mechanism": "PLAIN", "sasl.username": BOB, "sasl.password": PASSWORDS[BOB]}
-    acknowledged, refused = _write_for(Producer(_settings(system, **login)), 3 * SESSION_MS / 1000)
-    assert acknowledged > 50 and not refused
+    acknowledged, rejected = _write_for(Producer(_settings(system, **login)), 3 * SESSION_MS / 1000)
+    assert acknowledged > 50 and not rejected
 
 
 def test_kafka_python_reauthenticates_while_producing(system: systems.System) -> None:
@@ -136,7 +136,7 @@ def test_aiokafka_reconnects_instead_of_reauthenticating_and_loses_nothing(syste
 @pytest.mark.java
 def test_java_client_reauthenticates_while_producing(system: systems.System, tmp_path: Path) -> None:
     login = tmp_path / "bob.properties"
-    login.write_text("".join(f"{key}={value}\n" for key, value in closed_system.client_keys(BOB).items()))
+    login.write_text("".join(f"{key}={value}\n" for key, value in secured_system.client_keys(BOB).items()))
     amount = ("--num-records", str(3 * SESSION_MS // 10), "--throughput", "100", "--record-size", "10")
     done = run_tool(
         "kafka-producer-perf-test", "--bootstrap-server", system.bootstrap, "--command-config", str(login), "--topic", TOPIC, *amount
@@ -158,8 +158,8 @@ def _bearer(system: systems.System, token: str) -> Producer:
 
 
 def test_valid_jwt_authenticates_a_producer(system: systems.System) -> None:
-    acknowledged, refused = _write_for(_bearer(system, _token()), 0.3)
-    assert acknowledged and not refused
+    acknowledged, rejected = _write_for(_bearer(system, _token()), 0.3)
+    assert acknowledged and not rejected
 
 
 def test_jwt_with_wrong_audience_or_no_signature_is_rejected(system: systems.System, tmp_path: Path) -> None:

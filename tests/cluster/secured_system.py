@@ -55,7 +55,7 @@ def settings(number: int, port: int, controller_port: int) -> Mapping[str, objec
 
 
 @contextlib.contextmanager
-def closed_system(kind: str, directory: Path, **more: object) -> Iterator[systems.System]:
+def secured_system(kind: str, directory: Path, **more: object) -> Iterator[systems.System]:
     """Starts a broker and yields it once it responds to the admin user.
 
     `kind` is "ours" or "apache". `more` holds extra configs, with underscores in place of dots.
@@ -70,7 +70,7 @@ def closed_system(kind: str, directory: Path, **more: object) -> Iterator[system
         system = systems.apache_kafka(directory, 1, all_settings, jvm_flags=SMALL_HEAP)
     system.start()
     try:
-        systems.wait_until(lambda: answers(system), timeout_s=90, what="an answer to the administrator")
+        systems.wait_until(lambda: is_responding(system), timeout_s=90, what="an answer to the administrator")
         yield system
     finally:
         for node in system.nodes:
@@ -79,7 +79,7 @@ def closed_system(kind: str, directory: Path, **more: object) -> Iterator[system
                 node.process.wait()
 
 
-def answers(system: systems.System) -> bool:
+def is_responding(system: systems.System) -> bool:
     async def ask(client: ClusterClient) -> bool:
         return bool(await client.brokers())
 
@@ -108,7 +108,7 @@ async def allow(client: ClusterClient, user: str, operation: int, resource_type:
     assert [result.error_code for result in response.results] == [0], response
 
 
-async def forbid_all(client: ClusterClient, user: str) -> None:
+async def delete_acls_of(client: ClusterClient, user: str) -> None:
     """Deletes all ACLs of a user."""
     wanted = DeleteAclsFilter(
         resource_type_filter=1, pattern_type_filter=1, principal_filter=f"User:{user}", operation=1, permission_type=1

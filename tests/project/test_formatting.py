@@ -13,7 +13,7 @@ from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Voter
 from raftkafka.storage.meta_properties import METADATA_DIRECTORY
-from tests.house.test_broker_config import GOOD
+from tests.project.test_broker_config import GOOD
 
 ONE = NodeId(1)
 
@@ -90,10 +90,10 @@ def test_meta_properties_of_a_newer_version_is_rejected(config: BrokerConfig, tm
     path = tmp_path / "a" / "meta.properties"
     path.write_text(path.read_text().replace("version=1", "version=2"))
     for read in (required_identity, inspect_directories):
-        with pytest.raises(FormatError) as refused:
+        with pytest.raises(FormatError) as rejected:
             read(config)
         words = "meta.properties was written by a newer version of raftkafka (format 2; this one reads up to 1)."
-        assert str(refused.value) == f"{tmp_path / 'a'}: {words}"
+        assert str(rejected.value) == f"{tmp_path / 'a'}: {words}"
 
 
 def test_initial_voters_are_written_once_with_the_directory_that_they_name(config: BrokerConfig, tmp_path: Path) -> None:

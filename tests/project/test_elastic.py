@@ -99,11 +99,11 @@ def test_table_of_shares_shows_what_has_changed() -> None:
 
 
 def test_progress_is_printed_as_lines_without_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
-    with progress("draining node 4") as tell:
-        tell(0.0, "0 of 2 replicas")
-        tell(0.5, "1 of 2 replicas")
-        tell(1.0, "2 of 2 replicas")
-        tell(1.0, "2 of 2 replicas")
+    with progress("draining node 4") as report:
+        report(0.0, "0 of 2 replicas")
+        report(0.5, "1 of 2 replicas")
+        report(1.0, "2 of 2 replicas")
+        report(1.0, "2 of 2 replicas")
     assert capsys.readouterr().out.splitlines() == ["draining node 4: 0 %, 0 of 2 replicas", "draining node 4: 100 %, 2 of 2 replicas"]
     assert [bytes_text(count) for count in (12, 1_500, 2_000_000, 3e9)] == ["12 B", "1.5 kB", "2.0 MB", "3.0 GB"]
 

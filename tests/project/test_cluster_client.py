@@ -37,7 +37,7 @@ from raftkafka.protocol.messages.metadata import (
 )
 from raftkafka.protocol.registry import APIS
 
-SILENCE = object()
+DISCONNECT = object()
 """A scripted response that closes the connection instead of responding."""
 
 
@@ -47,7 +47,7 @@ class Broker:
     def __init__(self, node_id: int, port: int) -> None:
         self.node_id = node_id
         self.port = port
-        self.asked: list[str] = []
+        self.requested: list[str] = []
         self.responses: dict[str, Iterator[Any]] = {}
 
     def script(self, name: str, *responses: Any) -> None:
@@ -65,24 +65,24 @@ class Broker:
             while len(received) >= 4 and len(received) >= 4 + struct.unpack_from(">i", received)[0]:
                 (size,) = struct.unpack_from(">i", received)
                 frame, received = memoryview(received)[4 : 4 + size], received[4 + size :]
-                answer = self._answer(frame)
+                answer = self._respond(frame)
                 if answer is None:
                     return
                 await stream.send_all(answer)
 
-    def _answer(self, frame: memoryview) -> bytes | None:
+    def _respond(self, frame: memoryview) -> bytes | None:
         header, offset = read_request_header(frame)
         api = APIS[header.api_key]
         if api.name == "ApiVersions":
             keys = [ApiVersion(api_key=each.key, min_version=each.min_version, max_version=each.max_version) for each in APIS.values()]
             served = [key for key in keys if APIS[key.api_key].name in self.responses or key.api_key == header.api_key]
             return encode_response(header, ApiVersionsResponse(api_keys=served))
-        self.asked.append(api.name)
+        self.requested.append(api.name)
         response = next(self.responses[api.name])
         if callable(response):
             request, _ = read_message(api.request, header.api_version, frame, offset)
             response = response(request, header)
-        return None if response is SILENCE else encode_response(header, response)
+        return None if response is DISCONNECT else encode_response(header, response)
 
 
 @contextlib.asynccontextmanager
@@ -136,8 +136,8 @@ def offsets(broker_id: int, code: ErrorCode = ErrorCode.NONE) -> Callable[[ListO
 
 
 def ask_offsets(partitions: Sequence[TopicPartition]) -> ListOffsetsRequest:
-    asked = [ListOffsetsPartition(partition_index=each.partition, timestamp=-1) for each in partitions]
-    return ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name="t", partitions=asked)])
+    requested = [ListOffsetsPartition(partition_index=each.partition, timestamp=-1) for each in partitions]
+    return ListOffsetsRequest(replica_id=-1, topics=[ListOffsetsTopic(name="t", partitions=requested)])
 
 
 def given(responses: Sequence[tuple[Sequence[TopicPartition], Any]]) -> dict[int, int]:
@@ -159,8 +159,8 @@ async def test_request_goes_to_the_named_broker() -> None:
             await cluster.send(ListGroupsRequest())
             with pytest.raises(Unreachable, match="there is no broker 9"):
                 await cluster.send(ListGroupsRequest(), 9, 0.2)
-    assert second.asked == ["ListGroups"]
-    assert first.asked.count("ListGroups") == 1
+    assert second.requested == ["ListGroups"]
+    assert first.requested.count("ListGroups") == 1
 
 
 async def test_dead_bootstrap_server_is_skipped() -> None:
@@ -178,14 +178,14 @@ async def test_an_api_that_the_broker_lacks_is_unsupported() -> None:
 
 async def test_broken_connection_retries_a_read_but_not_a_mutation() -> None:
     async with brokers(1) as (only,):
-        only.script("ListGroups", SILENCE, ListGroupsResponse())
-        only.script("DeleteTopics", SILENCE, deleted())
+        only.script("ListGroups", DISCONNECT, ListGroupsResponse())
+        only.script("DeleteTopics", DISCONNECT, deleted())
         async with open_cluster(f"127.0.0.1:{only.port}") as cluster:
             await cluster.send(ListGroupsRequest())
             with pytest.raises(RequestFailed) as raised:
                 await cluster.send_to_controller(DeleteTopicsRequest())
     assert not raised.value.definite
-    assert only.asked == ["ListGroups", "ListGroups", "DeleteTopics"]
+    assert only.requested == ["ListGroups", "ListGroups", "DeleteTopics"]
 
 
 async def test_not_controller_is_retried() -> None:
@@ -196,7 +196,7 @@ async def test_not_controller_is_retried() -> None:
         only.script("DeleteTopics", deleted(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
         async with open_cluster(f"127.0.0.1:{only.port}") as cluster:
             assert await cluster.send_to_controller(DeleteTopicsRequest()) == deleted(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
-    assert len(only.asked) == 4
+    assert len(only.requested) == 4
 
 
 async def test_coordinator_is_rediscovered_after_it_moves_or_fails() -> None:
@@ -214,7 +214,7 @@ async def test_coordinator_is_rediscovered_after_it_moves_or_fails() -> None:
         second.script("DeleteGroups", group_deleted(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS), group_deleted(ErrorCode.NONE))
         async with open_cluster(f"127.0.0.1:{first.port}") as cluster:
             assert await cluster.send_to_coordinator("g", DeleteGroupsRequest(groups_names=["g"])) == group_deleted(ErrorCode.NONE)
-    assert (first.asked.count("DeleteGroups"), second.asked.count("DeleteGroups")) == (1, 2)
+    assert (first.requested.count("DeleteGroups"), second.requested.count("DeleteGroups")) == (1, 2)
 
 
 async def test_partitions_are_routed_to_their_leaders() -> None:
@@ -263,11 +263,11 @@ async def test_a_partition_without_a_leader_is_named_with_the_reason(
 
 
 async def test_unreachable_cluster_reports_the_reason() -> None:
-    told: list[str] = []
+    reported: list[str] = []
     with pytest.raises(Unreachable, match=r"^No broker is reachable: cannot connect to 127\.0\.0\.1:1\.$"):
-        async with open_cluster("127.0.0.1:1", timeout_s=0.35, on_unreachable=told.append):
+        async with open_cluster("127.0.0.1:1", timeout_s=0.35, on_unreachable=reported.append):
             pass
-    assert told == ["cannot connect to 127.0.0.1:1"]
+    assert reported == ["cannot connect to 127.0.0.1:1"]
 
 
 @pytest.mark.parametrize("text", ["", "localhost", "localhost:", ":9092", "localhost:0", "localhost:99999", "a:1,b"])

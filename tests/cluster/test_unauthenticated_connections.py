@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from raftkafka.client.cluster import ClusterClient
-from tests.cluster.closed_system import ADMIN, as_user, closed_system
+from tests.cluster.secured_system import ADMIN, as_user, secured_system
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
-STRANGERS = 1_000
+CONNECTIONS = 1_000
 IDLE_MS = 4_000
 MAX_MB = 40
 """The allowed memory growth. A connection costs about 10 KB, while a buffer for one announced frame would take 500 MB."""
@@ -26,20 +26,20 @@ MAX_MB = 40
 @contextlib.contextmanager
 def connected(port: int, first_bytes: bytes) -> Iterator[list[socket.socket]]:
     with contextlib.ExitStack() as stack:
-        strangers = []
-        for _ in range(STRANGERS):
-            stranger = stack.enter_context(socket.create_connection(("127.0.0.1", port), timeout=10))
-            stranger.sendall(first_bytes)
-            strangers.append(stranger)
-        yield strangers
+        connections = []
+        for _ in range(CONNECTIONS):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", port), timeout=10))
+            connection.sendall(first_bytes)
+            connections.append(connection)
+        yield connections
 
 
-def closed_by_broker(strangers: list[socket.socket], timeout_s: float) -> int:
+def closed_by_broker(connections: list[socket.socket], timeout_s: float) -> int:
     """Returns how many of the connections the broker closes within the timeout."""
     poll, end, closed = select.poll(), time.monotonic() + timeout_s, 0
-    for stranger in strangers:
-        poll.register(stranger, select.POLLIN)
-    while closed < len(strangers) and time.monotonic() < end:
+    for connection in connections:
+        poll.register(connection, select.POLLIN)
+    while closed < len(connections) and time.monotonic() < end:
         for descriptor, _ in poll.poll(100):
             poll.unregister(descriptor)
             closed += 1
@@ -48,14 +48,14 @@ def closed_by_broker(strangers: list[socket.socket], timeout_s: float) -> int:
 
 @pytest.mark.parametrize("first_bytes", [b"", struct.pack(">i", 500_000_000) + b"x"], ids=["silent", "announcing 500 MB"])
 def test_thousand_unauthenticated_connections_cost_little_and_are_closed(tmp_path: Path, first_bytes: bytes) -> None:
-    with closed_system("ours", tmp_path, connections_max_idle_ms=IDLE_MS, socket_listen_backlog_size=STRANGERS) as system:
+    with secured_system("ours", tmp_path, connections_max_idle_ms=IDLE_MS, socket_listen_backlog_size=CONNECTIONS) as system:
         (node,) = system.nodes
         before_mb = node.memory_mb()
-        with connected(node.port, first_bytes) as strangers:
+        with connected(node.port, first_bytes) as connections:
 
             async def ask(client: ClusterClient) -> int:
                 return len(await client.brokers())
 
             assert as_user(system, ADMIN, ask) == 1
             assert node.memory_mb() - before_mb < MAX_MB
-            assert closed_by_broker(strangers, 3 * IDLE_MS / 1_000) == STRANGERS
+            assert closed_by_broker(connections, 3 * IDLE_MS / 1_000) == CONNECTIONS

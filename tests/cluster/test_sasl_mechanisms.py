@@ -25,8 +25,8 @@ from kafka.net.sasl.oauth import AbstractTokenProvider as KafkaPythonTokens
 from raftkafka.cluster import systems
 from raftkafka.cluster.certificates import CertificateAuthority
 from raftkafka.cluster.ports import free_range
-from tests.cluster import closed_system
-from tests.cluster.closed_system import ADMIN, PASSWORDS
+from tests.cluster import secured_system
+from tests.cluster.secured_system import ADMIN, PASSWORDS
 from tests.java.apache_kafka import java_command, requires_java
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -38,7 +38,7 @@ MODULE = "org.apache.kafka.common.security"
 
 
 @attrs.frozen
-class Door:
+class Listener:
     """One of the broker's listeners."""
 
     protocol: str
@@ -56,7 +56,7 @@ def _token() -> str:
 
 
 @pytest.fixture(scope="module")
-def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str, Door]]:
+def listeners(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str, Listener]]:
     folder = tmp_path_factory.mktemp("mechanisms")
     public = json.loads(jwt.algorithms.ECAlgorithm.to_jwk(KEY.public_key()))
     (folder / "keys.json").write_text(json.dumps({"keys": [{**public, "kid": "one", "alg": "ES256"}]}))
@@ -67,7 +67,7 @@ def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str, Doo
     over_tls = f"SASL_SSL://127.0.0.1:{free_range(1)}"
 
     def settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
-        plain = closed_system.settings(number, port, controller_port)
+        plain = secured_system.settings(number, port, controller_port)
         return {
             **plain,
             **{key.replace("sasl_plaintext", "sasl_ssl"): value for key, value in plain.items() if "sasl_plaintext" in key},
@@ -84,14 +84,14 @@ def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str, Doo
     running = systems.raftkafka(folder / "node", 1, settings)
     running.start()
     try:
-        systems.wait_until(lambda: closed_system.answers(running), timeout_s=30, what="an answer to the administrator")
-        open_door = Door("SASL_PLAINTEXT", running.bootstrap, folder)
-        admin = AdminClient(_rdkafka(open_door, "PLAIN"))
+        systems.wait_until(lambda: secured_system.is_responding(running), timeout_s=30, what="an answer to the administrator")
+        plaintext_listener = Listener("SASL_PLAINTEXT", running.bootstrap, folder)
+        admin = AdminClient(_rdkafka(plaintext_listener, "PLAIN"))
         admin.create_topics([NewTopic(TOPIC, 1, 1)])[TOPIC].result(15)
         for mechanism in (ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512):
             credential = UserScramCredentialUpsertion(ADMIN, ScramCredentialInfo(mechanism, 4096), PASSWORDS[ADMIN].encode())
             admin.alter_user_scram_credentials([credential])[ADMIN].result(15)
-        yield {door.protocol: door for door in (open_door, Door("SASL_SSL", over_tls.partition("//")[2], folder))}
+        yield {listener.protocol: listener for listener in (plaintext_listener, Listener("SASL_SSL", over_tls.partition("//")[2], folder))}
     finally:
         for node in running.nodes:
             assert node.process is not None
@@ -99,16 +99,16 @@ def doors(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str, Doo
             node.process.wait()
 
 
-def _rdkafka(door: Door, mechanism: str) -> dict[str, Any]:
+def _rdkafka(listener: Listener, mechanism: str) -> dict[str, Any]:
     login: dict[str, Any] = {"sasl.username": ADMIN, "sasl.password": PASSWORDS[ADMIN]}
     if mechanism == "OAUTHBEARER":
         login = {"oauth_cb": lambda _: (_token(), time.time() + 60)}
-    common = {"bootstrap.servers": door.address, "security.protocol": door.protocol, "sasl.mechanism": mechanism, "log_level": 0}
-    return {**common, "ssl.ca.location": door.authority, **login}
+    common = {"bootstrap.servers": listener.address, "security.protocol": listener.protocol, "sasl.mechanism": mechanism, "log_level": 0}
+    return {**common, "ssl.ca.location": listener.authority, **login}
 
 
-def with_confluent_kafka(door: Door, mechanism: str) -> None:
-    producer, written = Producer(_rdkafka(door, mechanism)), []
+def with_confluent_kafka(listener: Listener, mechanism: str) -> None:
+    producer, written = Producer(_rdkafka(listener, mechanism)), []
     producer.produce(TOPIC, b"x", on_delivery=lambda error, _: written.append(error))
     assert producer.flush(15) == 0
     assert written == [None]
@@ -119,28 +119,28 @@ class _Tokens(KafkaPythonTokens):  # type: ignore[misc]
         return _token()
 
 
-class _LaterTokens(AiokafkaTokens):  # type: ignore[misc]
+class _AsyncTokens(AiokafkaTokens):  # type: ignore[misc]
     async def token(self) -> str:
         return _token()
 
 
-def _python_login(door: Door, mechanism: str, tokens: object) -> dict[str, Any]:
-    login = {"bootstrap_servers": door.address, "security_protocol": door.protocol, "sasl_mechanism": mechanism}
+def _python_login(listener: Listener, mechanism: str, tokens: object) -> dict[str, Any]:
+    login = {"bootstrap_servers": listener.address, "security_protocol": listener.protocol, "sasl_mechanism": mechanism}
     if mechanism == "OAUTHBEARER":
         return login | {"sasl_oauth_token_provider": tokens}
     return login | {"sasl_plain_username": ADMIN, "sasl_plain_password": PASSWORDS[ADMIN]}
 
 
-def with_kafka_python(door: Door, mechanism: str) -> None:
-    producer = KafkaProducer(**_python_login(door, mechanism, _Tokens()), ssl_cafile=door.authority)
+def with_kafka_python(listener: Listener, mechanism: str) -> None:
+    producer = KafkaProducer(**_python_login(listener, mechanism, _Tokens()), ssl_cafile=listener.authority)
     assert producer.send(TOPIC, b"x").get(timeout=15).topic == TOPIC
     producer.close()
 
 
-def with_aiokafka(door: Door, mechanism: str) -> None:
+def with_aiokafka(listener: Listener, mechanism: str) -> None:
     async def write() -> None:
-        context = create_ssl_context(cafile=door.authority) if door.protocol == "SASL_SSL" else None
-        producer = aiokafka.AIOKafkaProducer(**_python_login(door, mechanism, _LaterTokens()), ssl_context=context)
+        context = create_ssl_context(cafile=listener.authority) if listener.protocol == "SASL_SSL" else None
+        producer = aiokafka.AIOKafkaProducer(**_python_login(listener, mechanism, _AsyncTokens()), ssl_context=context)
         await producer.start()
         try:
             await producer.send_and_wait(TOPIC, b"x")
@@ -150,8 +150,8 @@ def with_aiokafka(door: Door, mechanism: str) -> None:
     asyncio.run(write())
 
 
-def with_apaches_tools(door: Door, mechanism: str) -> None:
-    token = (door.folder / "token.jwt").as_uri()
+def with_apaches_tools(listener: Listener, mechanism: str) -> None:
+    token = (listener.folder / "token.jwt").as_uri()
     kind = "plain.Plain" if mechanism == "PLAIN" else "scram.Scram"
     login = f'sasl.jaas.config={MODULE}.{kind}LoginModule required username="{ADMIN}" password="{PASSWORDS[ADMIN]}";'
     if mechanism == "OAUTHBEARER":
@@ -160,10 +160,10 @@ sasl.jaas.config={MODULE}.oauthbearer.OAuthBearerLoginModule required;
 sasl.login.callback.handler.class={MODULE}.oauthbearer.OAuthBearerLoginCallbackHandler
 sasl.oauthbearer.jwt.retriever.class={MODULE}.oauthbearer.FileJwtRetriever
 sasl.oauthbearer.token.endpoint.url={token}"""
-    properties = door.folder / f"{door.protocol}-{mechanism}.properties"
-    trust = f"ssl.truststore.type=PEM\nssl.truststore.location={door.authority}"
-    properties.write_text(f"security.protocol={door.protocol}\nsasl.mechanism={mechanism}\n{trust}\n{login}\n")
-    command = java_command("kafka-topics", "--bootstrap-server", door.address, "--command-config", str(properties), "--list")
+    properties = listener.folder / f"{listener.protocol}-{mechanism}.properties"
+    trust = f"ssl.truststore.type=PEM\nssl.truststore.location={listener.authority}"
+    properties.write_text(f"security.protocol={listener.protocol}\nsasl.mechanism={mechanism}\n{trust}\n{login}\n")
+    command = java_command("kafka-topics", "--bootstrap-server", listener.address, "--command-config", str(properties), "--list")
     command.insert(1, f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={token}")
     done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
     assert done.returncode == 0 and TOPIC in done.stdout.split(), done
@@ -172,8 +172,10 @@ sasl.oauthbearer.token.endpoint.url={token}"""
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 @pytest.mark.parametrize("protocol", ["SASL_PLAINTEXT", "SASL_SSL"])
 @pytest.mark.parametrize(
-    "come_in",
+    "run_client",
     [with_confluent_kafka, with_kafka_python, with_aiokafka, pytest.param(with_apaches_tools, marks=[requires_java, pytest.mark.java])],
 )
-def test_clients_authenticate(doors: Mapping[str, Door], come_in: Callable[[Door, str], None], protocol: str, mechanism: str) -> None:
-    come_in(doors[protocol], mechanism)
+def test_clients_authenticate(
+    listeners: Mapping[str, Listener], run_client: Callable[[Listener, str], None], protocol: str, mechanism: str
+) -> None:
+    run_client(listeners[protocol], mechanism)

@@ -38,8 +38,8 @@ def configs(cluster: RealCluster, *arguments: str, fails: bool = False) -> str:
 
 def test_producer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
     cluster.create_topic("produced")
-    said = configs(cluster, "--alter", "--client", "slow", "--add-config", f"producer_byte_rate={RATE}")
-    assert said == "Completed updating config for client slow.\n"
+    output = configs(cluster, "--alter", "--client", "slow", "--add-config", f"producer_byte_rate={RATE}")
+    assert output == "Completed updating config for client slow.\n"
     described = configs(cluster, "--describe", "--client", "slow")
     assert described == f"Quota configs for client-id 'slow' are producer_byte_rate={RATE}.0\n"
     throttles: list[Any] = []
@@ -110,7 +110,7 @@ def test_consumer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
     assert RATE * (elapsed_s + 2.1) >= 600_000, f"more than the quota in {elapsed_s:.1f} s"
 
 
-def refusal_of(cluster: RealCluster, topic: str, size_bytes: int) -> KafkaError | None:
+def produce_error(cluster: RealCluster, topic: str, size_bytes: int) -> KafkaError | None:
     """Produces a record of this size. Returns the broker's error, or None if it accepts the record."""
     errors: list[KafkaError | None] = []
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "message.max.bytes": 2_000_000})
@@ -121,12 +121,12 @@ def refusal_of(cluster: RealCluster, topic: str, size_bytes: int) -> KafkaError 
 
 def test_dynamic_broker_configs_apply_at_once_and_survive_a_restart(cluster: RealCluster) -> None:
     cluster.create_topic("limited")
-    assert refusal_of(cluster, "limited", 5_000) is None
+    assert produce_error(cluster, "limited", 5_000) is None
     configs(cluster, "--alter", "--broker", "1", "--add-config", "message.max.bytes=2000,max.connections.per.ip=500")
-    error = refusal_of(cluster, "limited", 5_000)
+    error = produce_error(cluster, "limited", 5_000)
     assert error is not None and error.code() == KafkaError.MSG_SIZE_TOO_LARGE
     configs(cluster, "--alter", "--topic", "limited", "--add-config", "max.message.bytes=9000")
-    assert refusal_of(cluster, "limited", 5_000) is None
+    assert produce_error(cluster, "limited", 5_000) is None
     cluster.stop(1)
     cluster.start(1)
     lines = configs(cluster, "--describe", "--broker", "1").splitlines()
@@ -138,10 +138,10 @@ def test_dynamic_broker_configs_apply_at_once_and_survive_a_restart(cluster: Rea
         "DEFAULT_CONFIG:message.max.bytes=1048588}",
     ]
     assert "producer_byte_rate" in configs(cluster, "--describe", "--client", "slow")
-    error = refusal_of(cluster, "limited", 10_000)
+    error = produce_error(cluster, "limited", 10_000)
     assert error is not None and error.code() == KafkaError.MSG_SIZE_TOO_LARGE
-    said = configs(cluster, "--alter", "--broker", "1", "--add-config", "num.partitions=3", fails=True)
-    assert "org.apache.kafka.common.errors.InvalidRequestException: Cannot update these configs dynamically: [num.partitions]" in said
+    output = configs(cluster, "--alter", "--broker", "1", "--add-config", "num.partitions=3", fails=True)
+    assert "org.apache.kafka.common.errors.InvalidRequestException: Cannot update these configs dynamically: [num.partitions]" in output
 
 
 def test_logger_levels_change_at_runtime(cluster: RealCluster) -> None:

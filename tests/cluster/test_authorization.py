@@ -15,7 +15,7 @@ from raftkafka.cluster.systems import System
 from raftkafka.metadata.acls import CLUSTER_NAME, AclResource, Operation
 from raftkafka.protocol import messages
 from raftkafka.protocol.registry import APIS
-from tests.cluster.closed_system import ADMIN, BOB, allow, as_user, closed_system, forbid_all
+from tests.cluster.secured_system import ADMIN, BOB, allow, as_user, delete_acls_of, secured_system
 from tests.java.apache_kafka import requires_java
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -432,7 +432,7 @@ def test_every_api_has_a_case() -> None:
 
 @pytest.fixture(scope="module", params=["ours", pytest.param("apache", marks=[pytest.mark.java, requires_java])])
 def system(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[System]:
-    with closed_system(request.param, tmp_path_factory.mktemp(request.param)) as running:
+    with secured_system(request.param, tmp_path_factory.mktemp(request.param)) as running:
 
         async def prepare(client: ClusterClient) -> None:
             topics = [_of("create_topics", "CreatableTopic", name=name, num_partitions=1, replication_factor=1) for name in (T, "doomed")]
@@ -453,7 +453,7 @@ def test_api_requires_its_permissions(system: System, case: Case) -> None:
     async def denials(client: ClusterClient) -> set[int]:
         return _codes(await client.send(case.request, max_version=case.version)) & _DENIALS
 
-    as_user(system, ADMIN, lambda client: forbid_all(client, BOB))
+    as_user(system, ADMIN, lambda client: delete_acls_of(client, BOB))
     for step in case.steps:
         kind, operation, *rest = step
         name = rest.pop(0) if rest and isinstance(rest[0], str) else _NAME_OF[kind]
@@ -480,7 +480,7 @@ def test_unauthorized_client_cannot_tell_whether_a_topic_exists(system: System, 
         pytest.skip("Apache Kafka refuses with the id of the topic, or with a dump of the request")
 
     async def allow_all_but_topics(client: ClusterClient) -> None:
-        await forbid_all(client, BOB)
+        await delete_acls_of(client, BOB)
         for kind in (GROUP, TXN):
             await allow(client, BOB, Operation.ALL, kind, "*")
 

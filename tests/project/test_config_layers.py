@@ -126,10 +126,10 @@ def test_every_default_is_allowed() -> None:
     ],
 )
 def test_invalid_topic_value_is_rejected_with_the_apache_kafka_message(name: str, value: str, says: str) -> None:
-    with pytest.raises(ApiError) as refused:
+    with pytest.raises(ApiError) as rejected:
         check_topic_configs({name: value})
-    assert refused.value.code is ErrorCode.INVALID_CONFIG
-    assert says in refused.value.message
+    assert rejected.value.code is ErrorCode.INVALID_CONFIG
+    assert says in rejected.value.message
 
 
 @pytest.mark.parametrize(

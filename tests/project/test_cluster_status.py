@@ -63,19 +63,19 @@ def test_large_report_has_one_line_per_topic_and_per_unhealthy_partition() -> No
 def test_offline_partition_report_names_the_eligible_node_and_unclean_election(layout: ClusterLayout) -> None:
     eligible = attrs.evolve(partition("orders", 0, ()), elr=(3,))
     fenced = {1: False, 2: False, 3: True}
-    said = waiting_report(layout, [eligible, partition("orders", 1, (1, 2))], fenced=fenced, running=[1, 2])
-    assert "orders-0 has no leader and waits for node 3" in said
-    assert "make start NODE=3 NAME=other" in said
-    assert "--bootstrap-server 127.0.0.1:20092,127.0.0.1:20093 --election-type unclean" in said
-    assert "may lose records" in said
+    output = waiting_report(layout, [eligible, partition("orders", 1, (1, 2))], fenced=fenced, running=[1, 2])
+    assert "orders-0 has no leader and waits for node 3" in output
+    assert "make start NODE=3 NAME=other" in output
+    assert "--bootstrap-server 127.0.0.1:20092,127.0.0.1:20093 --election-type unclean" in output
+    assert "may lose records" in output
 
 
 def test_report_does_not_suggest_starting_a_running_node(layout: ClusterLayout) -> None:
     eligible = attrs.evolve(partition("orders", 0, ()), elr=(1, 3))
-    said = waiting_report(layout, [eligible], fenced={1: True, 3: True}, running=[3])
-    assert "node 1 or node 3" in said
-    assert "node 3 is running but not ready yet" in said
-    assert "unclean" not in said, "nobody else could lead"
+    output = waiting_report(layout, [eligible], fenced={1: True, 3: True}, running=[3])
+    assert "node 1 or node 3" in output
+    assert "node 3 is running but not ready yet" in output
+    assert "unclean" not in output, "nobody else could lead"
 
 
 def test_waiting_report_is_empty_when_all_partitions_have_leaders(layout: ClusterLayout) -> None:

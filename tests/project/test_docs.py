@@ -47,7 +47,7 @@ def typed(text: str) -> Iterator[str]:
             yield from re.findall(r"`([^`]+)`", line)
 
 
-def complaints(text: str) -> Iterator[str]:
+def errors_in(text: str) -> Iterator[str]:
     """Yields an error for each unknown target, variable, command or option that a page uses."""
     for piece in typed(text):
         for target, variables in MAKE.findall(piece):
@@ -151,7 +151,7 @@ def headings(page: Path) -> set[str]:
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_commands_in_a_page_exist(page: Path) -> None:
-    assert not list(complaints(page.read_text(encoding="utf-8")))
+    assert not list(errors_in(page.read_text(encoding="utf-8")))
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -179,4 +179,4 @@ def test_links_resolve(page: Path) -> None:
     ],
 )
 def test_unknown_name_is_detected(text: str, complaint: str) -> None:
-    assert [complaint in each for each in complaints(text)] == [True]
+    assert [complaint in each for each in errors_in(text)] == [True]

@@ -55,7 +55,7 @@ def start_and_wait(system: System) -> tuple[float, float]:
 
 
 def warm_up(system: System, *, partitions: int, count: int) -> None:
-    """Runs the measured workloads once, so that a JVM has compiled its hot paths."""
+    """Runs a short produce, consume and latency workload. This is too short for a JVM to finish compiling its hot paths."""
     topic = new_topic(system, partitions=partitions)
     produce_throughput(system, topic, size_bytes=100, count=count)
     consume_throughput(system, topic, partitions=partitions, count=count)

@@ -1,6 +1,7 @@
 """`make bench`: runs every measurement on both systems and prints a table of medians.
 
-The systems take turns, so that they never compete for CPU, and each is warmed up first. Without Java or Maven, only raftkafka is measured.
+The systems take turns, so that they never compete for CPU, and each gets a short warm-up, which does not fully warm up a JVM.
+Without Java or Maven, only raftkafka is measured.
 A measurement that fails is reported and skipped, and the other results are still printed.
 """
 
@@ -190,7 +191,7 @@ def _start_times(table: Table, plan: Plan, makers: list[Maker], scratch: Path) -
 
 @contextmanager
 def _running(cluster: System, plan: Plan) -> Iterator[None]:
-    """Starts and warms up the cluster, and stops it at the end of the block. Its data is kept."""
+    """Starts the cluster, runs the short warm-up, and stops the cluster at the end of the block. Its data is kept."""
     try:
         measures.start_and_wait(cluster)
         measures.warm_up(cluster, partitions=PARTITIONS, count=plan.warm_up_records)

@@ -136,7 +136,7 @@ class Deletion(NamedTuple):
 
 @attrs.define(eq=False)
 class HistoryIndex:
-    """The indexes over all operations of a history."""
+    """The completed operations of a history, with lookup tables by key and value."""
 
     options: Mapping[str, Any]
     completions: list[Completion]
@@ -175,7 +175,7 @@ class HistoryIndex:
 
 
 def index_history(history: History) -> HistoryIndex:
-    """Builds the indexes that all checks share."""
+    """Builds the lookup tables that all checks share."""
     completions = completions_of(history)
     writer_of: dict[str, dict[int, Completion]] = {}
     ok_read: dict[str, dict[int, Completion]] = {}

@@ -1,8 +1,8 @@
 """Checks share groups (KIP-932): every record is delivered to some member, and is not delivered again after it was accepted.
 
 not-taken: an acknowledged value was never delivered to any member.
-taken-again: a value was delivered again long after its acceptance was confirmed. A record can wait in one member's buffer while its lock
-expires and another member accepts it. So a redelivery counts only after the lock duration has passed.
+taken-again: a value was delivered again more than the lock duration after its acceptance was confirmed. An earlier redelivery does not
+count, because a record can wait in one member's buffer while its lock expires and another member accepts it.
 
 Source: docs/chaos/checker.md. The history's options give the group's keys ("shared") and the lock duration ("held_ms").
 """

@@ -8,7 +8,7 @@ Invariants
 - A registration without the previous broker epoch is *unclean*: the broker may have lost records, so it leaves every ISR and ELR (KIP-966).
   A broker sends its previous epoch after a graceful shutdown, or after a crash without a host reboot.
 - A broker that asks to be fenced keeps its leaderships until every broker that could take over has contacted this controller or is fenced.
-- A broker may finish its controlled shutdown only when it leads no partitions and all live brokers know that.
+- A broker may finish its controlled shutdown only when it leads no partitions and all other live brokers have applied that change.
 
 Sources: KIP-631, KIP-841, KIP-966; Apache Kafka's ClusterControlManager, BrokerHeartbeatManager.
 """
@@ -166,8 +166,8 @@ def _decide_unfence(image: MetadataImage, broker: BrokerRegistration, settings: 
 def _decide_shutdown(
     image: MetadataImage, broker: BrokerRegistration, settings: ControllerSettings, *, caught_up: bool, now_ms: int
 ) -> Decision:
-    """Handles a shutdown request. A fenced broker may exit now. Any other must first leave all ISRs and wait until live
-    brokers know that.
+    """Handles a shutdown request. A fenced broker may exit now. An unfenced broker must first leave all ISRs, and then wait until the
+    other live brokers have applied that change.
     """
     granted = BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=broker.fenced, should_shutdown=True)
     if broker.fenced:

@@ -415,8 +415,8 @@ class QuorumController:
             self._release_applied(now_ms)
 
     def _release_applied(self, now_ms: int) -> None:
-        """Sends the responses that all live brokers have applied. Also fences brokers that may now shut down, so clients
-        stop using them.
+        """Sends each waiting response once all live brokers have applied its metadata change, or once it has timed out. Also fences
+        the brokers that may now shut down, so that clients stop using them.
         """
         for node_id in self._responses.release_applied(self._all_applied, now_ms):
             self._fence(node_id, "it shut down", now_ms)

@@ -66,8 +66,9 @@ class PendingResponses:
             response.release(response.reply)
 
     def release_applied(self, is_applied: Callable[[int, NodeId | None], bool], now_ms: int) -> list[NodeId]:
-        """Sends the responses that all live brokers have applied or that have timed out. Returns the brokers that may now shut down.
+        """Sends each waiting response once all live brokers have applied its metadata change, or once it has timed out.
 
+        Returns the brokers that may now shut down.
         `is_applied(offset, stops)` tells whether all live brokers except `stops` have applied the log up to and including `offset`.
         """
         if not self._unapplied:

@@ -186,7 +186,8 @@ class FetchContext:
 class FetchSessions:
     """The broker's fetch session cache, with at most `slots` sessions.
 
-    When the cache is full, the least recently used consumer session is evicted if it is old enough. Follower sessions are never evicted.
+    When the cache is full, the least recently used consumer session is evicted if it has been unused for `EVICTION_AGE_MS`.
+    Follower sessions are never evicted.
     """
 
     def __init__(self, *, slots: int, rng: random.Random) -> None:

@@ -65,7 +65,10 @@ class FetchService:
         room: Callable[[], int] | None = None,
         may_read: Callable[[str], bool] | None = None,
     ) -> None:
-        """Responds to the request now, or when it has enough to return. Also creates and validates fetch sessions (KIP-227)."""
+        """Responds to a fetch request when `min_bytes` are available or `max_wait_ms` has passed, or earlier, for example on an error.
+
+        Also creates and validates fetch sessions (KIP-227).
+        """
         try:
             context = self._context(request, version, now_ms)
         except ApiError as error:

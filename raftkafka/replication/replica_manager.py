@@ -478,7 +478,10 @@ class ReplicaManager:
         return partition is not None and self._replicas.may_be_replaced(partition)
 
     def is_probably_replaced(self, key: PartitionKey) -> bool:
-        """Returns whether this broker should send clients to look for another leader, although its metadata names it as the leader."""
+        """Returns whether this broker has probably been replaced as the partition's leader, although its own metadata still names it.
+
+        `Replicas.is_probably_replaced` gives the conditions.
+        """
         partition = self._replicas.by_key.get(key)
         return partition is not None and self._replicas.is_probably_replaced(partition)
 

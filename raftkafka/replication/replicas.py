@@ -117,8 +117,8 @@ class Replicas:
         return registration.leader, registration.leader_epoch
 
     def may_be_replaced(self, partition: Partition) -> bool:
-        """Returns whether another broker may have become the leader since this one's session expired. None can if this is the only ISR
-        member.
+        """Returns whether another broker may have become the leader since this broker's session expired. That is impossible if this
+        broker is the only ISR member.
         """
         leader = partition.leader
         return self.has_lost_session and (leader is None or len(leader.maximal_isr) > 1)
@@ -133,7 +133,11 @@ class Replicas:
         return sum(voter != self.node_id and voter not in down for voter in voters) <= len(voters) // 2 and len(voters) > 0
 
     def is_probably_replaced(self, partition: Partition) -> bool:
-        """Returns whether clients should look for another leader. The last survivor of a cluster still lets them read committed records."""
+        """Returns whether another broker has probably become the leader, so that clients should refresh their metadata.
+
+        This is the case if `may_be_replaced` is true, unless the metadata quorum seems to be down and so cannot have elected a leader.
+        The last running broker of a cluster therefore still serves committed records.
+        """
         return self.may_be_replaced(partition) and not self.quorum_seems_down
 
     def topic_id(self, topic: str) -> TopicId:

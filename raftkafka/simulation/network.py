@@ -159,7 +159,10 @@ class Network:
             self._not_reading[side] = None
 
     def resume_reading(self, side: Side) -> None:
-        """Resumes reading. The buffered data is delivered first, and then the peer receives the data that it had stopped reading."""
+        """Resumes reading at this end, which first receives the data that was buffered for it.
+
+        If that data exceeded `BUFFER_BYTES`, this end's own sends were blocked as well. The peer receives them after the network delay.
+        """
         if side in self._not_reading:
             del self._not_reading[side]
             self._heap.after(0, lambda: self._deliver_held(side.peer))

@@ -6,7 +6,7 @@
 
 Invariants
 - The cleaned files are durable before the swap begins.
-- A power failure may keep any subset of the renames in a directory. So the swap deletes nothing, and each rename either creates a
+- A power failure may undo any of the unsynced renames in a directory. So the swap deletes nothing, and each rename either creates a
   `.replaced` file or takes the name that such a rename has freed. If any part of the swap survives, the next startup sees it and finishes
   it.
 - The `.replaced` files are deleted after the swap is durable, and their deletion is durable before another cleaned segment is created.

@@ -429,10 +429,11 @@ class PartitionLog:
         return True
 
     def retention(self, wall_ms: int, high_watermark: int) -> int:
-        """Removes the oldest segments that have expired and lie below the high watermark. Returns how many were removed.
+        """Removes the oldest segments that have expired by age, by size or by the log start offset. Returns how many were removed.
 
-        Their files stay until `remove_retired`, which must be called only after the new log start offset is durably checkpointed. A power
-        failure may keep any subset of the renames, and the next startup must still know which segments are valid.
+        Only segments below the high watermark are removed. Their files stay until `remove_retired` renames them for deletion. Call it only
+        after the new log start offset is durably checkpointed: a power failure may undo any of those renames, and the next startup needs
+        the checkpoint to tell which segments are valid.
 
         Does nothing until the topic's config is known, because the topic may have a longer retention or be compacted.
         """

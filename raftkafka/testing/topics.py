@@ -20,7 +20,7 @@ TIMEOUT_S = 30.0
 
 
 async def create(layout: ClusterLayout, name: str, *, partitions: int, replicas: int, config: Mapping[str, str]) -> None:
-    """Creates a topic. The controller responds when every live broker knows it."""
+    """Creates a topic. The controller responds when every live broker has the topic in its metadata."""
     topic = CreatableTopic(
         name=name,
         num_partitions=partitions,

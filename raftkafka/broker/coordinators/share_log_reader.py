@@ -62,9 +62,10 @@ class ShareLogReader:
             self._replicas.unwatch_high_watermark(key)
 
     def _is_internal_partition(self, key: PartitionKey) -> bool:
-        """Returns whether the partition belongs to an internal topic, whose high watermark a coordinator already watches.
+        """Returns whether the partition belongs to an internal topic.
 
-        A share fetch on such a partition is not woken by new records. It reads again when it times out.
+        A coordinator already watches the high watermark of such a partition, so the share log reader does not. New records therefore do
+        not wake a waiting share fetch, which reads again only when it times out.
         """
         partition = self._replicas.partition(key)
         return partition is not None and is_internal(partition.topic)

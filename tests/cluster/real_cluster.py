@@ -45,7 +45,7 @@ def eventually(probe: Callable[[], T | None], *, timeout_s: float = 20.0, what: 
         result = probe()
         if result:
             return result
-        assert time.monotonic() < deadline, f"{what}: not within {timeout_s:.0f} s, the last answer was {result!r}"
+        assert time.monotonic() < deadline, f"{what}: not within {timeout_s:.0f} s, the last result was {result!r}"
         time.sleep(_POLL_S)
 
 
@@ -237,7 +237,7 @@ class RealCluster:
             return view is not None and view.all_unfenced(self.node_ids) and all(each.healthy for each in view.partitions)
 
         try:
-            eventually(healed, timeout_s=timeout_s, what="the cluster is whole again")
+            eventually(healed, timeout_s=timeout_s, what="the cluster is healthy again")
         except AssertionError as error:
             raise AssertionError(f"{error}\n{self.view()}") from None
 

@@ -70,7 +70,7 @@ def secured_system(kind: str, directory: Path, **more: object) -> Iterator[syste
         system = systems.apache_kafka(directory, 1, all_settings, jvm_flags=SMALL_HEAP)
     system.start()
     try:
-        systems.wait_until(lambda: is_responding(system), timeout_s=90, what="an answer to the administrator")
+        systems.wait_until(lambda: is_responding(system), timeout_s=90, what="a response to the admin user")
         yield system
     finally:
         for node in system.nodes:
@@ -94,7 +94,7 @@ def as_user(system: systems.System, user: str, work: Any, *, timeout_s: float = 
 
     async def run() -> Any:
         security = ClientSecurity.of(client_keys(user))
-        async with open_cluster(system.bootstrap, client_id="rights", timeout_s=timeout_s, security=security) as client:
+        async with open_cluster(system.bootstrap, client_id="acl-test", timeout_s=timeout_s, security=security) as client:
             return await work(client)
 
     return trio.run(run)

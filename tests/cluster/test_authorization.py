@@ -477,7 +477,7 @@ def _renamed(value: Any) -> Any:
 @pytest.mark.parametrize("case", [case for case in CASES if _renamed(case.request) != case.request], ids=lambda case: case.name)
 def test_unauthorized_client_cannot_tell_whether_a_topic_exists(system: System, case: Case) -> None:
     if case.name in ("AlterShareGroupOffsets", "ElectLeaders") and system.name != "raftkafka":
-        pytest.skip("Apache Kafka refuses with the id of the topic, or with a dump of the request")
+        pytest.skip("the error response of Apache Kafka contains the topic id or a dump of the request")
 
     async def allow_all_but_topics(client: ClusterClient) -> None:
         await delete_acls_of(client, BOB)

@@ -40,9 +40,7 @@ def test_skewed_load_is_balanced_without_oscillation(own_cluster: Callable[..., 
         shift_s = sampler.now_s
         load.shares = shifted(load.shares, sampler.leaders)
         _wait_until(sampler, shift_s + BALANCED_S)
-        balance = eventually(
-            lambda: _stable_balance(cluster), timeout_s=STABLE_TIMEOUT_S, what=f"{STEADY_S} s without a move because of load"
-        )
+        balance = eventually(lambda: _stable_balance(cluster), timeout_s=STABLE_TIMEOUT_S, what=f"{STEADY_S} s without a load-based move")
         since_shift_ms = 1_000 * (sampler.now_s - shift_s)
     finally:
         sampler.stop()
@@ -55,12 +53,12 @@ def test_skewed_load_is_balanced_without_oscillation(own_cluster: Callable[..., 
     followed = Counter(
         move.partition for move in balance.recent if move.age_ms < since_shift_ms and not _is_preferred_election(move.reason)
     )
-    assert max(followed.values()) == 1, f"moved to and fro: {balance.recent}"
+    assert max(followed.values()) == 1, f"partitions moved more than once: {balance.recent}"
     loads = [each.load for each in balance.brokers]
-    assert max(loads) <= LIMIT * sum(loads) / len(loads), "the controller's own account"
+    assert max(loads) <= LIMIT * sum(loads) / len(loads), "the loads that the controller reports are not balanced"
     seen = Counter(partition for sample in sampler.samples for partition in sample.moved)
     reported = Counter(move.partition for move in balance.recent if move.topic == TOPIC)
-    assert reported == seen == _in_logs(cluster), "every move is told with its reason"
+    assert reported == seen == _in_logs(cluster), "the report, the samples and the logs must show the same moves"
     assert all("MB/s" in move.reason for move in balance.recent)
 
 
@@ -93,17 +91,17 @@ def test_preferred_leaders_are_elected_when_their_broker_returns(own_cluster: Ca
     cluster = own_cluster()
     cluster.create_topic("homes", partitions=30, replicas=3, config={"min.insync.replicas": "2"})
     cluster.kill(2)
-    eventually(lambda: _leaders(cluster, "homes").get(2, 0) == 0, what="others lead")
+    eventually(lambda: _leaders(cluster, "homes").get(2, 0) == 0, what="broker 2 leads no partition")
     cluster.start(2)
     began = time.monotonic()
     eventually(
         lambda: _leaders(cluster, "homes").get(2) == 10,
         timeout_s=PREFERRED_ELECTION_TIMEOUT_S,
-        what=f"broker 2 leads its own after {PREFERRED_ELECTION_TIMEOUT_S} s",
+        what=f"broker 2 has its preferred leaderships after {PREFERRED_ELECTION_TIMEOUT_S} s",
     )
     lines = [line for node_id in cluster.node_ids for line in cluster.log_of(node_id).splitlines() if " leader-moved " in line]
     assert len(lines) == 10 and all("target=2" in line for line in lines), lines
-    print(f"home after {time.monotonic() - began:.2f} s")
+    print(f"preferred leaders restored after {time.monotonic() - began:.2f} s")
 
 
 def _stable_balance(cluster: RealCluster) -> BalanceClusterResponse | None:

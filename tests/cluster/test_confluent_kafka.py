@@ -156,7 +156,7 @@ def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealClu
             first.poll(0.05)
             return len(first.assignment()) == 4
 
-        eventually(owns_all, what="the member that stays takes all")
+        eventually(owns_all, what="the remaining member gets all partitions")
 
 
 @pytest.mark.parametrize("strategy", ["roundrobin", "cooperative-sticky"])
@@ -215,7 +215,7 @@ def test_fetch_beyond_the_log_end_is_out_of_range(shared_cluster: RealCluster, t
     produce_all(producer(shared_cluster), topic, [b"only"], partition=0)
     with consumer(shared_cluster, "nobody", **{"auto.offset.reset": "error"}) as client:
         client.assign([TopicPartition(topic, 0, 100)])
-        message = eventually(lambda: client.poll(0.5), what="an answer")
+        message = eventually(lambda: client.poll(0.5), what="a response")
         assert message.error().code() == KafkaError._AUTO_OFFSET_RESET
 
 

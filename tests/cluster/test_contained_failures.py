@@ -28,7 +28,7 @@ if "broker" in sys.orig_argv:
     from raftkafka.storage.partition_log import PartitionLog
 
     def fail(*args, **kwargs):
-        raise StopIteration("nobody thought of this")
+        raise StopIteration("injected bug")
 
     describe_client_quotas.handle = PartitionLog.offset_of_max_timestamp = fail
 """
@@ -58,4 +58,4 @@ def test_broker_keeps_serving_after_unexpected_exceptions(
     assert pid_of(node) == pid
     log = node.log_path.read_text()
     assert log.count("unforeseen-failure") == log.count("Traceback") == 2
-    assert "StopIteration: nobody thought of this" in log
+    assert "StopIteration: injected bug" in log

@@ -270,5 +270,5 @@ def test_network_partition_injected_during_startup_is_applied(own_cluster: Start
         time.sleep(delay_s)
         cluster.node(1).faults_path.write_text('{"cut_to": [9]}')
         send_signal(cluster.node(1), signal.SIGUSR1)
-        eventually(lambda before=before: cluster.log_of(1).count("network-cut") > before, what="the cut is read")
+        eventually(lambda before=before: cluster.log_of(1).count("network-cut") > before, what="the node applies the network partition")
         assert [node.node_id for node in cluster.running()] == [1]

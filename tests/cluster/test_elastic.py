@@ -53,7 +53,7 @@ def test_all_three_nodes_are_replaced_by_new_ones_under_load(
     assert cluster.node_ids == voters(cluster) == [4, 5, 6]
     view = cluster.view()
     assert view is not None
-    assert sorted(view.fenced) == [4, 5, 6], "the old brokers are forgotten"
+    assert sorted(view.fenced) == [4, 5, 6], "the old brokers must be unregistered"
     assert all(set(each.replicas) <= {4, 5, 6} and each.healthy for each in view.partitions)
     for node_id in cluster.node_ids:
         assert "throttled" not in described(cluster, "brokers", str(node_id), capsys)

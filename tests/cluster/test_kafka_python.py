@@ -111,7 +111,7 @@ def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealClu
     try:
         eventually(lambda: [len(each) for each in held] == [2, 2], what="two partitions each", timeout_s=30)
         leave[0].set()
-        eventually(lambda: [len(each) for each in held] == [0, 4], what="the member that stays takes all", timeout_s=30)
+        eventually(lambda: [len(each) for each in held] == [0, 4], what="the remaining member gets all partitions", timeout_s=30)
     finally:
         for event in leave:
             event.set()

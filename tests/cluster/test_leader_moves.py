@@ -52,7 +52,7 @@ def end_of(consumer: Consumer, place: TopicPartition) -> int:
                 raise
             return None
 
-    return eventually(ask, what=f"{place} has a leader that says so")[1]
+    return eventually(ask, what=f"{place} has a leader that responds")[1]
 
 
 def counted(cluster: RealCluster) -> Counter[bytes]:
@@ -105,5 +105,5 @@ def test_leader_moves_cause_no_duplicates(own_cluster: Callable[..., RealCluster
     found = counted(cluster)
     twice = [value for value, count in found.items() if count > 1]
     moved = sum(cluster.log_of(node_id).count(" became-leader ") for node_id in cluster.node_ids)
-    print(f"{len(found)} records, {moves} orders to move, {moved} leaderships taken up, {len(twice)} records twice")
+    print(f"{len(found)} records, {moves} move commands, {moved} leader changes, {len(twice)} duplicates")
     assert (errors, len(found), len(twice)) == ([], number, 0)

@@ -149,7 +149,7 @@ def configuration(page_part: str, *, source: str, target: str, topic: str) -> st
     return re.sub(r"(?m)^(\w+->\w+\.topics) = .*$", rf"\1 = {topic}", block) + ONE_NODE
 
 
-@pytest.mark.parametrize(("part", "way"), [(1, "to Apache Kafka"), (2, "home")], ids=["to-apache-kafka", "home"])
+@pytest.mark.parametrize(("part", "way"), [(1, "to Apache Kafka"), (2, "back")], ids=["to-apache-kafka", "from-apache-kafka"])
 def test_running_application_migrates_between_clusters(part: int, way: str, ours: str, apache_kafka: str, tmp_path: Path) -> None:
     source, target = (ours, apache_kafka) if way == "to Apache Kafka" else (apache_kafka, ours)
     create(source, "orders")
@@ -162,12 +162,12 @@ def test_running_application_migrates_between_clusters(part: int, way: str, ours
         eventually(lambda: committed(target, "orders") > 0, "offsets of the group in the other cluster")
         application.stop()
         assert settings_of(target, "orders") == SETTINGS
-        eventually(lambda: committed(target, "orders") == len(application.read), "all that the group has read, committed there")
+        eventually(lambda: committed(target, "orders") == len(application.read), "the target cluster has all committed offsets")
         consumer = consumer_of(target, GROUP)
         consumer.subscribe(["orders"])
         eventually(lambda: application.consume_rest(consumer), "the rest of the records", timeout_s=30)
         consumer.close()
-        assert sorted(application.read) == list(range(application.sent)), "the group did not go on where it was"
+        assert sorted(application.read) == list(range(application.sent)), "the group did not resume at its committed offsets"
     except AssertionError as error:
         raise AssertionError(f"{error}\n{(tmp_path / 'mirror-maker.log').read_text()[-3000:]}") from None
     finally:

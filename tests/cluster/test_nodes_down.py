@@ -37,7 +37,9 @@ def test_topics_partitions_and_the_first_group_are_created_while_a_node_is_stopp
     assert added is not None
     assert (sorted(added.replicas), sorted(added.isr)) == ([1, 2, 3], [1, 2])
     cluster.start(3)
-    eventually(lambda: all(each.healthy for each in (cluster.view() or pytest.fail("no answer")).partitions), what="node 3 catches up")
+    eventually(
+        lambda: all(each.healthy for each in (cluster.view() or pytest.fail("no node responded")).partitions), what="node 3 catches up"
+    )
 
 
 def test_two_of_three_nodes_recover_after_all_were_killed(own_cluster: Start) -> None:

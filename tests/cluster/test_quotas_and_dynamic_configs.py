@@ -150,5 +150,5 @@ def test_logger_levels_change_at_runtime(cluster: RealCluster) -> None:
     cluster.create_topic("silent")
     configs(cluster, "--alter", "--broker-logger", "1", "--delete-config", "raftkafka.node")
     cluster.create_topic("told")
-    eventually(lambda: "told" in cluster.log_of(1), what="the log speaks again")
+    eventually(lambda: "told" in cluster.log_of(1), what="the logger is enabled again")
     assert "silent" not in cluster.log_of(1)

@@ -56,7 +56,7 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]
     running = systems.raftkafka(directory / "node", 1, settings)
     running.start()
     try:
-        systems.wait_until(lambda: secured_system.is_responding(running), timeout_s=30, what="an answer to the administrator")
+        systems.wait_until(lambda: secured_system.is_responding(running), timeout_s=30, what="a response to the admin user")
 
         async def prepare(client: ClusterClient) -> None:
             topics = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in (TOPIC, COUNTED)]

@@ -84,7 +84,7 @@ def listeners(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str,
     running = systems.raftkafka(folder / "node", 1, settings)
     running.start()
     try:
-        systems.wait_until(lambda: secured_system.is_responding(running), timeout_s=30, what="an answer to the administrator")
+        systems.wait_until(lambda: secured_system.is_responding(running), timeout_s=30, what="a response to the admin user")
         plaintext_listener = Listener("SASL_PLAINTEXT", running.bootstrap, folder)
         admin = AdminClient(_rdkafka(plaintext_listener, "PLAIN"))
         admin.create_topics([NewTopic(TOPIC, 1, 1)])[TOPIC].result(15)

@@ -176,15 +176,15 @@ def test_kafka_python_and_aiokafka_write_and_read(secured_cluster: RealCluster, 
 
 def test_user_name_that_needs_escaping_authenticates(secured_cluster: RealCluster) -> None:
     producer = Producer(_rdkafka(secured_cluster, "SCRAM-SHA-256") | {"sasl.username": ODD_NAME})
-    assert list(producer.list_topics(timeout=10).topics) == [TOPIC], "it learns of no other"
+    assert list(producer.list_topics(timeout=10).topics) == [TOPIC], "the user must see no other topic"
 
 
 @pytest.mark.parametrize(
     ("changes", "reason"),
     [
         ({"sasl.password": "wrong"}, "Invalid username or password"),
-        ({"sasl.username": "nobody"}, "Invalid username or password"),
-        ({"sasl.mechanism": "SCRAM-SHA-256", "sasl.username": "nobody"}, "invalid credentials with SASL mechanism SCRAM-SHA-256"),
+        ({"sasl.username": "unknown-user"}, "Invalid username or password"),
+        ({"sasl.mechanism": "SCRAM-SHA-256", "sasl.username": "unknown-user"}, "invalid credentials with SASL mechanism SCRAM-SHA-256"),
         ({"ssl.ca.location": None}, "certificate verify failed"),
     ],
 )
@@ -389,7 +389,7 @@ def test_security_is_enabled_without_downtime(own_cluster: Callable[..., RealClu
 
     read_all()
     folder = cluster.layout.directory / FOLDER
-    assert {path.name for path in folder.iterdir()} <= set(FILES), "what is not known there is not deleted with the cluster"
+    assert {path.name for path in folder.iterdir()} <= set(FILES), "cluster-clean deletes only the files in FILES"
     assert secured_cluster[1] in secure_it("--only")
     settings["group.id"] = "h"
     read_all()

@@ -124,7 +124,7 @@ def test_every_record_is_accepted_once_while_members_and_brokers_die(own_cluster
         eventually(all_done, timeout_s=40, what="everything is accepted")
     done, _ = outcomes(lines_of(logs))
     for each in lines_of(logs):
-        assert each.what != "got" or each.at_ms <= done.get(each.slot, each.at_ms), f"{each.slot} was accepted, and came again"
+        assert each.what != "got" or each.at_ms <= done.get(each.slot, each.at_ms), f"{each.slot} was redelivered after it was accepted"
     assert cluster.leader_of(SHARE_STATE_TOPIC, 0) > 0
 
 

@@ -158,9 +158,9 @@ def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
         lost, _ = quorum.replicas()[leader]
         cluster.wipe(leader, kill=True)
         load.writer.wait_for_acks()
-        assert quorum.replicas()[leader][0] == lost, "who is away stays a voter"
+        assert quorum.replicas()[leader][0] == lost, "a node that is down must stay a voter"
         cluster.start(leader)
-        eventually(lambda: quorum.voters() == [1, 2, 3] and quorum.replicas()[leader][0] != lost, what="a vote for the new directory")
+        eventually(lambda: quorum.voters() == [1, 2, 3] and quorum.replicas()[leader][0] != lost, what="the new directory id is a voter")
         load.writer.wait_for_acks()
 
         # Apache Kafka's tools report the same quorum as ours.
@@ -171,7 +171,7 @@ def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
         assert [line.split()[7] for line in features.splitlines() if "kraft.version" in line] == ["1"], features
 
         with joining_node(cluster, tmp_path / "joining", 4, joins=True) as node:
-            eventually(lambda: quorum.voters() == [1, 2, 3, 4], what="node 4 has a vote")
+            eventually(lambda: quorum.voters() == [1, 2, 3, 4], what="node 4 is a voter")
             moved = unused_ports(1)[0]
             send_signal(node, signal.SIGTERM)
             assert wait_until_exited(node, timeout_s=20)
@@ -180,7 +180,7 @@ def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
                 text.replace(f"CONTROLLER://127.0.0.1:{node.controller_port}", f"CONTROLLER://127.0.0.1:{moved}")
             )
             start_process(node)
-            eventually(lambda: f"CONTROLLER://127.0.0.1:{moved}" in quorum.endpoints(), what="the voters say where node 4 listens now")
+            eventually(lambda: f"CONTROLLER://127.0.0.1:{moved}" in quorum.endpoints(), what="the voter set has the new endpoint of node 4")
 
             # A running node that an administrator has removed does not auto-join again.
             directory, _ = quorum.replicas()[4]

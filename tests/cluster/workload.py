@@ -67,7 +67,7 @@ class Writer:
         """Stops producing and waits for in-flight records."""
         self._stopped.set()
         self._thread.join(timeout=90)
-        assert not self._thread.is_alive(), "the producer does not come to an end"
+        assert not self._thread.is_alive(), "the producer did not stop"
 
     def longest_gap_s(self, since: float) -> float:
         """Returns the longest gap between acknowledgements after `since`."""
@@ -128,7 +128,7 @@ class GroupReader:
     def stop(self) -> None:
         self._stopped.set()
         self._thread.join(timeout=60)
-        assert not self._thread.is_alive(), "the consumer does not come to an end"
+        assert not self._thread.is_alive(), "the consumer did not stop"
 
     def _run(self) -> None:
         while not self._stopped.is_set():
@@ -157,7 +157,10 @@ class Load:
         self.writer.stop()
         log = read_all(self._cluster, self.topic)
         try:
-            eventually(lambda: all(self._caught_up(partition, records) for partition, records in log.items()), what="the reader at the end")
+            eventually(
+                lambda: all(self._caught_up(partition, records) for partition, records in log.items()),
+                what="the consumer reaches the log end",
+            )
         finally:
             self.reader.stop()
         verify(self.writer, self.reader, log)
@@ -178,7 +181,9 @@ def load_on(cluster: RealCluster, *, topic: str = "load", config: dict[str, str]
     load = Load(cluster, topic=topic, config=config or {"min.insync.replicas": "2"}, **settings)
     try:
         load.writer.wait_for_acks()
-        eventually(lambda: all(load.reader.seen[partition] for partition in range(PARTITIONS)), what="the reader has begun")
+        eventually(
+            lambda: all(load.reader.seen[partition] for partition in range(PARTITIONS)), what="the consumer has read from every partition"
+        )
         yield load
     finally:
         load.stop()

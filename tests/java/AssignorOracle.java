@@ -10,7 +10,8 @@ import org.apache.kafka.coordinator.group.assignor.*;
 import org.apache.kafka.coordinator.group.modern.*;
 
 /**
- * Apache Kafka's own assignors: a line of JSON in, with members and topics (a topic is a small number), a line of JSON out.
+ * Runs Apache Kafka's assignors. Each input line has the members and topics in JSON (a topic is a small number), and each output line
+ * has the assignment.
  *
  * {"assignor": "uniform", "counts": {"2": 7}, "members": {"A": {"instance": null, "topics": [2], "had": {"2": [0, 1]}}}}
  */

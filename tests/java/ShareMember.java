@@ -1,12 +1,12 @@
-// A member of a share group. It says on standard output what happens to it, one line for each record and each commit, until it is killed
-// or its standard input ends; then it closes.
+// A member of a share group. It prints one line for each record that it receives and for each acknowledgement result. It runs until it
+// is killed, or closes the consumer when its standard input ends.
 //
 //   ShareMember BOOTSTRAP GROUP TOPIC NAME PAUSE_MS RELEASED_SHARE
 //
 //   MS got PARTITION OFFSET DELIVERY_COUNT VALUE     MS released PARTITION OFFSET
 //   MS accepted PARTITION OFFSET                     MS failed PARTITION OFFSET ERROR
 //
-// What was released is "accepted" too: the broker has heard of it.
+// "accepted" means that the broker confirmed an acknowledgement, so it is also printed after a release.
 
 import java.time.Duration;
 import java.util.List;

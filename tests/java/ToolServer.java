@@ -8,16 +8,16 @@ import java.util.concurrent.*;
 import org.apache.kafka.common.utils.Exit;
 
 /**
- * Apache Kafka's tools one after the other in one JVM, which saves a start of two to four seconds each: a line of JSON in, a line of JSON out.
+ * Runs Apache Kafka's tools one at a time in one JVM, which saves two to four seconds per call. Requests and responses are JSON lines.
  *
- * A tool that exits leaves its thread asleep for good, so that nothing of it runs on after the point where its process would have ended.
- * What a tool and its threads print goes to buffers of its own, so that clients which it did not close are not heard in the next one's.
+ * When a tool exits, its thread sleeps forever, so that it runs no code after the point where its process would have ended.
+ * Each tool and its threads print to their own buffers, so that a client that one tool left open cannot write to the next tool's output.
  */
 public class ToolServer {
     private static final InheritableThreadLocal<OutputStream> OUT = new InheritableThreadLocal<>();
     private static final InheritableThreadLocal<OutputStream> ERR = new InheritableThreadLocal<>();
 
-    /** Passes on what is written to the buffer of the tool that the writing thread belongs to. */
+    /** Returns a stream that writes to the buffer of the tool that owns the calling thread. */
     private static PrintStream divided(InheritableThreadLocal<OutputStream> buffers) throws IOException {
         return new PrintStream(new OutputStream() {
             @Override

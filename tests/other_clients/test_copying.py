@@ -115,7 +115,7 @@ def test_a_topic_is_copied_exactly_once_while_each_broker_is_killed(command: lis
         eventually(are_there, timeout_s=60, what=f"{count} records are copied")
 
     with ExitStack() as stack:
-        reader = stack.enter_context(closing(Consumer(as_admin | {"group.id": "judge", "enable.auto.commit": False})))
+        reader = stack.enter_context(closing(Consumer(as_admin | {"group.id": "checker", "enable.auto.commit": False})))
         reader.assign([TopicPartition("copy", partition, 0) for partition in range(PARTITIONS)])
         environment = os.environ | as_user | {"SSL_CERT_FILE": trusted, "NODE_EXTRA_CA_CERTS": trusted}
         stack.callback(stack.enter_context(subprocess.Popen(command, env=environment)).kill)

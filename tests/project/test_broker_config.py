@@ -72,7 +72,7 @@ def test_http_listener_is_off_unless_an_address_is_given() -> None:
 
 
 def test_every_effective_key_is_defined() -> None:
-    assert {*BROKER_DEFS, BROKEN_RULES_KEY} >= EFFECTIVE_KEYS, "one key is our own and not Kafka's"
+    assert {*BROKER_DEFS, BROKEN_RULES_KEY} >= EFFECTIVE_KEYS, "only BROKEN_RULES_KEY is not an Apache Kafka config"
 
 
 def test_ignored_config_is_accepted_with_a_notice() -> None:

@@ -194,7 +194,9 @@ def test_node_is_found_again_when_its_folder_was_moved(running: ClusterLayout, t
     running.directory.rename(moved / "dev")
     try:
         monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path / "copied"))
-        assert {process_state(node) for node in existing_layout("dev").nodes} == {ProcessState.STOPPED}, "those of the original"
+        assert {process_state(node) for node in existing_layout("dev").nodes} == {ProcessState.STOPPED}, (
+            "the processes belong to the original cluster"
+        )
         monkeypatch.setenv("RAFTKAFKA_HOME", str(moved))
         assert {process_state(node) for node in existing_layout("dev").nodes} == {ProcessState.RUNNING}
     finally:

@@ -75,7 +75,7 @@ def test_report_does_not_suggest_starting_a_running_node(layout: ClusterLayout) 
     output = waiting_report(layout, [eligible], fenced={1: True, 3: True}, running=[3])
     assert "node 1 or node 3" in output
     assert "node 3 is running but not ready yet" in output
-    assert "unclean" not in output, "nobody else could lead"
+    assert "unclean" not in output, "no other replica is running"
 
 
 def test_waiting_report_is_empty_when_all_partitions_have_leaders(layout: ClusterLayout) -> None:
@@ -108,7 +108,7 @@ def test_watch_redraws_in_place_until_control_c(layout: ClusterLayout) -> None:
     save_layout(layout)
     text, code = watched(until="No node responds. Start the cluster with", times=3)
     assert code == 0
-    assert text.count("\x1b[?1049h") == text.count("\x1b[?1049l") == 1, "the terminal is as it was before"
+    assert text.count("\x1b[?1049h") == text.count("\x1b[?1049l") == 1, "the terminal must be restored"
     assert "Traceback" not in text
     assert "interrupted" not in text
 

@@ -22,8 +22,8 @@ FALLBACK_KEYS = sorted(EFFECTIVE_KEYS - set(DERIVED_KEYS) - set(ATTRIBUTE_OF_KEY
 @pytest.mark.parametrize("key", sorted(BROKER_DEFS))
 def test_config_takes_effect_or_has_a_reason_to_be_ignored(key: str) -> None:
     acts, reason = key in EFFECTIVE_KEYS, ignored_reason(key)
-    assert acts or reason, "a key that is set must act, or broker/config/ignored_configs.py must say why it has no effect"
-    assert not (acts and reason), f"it acts, and broker/config/ignored_configs.py says that it does not: {reason}"
+    assert acts or reason, "a config must take effect, or broker/config/ignored_configs.py must say why it has no effect"
+    assert not (acts and reason), f"the config takes effect, but broker/config/ignored_configs.py lists it as ignored: {reason}"
 
 
 def test_every_config_attribute_is_read_by_the_code() -> None:

@@ -65,7 +65,7 @@ def test_move_batches_are_limited_by_count_and_by_bytes() -> None:
     big = [Target(partition=partition(number, (1,), size=BATCH_BYTES // 2), replicas=(2,)) for number in range(3)]
     assert [len(batch) for batch in batches(big)] == [2, 1]
     reordered = [Target(partition=partition(number, (1, 2), size=BATCH_BYTES), replicas=(2, 1)) for number in range(3)]
-    assert [len(batch) for batch in batches(reordered)] == [3], "nothing is copied for another order"
+    assert [len(batch) for batch in batches(reordered)] == [3], "reordering replicas copies no data"
 
 
 def test_replica_that_is_being_added_still_counts_as_arriving() -> None:

@@ -180,7 +180,7 @@ def _fill_and_write(bootstrap: str, path: Path) -> int:
 
 def _check(bootstrap: str, path: Path) -> int:
     found = differences(json.loads(path.read_text()), describe(bootstrap))
-    print("\n".join(found) or "all as it was")
+    print("\n".join(found) or "no differences")
     return 1 if found else 0
 
 

@@ -1,4 +1,4 @@
-// Copies the topic "source" to "copy" in transactions, with franz-go, until it is killed; test_copying.py says how it is called.
+// Copies the topic "source" to "copy" in transactions, with franz-go, until it is killed. See test_copying.py for its environment.
 package main
 
 import (

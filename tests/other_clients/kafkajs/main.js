@@ -1,4 +1,4 @@
-// Copies the topic "source" to "copy" in transactions, with kafkajs, until it is killed; test_copying.py says how it is called.
+// Copies the topic "source" to "copy" in transactions, with kafkajs, until it is killed. See test_copying.py for its environment.
 const { CompressionTypes, Kafka, Partitioners, logLevel } = require("kafkajs");
 
 const NAME = "copier";
@@ -23,7 +23,7 @@ async function copyUntilError() {
   const consumer = kafka.consumer({ groupId: NAME, sessionTimeout: 6000, maxWaitTimeInMs: 200 });
   try {
     await producer.connect();
-    // kafkajs does not ask for stable offsets: what the last producer left open has to be ended before they are read.
+    // kafkajs does not request stable offsets, so the previous producer's open transaction must end before the offsets are read.
     await (await producer.transaction()).abort();
     await consumer.connect();
     await consumer.subscribe({ topic: "source", fromBeginning: true });

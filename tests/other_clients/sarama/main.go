@@ -1,4 +1,4 @@
-// Copies the topic "source" to "copy" in transactions, with sarama, until it is killed; test_copying.py says how it is called.
+// Copies the topic "source" to "copy" in transactions, with sarama, until it is killed. See test_copying.py for its environment.
 package main
 
 import (
@@ -15,7 +15,7 @@ import (
 const name = "copier"
 
 type copier struct {
-	sync.Mutex // each partition is consumed by a goroutine of its own
+	sync.Mutex // each partition is consumed by its own goroutine
 	producer   sarama.SyncProducer
 	giveUp     context.CancelCauseFunc
 }

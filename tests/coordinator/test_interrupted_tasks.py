@@ -476,4 +476,7 @@ def test_every_background_task_is_run_by_a_scenario() -> None:
 
 
 def test_only_known_modules_cancel_tasks() -> None:
-    assert [module for module, text in sources() if "slices.cancel(" in text] == ["broker.quorum.metadata_publisher", "coordinator.runtime"]
+    assert [module for module, text in sources() if "scheduler.cancel(" in text] == [
+        "broker.quorum.metadata_publisher",
+        "coordinator.runtime",
+    ]

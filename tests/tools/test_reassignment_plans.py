@@ -144,5 +144,5 @@ def test_large_plan_is_checked_in_linear_time() -> None:
 
 
 def test_deeply_nested_plan_gives_a_short_error() -> None:
-    with pytest.raises(Failed, match="The reassignment is not valid JSON: it has nested too deeply"):
+    with pytest.raises(Failed, match="The reassignment is not valid JSON: it is nested too deeply"):
         parse_plan("[" * 100_000)

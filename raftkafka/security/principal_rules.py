@@ -15,6 +15,9 @@ import attrs
 from raftkafka.base.java_text import trim
 from raftkafka.security.java_regex import JavaRegex, RegexError, compile_java_regex
 
+MAX_SUBJECT_LENGTH = 1_024
+"""The longest subject that an expression is applied to. A client chooses its subject, and some expressions need polynomial time."""
+
 _RULE = re.compile(r"\s*+(?:(DEFAULT)|RULE:((?:\\.|[^\\/])*+)/((?:\\.|[^\\/])*+)/([LU]?))?\s*+(?:,|\Z)", re.ASCII)
 _REPLACEMENT_PART = re.compile(r"\\(?P<escaped>.)|\$\{(?P<name>[^}$]*)\}|\$(?P<number>[0-9]+)|.", re.DOTALL)
 
@@ -71,6 +74,8 @@ class PrincipalRules:
     def principal_of(self, name: str) -> str | None:
         """Returns the principal's name without `User:`, or None when no rule matches."""
         for rule in self.rules:
+            if rule.expression is not None and len(name) > MAX_SUBJECT_LENGTH:
+                return None  # not skipped, because a later rule could give another principal than in Kafka
             result = rule.apply(name)
             if result is not None:
                 return result

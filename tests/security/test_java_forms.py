@@ -16,7 +16,7 @@ from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.security.certificate_names import format_name
 from raftkafka.security.jaas import JaasError, module_of, parse_jaas
 from raftkafka.security.java_regex import compile_java_regex
-from raftkafka.security.principal_rules import PrincipalRules, RuleError
+from raftkafka.security.principal_rules import MAX_SUBJECT_LENGTH, PrincipalRules, RuleError
 from raftkafka.security.tls import TlsError, client_context, server_context, tls_settings
 from raftkafka.security.tls_versions import TLS_1_3_SUITES
 
@@ -85,6 +85,12 @@ def test_an_expression_that_is_not_understood_is_rejected(expression: str) -> No
 
 def test_ordinary_rules_do_not_run_on_a_backtracking_engine() -> None:
     assert not isinstance(compile_java_regex(r"^CN=(.*?),OU=([\w-.]*?),O=(?<o>.*?)$").pattern, re.Pattern)
+
+
+def test_an_expression_is_not_applied_to_a_very_long_subject() -> None:
+    rules, subject = PrincipalRules.parse("RULE:^CN=(?!x)(.*?),.*$/$1/,DEFAULT"), "CN=a,O=".ljust(MAX_SUBJECT_LENGTH, "b")
+    assert [rules.principal_of(each) for each in (subject, subject + "b")] == ["a", None]
+    assert PrincipalRules.parse("DEFAULT").principal_of(subject + "b") == subject + "b"
 
 
 def negotiate(server_keys: dict[str, str], client: ssl.SSLContext) -> tuple[str, str]:

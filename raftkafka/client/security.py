@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import secrets
 import ssl
 from collections.abc import Mapping
@@ -67,11 +68,12 @@ PLAINTEXT_SECURITY = ClientSecurity()
 
 def _with_sasl(security: ClientSecurity, keys: Mapping[str, str]) -> ClientSecurity:
     mechanism = (keys.get("sasl.mechanism") or "GSSAPI").upper()
-    if keys.get("sasl.jaas.config"):
+    jaas_config = keys.get("sasl.jaas.config") or _from_jaas_file(keys, mechanism)
+    if jaas_config:
         if mechanism not in MECHANISMS:
             named = mechanism if keys.get("sasl.mechanism") else "the default, GSSAPI,"
             raise SecurityError(f"sasl.mechanism: {named} is not supported. Set it to one of {', '.join(MECHANISMS)}.")
-        options = parse_jaas(keys["sasl.jaas.config"], mechanism=mechanism, is_client=True).options
+        options = parse_jaas(jaas_config, mechanism=mechanism, is_client=True).options
     else:
         options = {name: keys[f"sasl.{name}"] for name in ("username", "password") if keys.get(f"sasl.{name}")}
     if mechanism == "OAUTHBEARER":
@@ -80,3 +82,16 @@ def _with_sasl(security: ClientSecurity, keys: Mapping[str, str]) -> ClientSecur
         raise SecurityError("sasl.jaas.config: tokenauth selects delegation tokens, which are not supported.")
     client_exchange(mechanism, options, nonce=b"")  # reports missing credentials or a wrong mechanism before any connection is made
     return attrs.evolve(security, mechanism=mechanism, options=options)
+
+
+def _from_jaas_file(keys: Mapping[str, str], mechanism: str) -> str | None:
+    """Returns the entry in the JAAS file that `KAFKA_OPTS` names, unless the settings have credentials of their own."""
+    options = os.environ.get("KAFKA_OPTS", "")
+    if not options or mechanism not in MECHANISMS or any(key.startswith(("sasl.username", "sasl.oauthbearer.client.")) for key in keys):
+        return None
+    from raftkafka.broker.config.java_options import JavaOptionError, client_jaas_config
+
+    try:
+        return client_jaas_config(options, mechanism)
+    except JavaOptionError as error:
+        raise SecurityError(f"$KAFKA_OPTS: {error}") from None

@@ -27,7 +27,7 @@ _FIXED_CHOICES: Mapping[str, tuple[str, ...]] = {
     "ssl.engine.factory.class": (f"{_PACKAGE}ssl.DefaultSslEngineFactory",),
     "ssl.keymanager.algorithm": ("SunX509", "PKIX", "NewSunX509"),
     "ssl.provider": ("SunJSSE",),
-    "ssl.secure.random.implementation": ("NativePRNG", "NativePRNGNonBlocking"),
+    "ssl.secure.random.implementation": ("NativePRNG", "NativePRNGNonBlocking", "SHA1PRNG", "DRBG"),
     "ssl.trustmanager.algorithm": ("PKIX", "SunX509"),
     "enable.ssl.certificate.verification": ("true",),
     "sasl.client.callback.handler.class": (f"{_PACKAGE}authenticator.SaslClientCallbackHandler",),

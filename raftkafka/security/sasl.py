@@ -122,6 +122,8 @@ def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettin
             "oauthbearer.sasl.jaas.config: the unsecuredValidator options are for unsigned tokens, which are never accepted. "
             "Use sasl.oauthbearer.expected.audience and sasl.oauthbearer.sub.claim.name instead."
         )
+    if "OAUTHBEARER" in lines:
+        _check_oauth_options(lines["OAUTHBEARER"].options)
     url = (keys.get("sasl.oauthbearer.jwks.endpoint.url") or "").strip()
     if serves and "OAUTHBEARER" in mechanisms and not url.startswith(("file:", "http://", "https://")):
         raise SaslError("sasl.oauthbearer.jwks.endpoint.url: OAUTHBEARER needs the issuer's JWKS, as a file:, http: or https: URL.")
@@ -141,6 +143,20 @@ def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettin
         token_keys_backoff_max_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000),
         max_reauth_ms={name: _number(keys, f"{name.lower()}.connections.max.reauth.ms", max_reauth_ms) for name in mechanisms},
     )
+
+
+def _check_oauth_options(options: Mapping[str, str]) -> None:
+    """Rejects JAAS options that would restrict which tokens or JWKS servers a broker trusts, because they are not enforced."""
+    if any(option.startswith("oauth.") for option in options):
+        raise SaslError(
+            "oauthbearer.sasl.jaas.config: the oauth.* options belong to Strimzi's plugin, which is not supported. Replace them with "
+            "sasl.oauthbearer.jwks.endpoint.url, sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience."
+        )
+    if any(option.startswith("ssl.") for option in options):
+        raise SaslError(
+            "oauthbearer.sasl.jaas.config: ssl.* options for the JWKS server are not supported. Remove them, and name a PEM file with "
+            "its certificate authority in the environment variable SSL_CERT_FILE."
+        )
 
 
 def _number(keys: Mapping[str, str], key: str, default: int) -> int:

@@ -99,7 +99,7 @@ def _reading(store: Store) -> Iterator[None]:
 
 
 def _not_readable(store: Store) -> str:
-    return f"it cannot be read as {store.type}; check the password, and that it has a certificate (and the key, for a key store)"
+    return f"it cannot be read as {store.type}; check its type and password, and that it has a certificate (and a key, in a key store)"
 
 
 def _from_inline(text: str) -> bytes:

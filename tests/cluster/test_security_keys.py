@@ -257,8 +257,8 @@ TABLE: dict[str, OnListener | OnNode | Rejected] = {
     "ssl.allow.san.changes": Rejected("false", ("true",)),
     "ssl.engine.factory.class": Rejected("example.Factory"),
     "ssl.keymanager.algorithm": Rejected("Other", ("SunX509", "PKIX")),
-    "ssl.provider": Rejected("BCJSSE"),
-    "ssl.secure.random.implementation": Rejected("SHA1PRNG"),
+    "ssl.provider": Rejected("BCJSSE", ("SunJSSE",)),
+    "ssl.secure.random.implementation": Rejected("PKCS11", ("SHA1PRNG",)),
     "ssl.trustmanager.algorithm": Rejected("Other", ("PKIX",)),
     # SASL
     "sasl.enabled.mechanisms": sasl(as_user("bob", "open"), {"PLAIN": True, "SCRAM-SHA-256": False, "GSSAPI": REJECTED}, USERS),

@@ -10,6 +10,7 @@ from raftkafka.broker.config import environment
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.config.environment import read_variables, variable_of
 from raftkafka.broker.config.loader import ConfigError, config_from_properties, load_config
+from raftkafka.client.security import ClientSecurity, SecurityError
 from raftkafka.metadata.config_defs import BROKER_DEFS
 from raftkafka.security.jaas import module_of
 from raftkafka.security.listener_keys import AUTHORIZER_KEYS, LISTENER_KEYS, keys_of_listener, prefix_of
@@ -73,6 +74,8 @@ def test_separators_in_a_per_listener_variable_may_be_written_in_any_way(tmp_pat
         ("KAFKA_SLL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH."),
         ("KAFKA_TLS_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH."),
         ("KAFKA_CFG_SSL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH."),
+        ("KAFKA_CFG_SSL_CIPHER_SUITES", "Rename it to KAFKA_SSL_CIPHER_SUITES."),
+        ("KAFKA_CFG_LISTENERS", "Rename it to KAFKA_LISTENERS."),
         ("KAKFA_SSL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH?"),
         ("KAFKA_SASL_ENABLED_MECHANISM", "KAFKA_SASL_ENABLED_MECHANISMS."),
         ("KAFKA_SASL_JASS_CONFIG", "KAFKA_SASL_JAAS_CONFIG."),
@@ -221,6 +224,33 @@ def test_java_options_matter_only_to_a_node_that_would_depend_on_them(tmp_path: 
 )
 def test_restriction_that_nothing_would_enforce_is_rejected(tmp_path: Path, keys: dict[str, str], says: str) -> None:
     assert says in error_of(tmp_path, node() | keys)
+
+
+def test_java_implementation_choices_from_the_manuals_are_accepted() -> None:
+    choices = {"ssl.secure.random.implementation": "SHA1PRNG", "ssl.provider": "SunJSSE", "sasl.kerberos.service.name": "kafka"}
+    notices = " ".join(config_from_properties(node(OUT="SSL") | STORES | choices).notices)
+    assert all(key in notices for key in choices)
+
+
+@pytest.mark.parametrize(("option", "says"), [("oauth.valid.issuer.uri", "expected.issuer"), ("ssl.truststore.location", "SSL_CERT_FILE")])
+def test_oauth_jaas_option_that_would_not_be_enforced_is_rejected(tmp_path: Path, option: str, says: str) -> None:
+    keys = {
+        "sasl.enabled.mechanisms": "OAUTHBEARER",
+        "sasl.oauthbearer.jwks.endpoint.url": "file:/jwks.json",
+        "listener.name.out.oauthbearer.sasl.jaas.config": f'{module_of("OAUTHBEARER")} required {option}="{SECRET}";',
+    }
+    assert says in error_of(tmp_path, node(OUT="SASL_PLAINTEXT") | keys)
+
+
+def test_client_without_credentials_reads_the_jaas_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    text = f'KafkaServer {{ {PLAIN} required username="node"; }}; KafkaClient {{ {PLAIN} required username="alice" password="a"; }};'
+    monkeypatch.setenv("KAFKA_OPTS", with_jaas_file(tmp_path, text)["KAFKA_OPTS"])
+    settings = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN"}
+    own = {"sasl.jaas.config": f'{PLAIN} required username="bob" password="b";'}
+    assert [ClientSecurity.of(each).options["username"] for each in (settings, settings | own)] == ["alice", "bob"]
+    with_jaas_file(tmp_path, "KafkaServer { };")
+    with pytest.raises(SecurityError, match="no section KafkaClient"):
+        ClientSecurity.of(settings)
 
 
 def test_settings_of_a_disabled_feature_are_named_in_a_notice() -> None:

@@ -64,6 +64,7 @@ _RESTRICTING_KEYS = (
     "ssl.principal.mapping.rules",
 )
 """Keys that only brokers have, and without which a broker still starts but lets more clients in."""
+_BITNAMI_PREFIX = "cfg."
 _RESTRICTING_LIKENESS = 0.84
 _MISTYPED_LIKENESS = 0.93
 _LISTENER_NAME = re.compile(r"(?:^|,)\s*([^\s,:]+)")
@@ -88,6 +89,8 @@ def read_variables(environ: Mapping[str, str], *, others: Sequence[PropertyEntry
         if _belongs_to_another_program(entry):
             if entry.key in BROKER_DEFS or is_removed_key(entry.key) or entry.key.startswith(("ssl.", "sasl.", "security.")):
                 found.notices.append(f"{entry.origin} is not a setting of this broker, and is ignored.")
+        elif entry.key.startswith(_BITNAMI_PREFIX) and _affects_security(key := entry.key.removeprefix(_BITNAMI_PREFIX)):
+            found.problems.append(f"{entry.origin}: the KAFKA_CFG_ prefix of Bitnami's image is not read. Rename it to {variable_of(key)}.")
         elif entry.key in _STORE_VARIABLES or entry.key in _PASSWORD_FILE_VARIABLES:
             secret_files.append(entry)
         elif _is_meant_for_the_broker(entry.key):
@@ -134,6 +137,11 @@ def _is_meant_for_the_broker(key: str) -> bool:
         nearest_names(key, _RESTRICTING_KEYS, likeness=_RESTRICTING_LIKENESS)
         or nearest_names(key, BROKER_DEFS, likeness=_MISTYPED_LIKENESS)
     )
+
+
+def _affects_security(key: str) -> bool:
+    """Whether a key is a security setting, or selects the protocol of a listener."""
+    return key.startswith((*_SECURITY_PREFIXES, "security.")) or key in (*_RESTRICTING_KEYS, "listeners", "inter.broker.listener.name")
 
 
 def _mistyped_prefixes(environ: Mapping[str, str]) -> list[str]:

@@ -49,10 +49,15 @@ _SERVER_HANDLER = "sasl.server.callback.handler.class"
 _SCRAM_HANDLER = f"{_PACKAGE}scram.internals.ScramServerCallbackHandler"
 _JWT_VALIDATORS = (f"{_PACKAGE}oauthbearer.DefaultJwtValidator", f"{_PACKAGE}oauthbearer.BrokerJwtValidator")
 _BUILT_IN_VALUES: Mapping[tuple[str, str], tuple[str, ...]] = {
+    ("", "sasl.kerberos.service.name"): ("kafka",),  # common in files without Kerberos; enabling GSSAPI is what gets rejected
     ("", "sasl.oauthbearer.jwt.validator.class"): _JWT_VALIDATORS,
     ("", "ssl.allow.dn.changes"): ("true",),
     ("", "ssl.allow.san.changes"): ("true",),
-    ("", "ssl.keymanager.algorithm"): ("SunX509", "PKIX"),
+    ("", "ssl.engine.factory.class"): (f"{_PACKAGE}ssl.DefaultSslEngineFactory",),
+    ("", "ssl.keymanager.algorithm"): ("SunX509", "PKIX", "NewSunX509"),
+    ("", "ssl.provider"): ("SunJSSE",),
+    ("", "ssl.secure.random.implementation"): ("NativePRNG", "NativePRNGNonBlocking", "SHA1PRNG", "DRBG"),
+    ("", "ssl.trustmanager.algorithm"): ("PKIX", "SunX509"),
     ("PLAIN", _SERVER_HANDLER): (f"{_PACKAGE}plain.internals.PlainServerCallbackHandler",),
     ("SCRAM-SHA-256", _SERVER_HANDLER): (_SCRAM_HANDLER,),
     ("SCRAM-SHA-512", _SERVER_HANDLER): (_SCRAM_HANDLER,),

@@ -429,7 +429,7 @@ def test_cancelled_finish_loading_can_be_repeated(build: Callable[[], Scenario],
 
 ROOT = Path(raftkafka.__file__).parent
 PACKAGES = ("broker", "controller", "coordinator", "group", "metadata", "raft", "replication", "security", "share", "transaction")
-TASK_TYPE = re.compile(r"Work|Assigning|Iterator\[int\]|Generator\[int, .*")
+TASK_TYPE = re.compile(r"CooperativeTask|Assigning|Iterator\[int\]|Generator\[int, .*")
 
 OUTSIDE_COORDINATORS = {
     "broker.requests.group_request_throttle": "never cancelled",

@@ -41,7 +41,7 @@ def picture(samples: Sequence[Sample], *, title: str, events: Sequence[tuple[flo
     frame = Frame(top=TOP + 16, bottom=_BOTTOM, x=linear(0, end_s, 64, WIDTH - 16), y=linear(0, highest * 1.05, _BOTTOM, TOP + 16))
     parts = [
         frame.x_axis(ticks(0, end_s), "seconds"),
-        frame.y_axis([(tick, number(tick)) for tick in ticks(0, highest, count=6)], "MB/s through the broker"),
+        frame.y_axis([(tick, number(tick)) for tick in ticks(0, highest, count=6)], "Broker throughput (MB/s)"),
     ]
     for at_s, words in events:
         parts.append(line(frame.x(at_s), TOP, frame.x(at_s), _BOTTOM, colour=FAINT, width=1))

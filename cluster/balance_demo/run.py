@@ -82,7 +82,7 @@ def _show(bootstrap: str, *, seconds: float, picture_path: Path | None) -> int:
         sampler.stop()
         load.stop()
     if picture_path is not None:
-        title = f"{PARTITIONS} partitions that one broker leads, and a load that shifts"
+        title = f"{PARTITIONS} partitions led by one broker, with a shifting load"
         write_atomically(
             picture_path, picture(sampler.samples, title=title, events=[(0.0, "all on broker 1"), (shift_s, "the load shifts")])
         )

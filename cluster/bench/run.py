@@ -27,7 +27,7 @@ from confluent_kafka import KafkaException
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
-from raftkafka.cluster.bench import balance, crowds, groups, measures, transactions
+from raftkafka.cluster.bench import balance, groups, measures, rebalance_storms, transactions
 from raftkafka.cluster.bench.tls import connections_per_second, encrypted
 from raftkafka.cluster.systems import System
 from raftkafka.operating_system import cpu_model, raise_open_file_limit
@@ -150,7 +150,7 @@ def main(*, quick: bool, output: Path | None, only: Collection[str] = ()) -> int
     with tempfile.TemporaryDirectory(prefix="raftkafka-bench-") as scratch:
         if whole:
             _start_times(table, plan, makers, Path(scratch))
-        settings = {**groups.SETTINGS, **crowds.SETTINGS}
+        settings = {**groups.SETTINGS, **rebalance_storms.SETTINGS}
         clusters = [make(Path(scratch) / f"three-{number}", 3, lambda *_: settings) for number, make in enumerate(makers)]
         if whole:
             _measure(table, plan, clusters)
@@ -159,7 +159,7 @@ def main(*, quick: bool, output: Path | None, only: Collection[str] = ()) -> int
         if whole or "groups" in only:
             _groups(table, plan, clusters)
         if "crowds" in only:
-            _crowds(table, plan, clusters)
+            _rebalance_storms(table, plan, clusters)
         if whole or "tls" in only:
             _encrypted(table, plan, [encrypted(make, Path(scratch) / f"tls-{number}", 3) for number, make in enumerate(makers)])
         if whole or "leaders" in only:
@@ -285,17 +285,17 @@ def _groups(table: Table, plan: Plan, clusters: list[System]) -> None:
                 table.add(row, "s", cluster, measured.taken_over_s)
 
 
-def _crowds(table: Table, plan: Plan, clusters: list[System]) -> None:
+def _rebalance_storms(table: Table, plan: Plan, clusters: list[System]) -> None:
     """Runs only with `--crowds`, because these clients need more CPU than the brokers."""
     for cluster in clusters:
         with _running(cluster, plan):
             topic = measures.new_topic(cluster, partitions=3)
-            p50, p99 = measures.latency_ms(cluster, topic, rate=crowds.RATE, seconds=crowds.SECONDS / 3)
+            p50, p99 = measures.latency_ms(cluster, topic, rate=rebalance_storms.RATE, seconds=rebalance_storms.SECONDS / 3)
             table.add("no rebalance: produce p50", "ms", cluster, p50)
             table.add("no rebalance: produce p99", "ms", cluster, p99)
-        for name in crowds.CROWDS:
+        for name in rebalance_storms.STORMS:
             with _running(cluster, plan), table.attempt(f"{cluster.name:13} {name}"):
-                latency = crowds.measure_storm(cluster, name)
+                latency = rebalance_storms.measure_storm(cluster, name)
                 table.add(f"{name} start together: produce p50 meanwhile", "ms", cluster, latency.p50_ms)
                 table.add(f"{name} start together: produce p99 meanwhile", "ms", cluster, latency.p99_ms)
                 if latency.settled_s is not None:

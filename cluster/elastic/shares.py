@@ -9,7 +9,7 @@ from raftkafka.cluster.table import table
 
 def shares_table(before: ClusterView, after: ClusterView) -> str:
     """Returns a row of replicas, leaderships and bytes for each broker in either view. An arrow marks a change."""
-    rows = [["NODE", "REPLICAS", "LEADERS", "SIZE", "VOTES"]]
+    rows = [["NODE", "REPLICAS", "LEADERS", "SIZE", "VOTER"]]
     for node_id in sorted({*before.fenced, *after.fenced}):
         was, now = _share(before, node_id), _share(after, node_id)
         rows.append([str(node_id), *(old if old == new else f"{old} -> {new}" for old, new in zip(was, now, strict=True))])

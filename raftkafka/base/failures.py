@@ -23,7 +23,7 @@ import attrs
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.observed import ObservedEvent, observed
 
-UNEXPECTED_FAILURE = "unforeseen-failure"
+UNEXPECTED_FAILURE = "unexpected-failure"
 """The kind of the `ObservedEvent` that reports a contained failure."""
 
 Argument = TypeVar("Argument")

@@ -10,7 +10,7 @@ import attrs
 
 @attrs.frozen
 class ObservedEvent:
-    """An event inside a state machine. `kind` is in kebab case (`became-leader`, `isr-shrunk`, `vote-refused`)."""
+    """An event inside a state machine. `kind` is in kebab case (`became-leader`, `isr-shrunk`, `vote-rejected`)."""
 
     kind: str
     fields: Mapping[str, Any] = attrs.field(factory=dict)

@@ -26,7 +26,7 @@ class RunInput:
     profile: Profile
     broken_rules: tuple[Rule, ...] = ()
     plan: FaultPlan | None = None
-    overlooked: tuple[str, ...] = ()
+    ignored_invariants: tuple[str, ...] = ()
 
     def script(self, plan: FaultPlan, profile: Profile) -> Script:
         """Returns a script that reproduces this run with the given fault plan and profile."""
@@ -35,7 +35,7 @@ class RunInput:
             seed=self.seed,
             profile=self.profile_name,
             broken_rules=tuple(rule.value for rule in self.broken_rules),
-            overlooked=self.overlooked,
+            ignored_invariants=self.ignored_invariants,
             settings=changed_settings(profile_of(self.profile_name), profile),
         )
 
@@ -85,7 +85,7 @@ def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_f
         profile=profile,
         broken_rules=rules_of(broken or ",".join(script.broken_rules)),
         plan=script.plan,
-        overlooked=script.overlooked,
+        ignored_invariants=script.ignored_invariants,
     )
 
 

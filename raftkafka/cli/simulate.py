@@ -86,7 +86,12 @@ def simulate(given: RunInput, wanted: RunOutputs | None = None, *, plan_file: st
 def run(given: RunInput, watch: Callable[[World], Watcher] | None = None) -> Result:
     """Runs the simulation and returns its result."""
     return run_seed(
-        given.seed, profile=given.profile, plan=given.plan, broken_rules=given.broken_rules, overlooked=given.overlooked, watch=watch
+        given.seed,
+        profile=given.profile,
+        plan=given.plan,
+        broken_rules=given.broken_rules,
+        ignored_invariants=given.ignored_invariants,
+        watch=watch,
     )
 
 

@@ -176,7 +176,7 @@ def _raise_throttle(image: MetadataImage, auto_move: AutoMove, topic: str, bytes
         _config(ResourceType.BROKER, str(auto_move.added), FOLLOWER_RATE, str(faster.rate)),
     ]
     event = observed(
-        "replica-move-hastened",
+        "replica-move-throttle-raised",
         partition=f"{topic}-{auto_move.key.partition}",
         target=auto_move.added,
         was=auto_move.rate,

@@ -44,7 +44,7 @@ def decide_alter_partition(image: MetadataImage, request: AlterPartition, settin
             results.append(AlterPartitionResult(topic_id=item.topic_id, partition=item.partition, error=error.code))
             name = image.topics.by_id[item.topic_id].name if item.topic_id in image.topics.by_id else "?"
             partition = f"{name}-{item.partition}"
-            observations.append(observed("alter-partition-refused", partition=partition, sender=request.node_id, why=str(error)))
+            observations.append(observed("alter-partition-rejected", partition=partition, sender=request.node_id, why=str(error)))
             continue
         results.append(result)
         if change is not None:

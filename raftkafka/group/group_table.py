@@ -188,7 +188,7 @@ class GroupTable:
 
     def report_write_failure(self, group_id: str, error: ApiError) -> None:
         """Reports a failed write of group metadata that no request is waiting for."""
-        self.observe("group-write-refused", group=group_id, error=str(error))
+        self.observe("group-write-failed", group=group_id, error=str(error))
 
     def reporting(self, group_id: str) -> Committed:
         """Returns a commit callback that only reports failures, for a write that no request is waiting for."""

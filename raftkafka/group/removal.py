@@ -200,7 +200,7 @@ def _write_in_background(table: GroupTable, records: Mapping[str, list[Coordinat
 
     def committed(error: ApiError | None, _: Instant) -> None:
         if error is not None:
-            table.observe("tombstones-refused", error=str(error))
+            table.observe("tombstone-write-failed", error=str(error))
 
     if not records:
         return 0

@@ -92,7 +92,7 @@ class RaftDriver:
         """
         loaded = self._store.load()
         if loaded.truncated_bytes:
-            self._queue.append(observed("torn-tail-cut", bytes=loaded.truncated_bytes))
+            self._queue.append(observed("torn-tail-truncated", bytes=loaded.truncated_bytes))
         self._node.start(
             epoch=loaded.epoch,
             voted_for=loaded.voted_for,

@@ -186,7 +186,7 @@ def _respond_to_pre_vote(state: RaftState, source: NodeId, request: VoteRequest,
     if rejection is None and isinstance(role, Unattached):
         role.deadline_ms = max(role.deadline_ms, now_ms + state.short_timeout_ms())
     elif rejection is None and isinstance(role, Prospective) and _wins_tie(state, source, request):
-        state.observe("stepped-back", epoch=state.epoch, for_node=source)
+        state.observe("pre-vote-withdrawn", epoch=state.epoch, for_node=source)
         state.role = Unattached(deadline_ms=now_ms + state.round_timeout_ms())
     elif not isinstance(role, Leader) and not state.follows_live_leader(now_ms) and _candidate_log(request) < _own_log(state):
         soon_ms = state.rng.randint(state.config.first_election_min_ms, state.config.first_election_max_ms)
@@ -204,7 +204,7 @@ def _respond(state: RaftState, source: NodeId, request: VoteRequest, rejection: 
     if rejection is None:
         state.observe(f"{round_name}-granted", to=source, epoch=request.epoch)
     else:
-        state.observe(f"{round_name}-refused", to=source, epoch=request.epoch, reason=rejection)
+        state.observe(f"{round_name}-rejected", to=source, epoch=request.epoch, reason=rejection)
     response = VoteResponse(
         epoch=state.epoch,
         request_epoch=request.epoch,

@@ -253,7 +253,7 @@ class RaftNode:
     def _on_timeout_now(self, source: NodeId, message: TimeoutNow, now_ms: int) -> None:
         state = self.state
         if message.epoch == state.epoch and state.leader_id == source and state.may_campaign:
-            state.observe("told-to-lead", by=source, epoch=state.epoch)
+            state.observe("timeout-now-received", by=source, epoch=state.epoch)
             election.start_election(state, now_ms, transfer=True)
 
     def _on_leader_lost(self, node_id: NodeId, now_ms: int) -> None:
@@ -264,7 +264,7 @@ class RaftNode:
             role.leader_lost = True
             timeout_ms = state.rng.randint(state.config.leader_lost_min_ms, state.config.leader_lost_max_ms)
             role.deadline_ms = min(role.deadline_ms, now_ms + timeout_ms)
-            state.observe("leader-gone", leader=node_id, epoch=state.epoch)
+            state.observe("leader-down", leader=node_id, epoch=state.epoch)
 
     def transfer_leadership(self, to: NodeId | None, now_ms: int) -> bool:
         """Starts a leadership transfer. See the `transfer` module."""

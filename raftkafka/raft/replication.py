@@ -165,7 +165,7 @@ def record_response(state: RaftState, source: NodeId, response: AppendResponse |
             replica = state.role.replicas[source] = new_replica(state, source, now_ms=now_ms)
         replica.directory_id, replica.is_voter = directory_id, state.counts_as_voter(source, directory_id)
         if source in state.voters and not replica.is_voter:
-            state.observe("another-directory", node=source)
+            state.observe("voter-directory-mismatch", node=source)
     replica.contact_ms = now_ms
     replica.confirmed_ms = now_ms if response.round_ms == ABSENT else max(replica.confirmed_ms, response.round_ms)
     return replica
@@ -205,7 +205,7 @@ def _back_up_next_offset(state: RaftState, replica: Replica, response: AppendRes
     next_offset = min(next_offset, response.base_offset - 1)
     if response.diverging_epoch < state.log.start_epoch:
         next_offset = min(next_offset, state.log.start_offset - 1)
-    state.observe("moved-back", replica=replica.node_id, start_offset=response.base_offset, to=next_offset)
+    state.observe("next-offset-lowered", replica=replica.node_id, start_offset=response.base_offset, to=next_offset)
     replica.next_offset = next_offset
     replica.match_offset = min(replica.match_offset, max(next_offset, 0))
     replica.probing = True
@@ -238,7 +238,7 @@ def maybe_commit(state: RaftState) -> None:
 def leader_tick(state: RaftState, role: Leader, now_ms: int) -> None:
     """Handles the leader's timeouts: the transfer deadline, heartbeats, observer expiry and check quorum."""
     if role.transfer is not None and now_ms >= role.transfer.deadline_ms:
-        state.observe("transfer-given-up", target=role.transfer.target)
+        state.observe("leadership-transfer-aborted", target=role.transfer.target)
         role.transfer = None
     if now_ms < role.heartbeat_ms:
         return
@@ -277,4 +277,4 @@ def forget_observer(state: RaftState, role: Leader, node_id: NodeId, now_ms: int
     del role.replicas[node_id]
     if node_id in state.voters:
         role.replicas[node_id] = new_replica(state, node_id, now_ms=now_ms - state.check_quorum_timeout_ms)
-    state.observe("observer-forgotten", node=node_id)
+    state.observe("observer-removed", node=node_id)

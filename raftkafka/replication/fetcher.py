@@ -260,7 +260,7 @@ class LeaderFetcher:
         if self._session_id == NO_SESSION:
             for key in self.targets:
                 self._delay(key, now_ms + self._settings.fetch_backoff_ms)
-        self._replicas.outputs.append(observed("fetch-session-refused", leader=self.leader_id, error_code=error_code))
+        self._replicas.outputs.append(observed("fetch-session-rejected", leader=self.leader_id, error_code=error_code))
         self._reset_session()
 
     def _apply(self, result: FetchPartitionResult, number: int, now_ms: int) -> None:
@@ -276,7 +276,7 @@ class LeaderFetcher:
         try:
             action = apply_fetched(self._replicas, partition, result)
         except (CorruptRecord, ApiError) as error:
-            self._replicas.outputs.append(observed("fetched-records-refused", partition=str(partition), error=str(error)))
+            self._replicas.outputs.append(observed("fetched-records-rejected", partition=str(partition), error=str(error)))
             self._replicas.dirty[partition] = None
             action = FetchAction.RETRY if partition.log.offline_reason is None else FetchAction.WAIT_FOR_METADATA
         except Exception as error:

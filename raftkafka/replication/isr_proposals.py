@@ -99,7 +99,7 @@ class IsrProposals:
             self._replicas.outputs.append(observed("isr-changed", partition=str(partition), isr=list(result.isr)))
             return True
         self._replicas.outputs.append(
-            observed("isr-refused", partition=str(partition), error=result.error.name, proposed=list(proposal.isr))
+            observed("isr-change-rejected", partition=str(partition), error=result.error.name, proposed=list(proposal.isr))
         )
         if result.error in NOT_APPLIED:
             leader.revert(proposal)

@@ -66,7 +66,7 @@ class Usage:
         own memory.
         """
         return observed(
-            "held-up",
+            "event-loop-stalled",
             late_ms=late_ms,
             cpu_ms=int((time.process_time() - self._cpu_s) * 1000),
             page_faults=resource.getrusage(resource.RUSAGE_SELF).ru_majflt - self._page_faults,

@@ -59,9 +59,11 @@ class Faults:
             self._changed.set()
             self._changed = trio.Event()
             late = {str(node_id): delay_ms for node_id, delay_ms in sorted(injected.delay_to_ms.items())}
-            self._log.warning("network-cut", cut_to=sorted(injected.cut_to), cut_from=sorted(injected.cut_from), delay_to_ms=late)
+            self._log.warning(
+                "network-faults-changed", cut_to=sorted(injected.cut_to), cut_from=sorted(injected.cut_from), delay_to_ms=late
+            )
             if injected.failing_directories:
-                self._log.warning("directories-fail-on-purpose", paths=list(injected.failing_directories))
+                self._log.warning("directory-failure-injected", paths=list(injected.failing_directories))
             self._fail_directories(injected.failing_directories)
 
     async def reachable(self, node_id: int) -> None:

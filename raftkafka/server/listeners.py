@@ -229,7 +229,7 @@ class Listeners:
         """Admits or closes a new connection. Returns how many milliseconds to wait before accepting the next one."""
         admission = self._admission(listener, host)
         if admission.error and not (admission.allows_nodes and self._make_room_for_provisional(admission)):
-            self._log.peer_warning("connection-refused", listener=listener, peer=f"{host}:{port}", reason=admission.error)
+            self._log.peer_warning("connection-rejected", listener=listener, peer=f"{host}:{port}", reason=admission.error)
             sock.close()
             return admission.pause_ms
         self._per_host[host] = self._per_host.get(host, 0) + 1
@@ -310,7 +310,7 @@ class Listeners:
 
     def _close_provisional(self, inbound: InboundConnection) -> None:
         reason = self._provisional.pop(inbound).admission.error
-        self._log.peer_warning("connection-refused", listener=inbound.connection.listener, peer=inbound.connection.peer, reason=reason)
+        self._log.peer_warning("connection-rejected", listener=inbound.connection.listener, peer=inbound.connection.peer, reason=reason)
         inbound.stream.close(reason)
 
     def _admission(self, listener: str, host: str) -> Admission:

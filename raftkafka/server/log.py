@@ -59,7 +59,7 @@ class ServerLog:
         second = int(time.monotonic())
         if second != self._peer_second:
             if self._peer_lines > PEER_LINES_PER_SECOND:
-                self._write("warning", "peer-lines-held-back", {"count": self._peer_lines - PEER_LINES_PER_SECOND})
+                self._write("warning", "peer-warnings-suppressed", {"count": self._peer_lines - PEER_LINES_PER_SECOND})
             self._peer_second, self._peer_lines = second, 0
         self._peer_lines += 1
         if self._peer_lines <= PEER_LINES_PER_SECOND:

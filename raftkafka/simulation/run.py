@@ -68,7 +68,7 @@ def run_seed(
     profile: Profile | None = None,
     plan: FaultPlan | None = None,
     broken_rules: tuple[Rule, ...] = (),
-    overlooked: tuple[str, ...] = (),
+    ignored_invariants: tuple[str, ...] = (),
     sink: Callable[[str], None] | None = None,
     detailed: bool = False,
     observers: tuple[Callable[[World], None], ...] = (),
@@ -78,7 +78,7 @@ def run_seed(
 
     - `plan` replaces the random fault plan.
     - `broken_rules` are the safety rules to disable on all nodes.
-    - `overlooked` are the ids of invariants to ignore.
+    - `ignored_invariants` are the ids of invariants to ignore.
     - `sink` receives each trace line as it is written.
     - `observers` are called after every event, and may raise `Violation`.
     - `watch` creates a `Watcher` for the world.
@@ -88,7 +88,7 @@ def run_seed(
         profile=profile or load_profile(DEFAULT),
         plan=plan,
         broken_rules=broken_rules,
-        overlooked=overlooked,
+        ignored_invariants=ignored_invariants,
         sink=sink,
         detailed=detailed,
     )
@@ -108,7 +108,7 @@ class Run:
         profile: Profile,
         plan: FaultPlan | None,
         broken_rules: tuple[Rule, ...],
-        overlooked: tuple[str, ...] = (),
+        ignored_invariants: tuple[str, ...] = (),
         sink: Callable[[str], None] | None,
         detailed: bool,
         make_node: MakeNode | None = None,
@@ -117,7 +117,7 @@ class Run:
         self._allowed_losses = 0
         self._log_restarts = LogRestarts()
         self.broken_rules = broken_rules
-        self._overlooked = overlooked
+        self._ignored_invariants = ignored_invariants
         self.profile = profile = profile.drawn(seed)
         overrides = dict(profile.properties)
         if broken_rules:
@@ -160,7 +160,7 @@ class Run:
     def run(self) -> Result:
         """Runs all phases and returns the result."""
         later_rules = (rule for fault in self.plan.faults for rule in rules_set_by(fault.setting))
-        with silenced({*restated_by((*self.broken_rules, *later_rules)), *self._overlooked}), deterministic_codecs():
+        with silenced({*restated_by((*self.broken_rules, *later_rules)), *self._ignored_invariants}), deterministic_codecs():
             try:
                 return self._run()
             finally:

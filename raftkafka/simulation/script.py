@@ -42,7 +42,7 @@ class Script:
     seed: int | None = None
     profile: str | None = None
     broken_rules: tuple[str, ...] = ()
-    overlooked: tuple[str, ...] = ()
+    ignored_invariants: tuple[str, ...] = ()
     """The ids of invariants to ignore, so that the run continues and shows the consequences of a violation."""
     settings: Mapping[str, Value] = attrs.field(factory=dict)
 
@@ -52,8 +52,8 @@ class Script:
             lines.append(f"profile {self.profile}")
         if self.broken_rules:
             lines.append(f"break {', '.join(self.broken_rules)}")
-        if self.overlooked:
-            lines.append(f"overlook {', '.join(self.overlooked)}")
+        if self.ignored_invariants:
+            lines.append(f"overlook {', '.join(self.ignored_invariants)}")
         lines.extend(f"set {path} {value}" for path, value in self.settings.items())
         return "\n".join([*lines, *map(str, self.plan.faults)]) + "\n"
 
@@ -63,7 +63,7 @@ def parse_script(text: str) -> Script:
     seed: int | None = None
     profile: str | None = None
     broken_rules: tuple[str, ...] = ()
-    overlooked: tuple[str, ...] = ()
+    ignored_invariants: tuple[str, ...] = ()
     settings: dict[str, Value] = {}
     plan_lines: list[str] = []
     for number, line in enumerate(text.split("\n"), start=1):
@@ -82,13 +82,15 @@ def parse_script(text: str) -> Script:
             case "break", [_, *_]:
                 broken_rules = tuple(name for name in " ".join(rest).replace(",", " ").split())
             case "overlook", [_, *_]:
-                overlooked = tuple(name for name in " ".join(rest).replace(",", " ").split())
+                ignored_invariants = tuple(name for name in " ".join(rest).replace(",", " ").split())
             case "set", [path, value]:
                 settings[path] = value if path.startswith(f"{PROPERTIES}.") else _value(value)
             case _:
                 raise ScriptError(f"line {number}: {word!r} needs {'a name and a value' if word == 'set' else 'one value'}")
     plan = _parse_plan("\n".join(plan_lines))
-    return Script(plan=plan, seed=seed, profile=profile, broken_rules=broken_rules, overlooked=overlooked, settings=settings)
+    return Script(
+        plan=plan, seed=seed, profile=profile, broken_rules=broken_rules, ignored_invariants=ignored_invariants, settings=settings
+    )
 
 
 def _parse_plan(text: str) -> FaultPlan:

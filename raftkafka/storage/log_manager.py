@@ -288,7 +288,7 @@ class LogManager:
             try:
                 self._removal.set_aside(directory, log.directory.rpartition("/")[2], f"{log.topic}-{log.partition}", why=why)
             except DiskError as error:
-                self._observe(observed("log-not-set-aside", directory=log.directory, reason=str(error)))
+                self._observe(observed("log-not-marked-stray", directory=log.directory, reason=str(error)))
             else:
                 self._checkpoints.due_by(now_ms)
 

@@ -114,7 +114,7 @@ class LogMoves:
     def discard(self, move: LogMove, why: str) -> None:
         """Abandons a move and deletes the copy."""
         self.end(move)
-        self._observe(observed("log-move-given-up", partition=str(move.place), target=move.copy.directory, why=why))
+        self._observe(observed("log-move-aborted", partition=str(move.place), target=move.copy.directory, why=why))
         for segment in move.copy.segments:
             segment.close()
         try:

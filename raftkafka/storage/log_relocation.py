@@ -138,7 +138,7 @@ class LogRelocation:
         try:
             self._removal.set_aside(move.target, move.copy.directory.rpartition("/")[2], str(move.place), why=why)
         except DiskError as error:
-            self._ports.observe(observed("log-not-set-aside", directory=move.copy.directory, reason=str(error)))
+            self._ports.observe(observed("log-not-marked-stray", directory=move.copy.directory, reason=str(error)))
 
     def forget(self, key: PartitionKey) -> None:
         """Cancels the move of a deleted log."""

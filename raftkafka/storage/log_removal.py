@@ -64,7 +64,7 @@ class LogRemoval:
         if self._disk.exists(path):
             new_path = directory.file(unique_name(place, STRAY_SUFFIX, self._rng))
             self._disk.rename(path, new_path)
-            self._observe(observed("log-set-aside", directory=path, new_name=new_path, why=why))
+            self._observe(observed("log-marked-stray", directory=path, new_name=new_path, why=why))
 
     def next_deadline_ms(self) -> int:
         """Returns when `tick` must be called next."""

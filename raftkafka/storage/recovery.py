@@ -330,7 +330,11 @@ class _Recovery:
             self.before_loss()
         self._observe(
             observed(
-                "log-tail-cut", directory=self._directory, end_offset=found.next_offset, removed_bytes=truncated_bytes, reason=found.problem
+                "log-tail-truncated",
+                directory=self._directory,
+                end_offset=found.next_offset,
+                removed_bytes=truncated_bytes,
+                reason=found.problem,
             )
         )
 
@@ -362,7 +366,7 @@ class _Recovery:
         found.epochs = [each for each in found.epochs if each[1] < following.base_offset]
         self._observe(
             observed(
-                "log-tail-cut",
+                "log-tail-truncated",
                 directory=self._directory,
                 end_offset=following.base_offset,
                 reason="the segment overlaps a segment of a newer leader epoch",

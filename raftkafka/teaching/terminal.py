@@ -31,7 +31,7 @@ def _run(part: Part) -> Iterator[str]:
         profile=part.profile,
         plan=script.plan,
         broken_rules=part.rules,
-        overlooked=script.overlooked,
+        ignored_invariants=script.ignored_invariants,
         watch=lambda world: EventLog(world, lines.append),
     )
     wrong = outcome_mismatch(part, result)

@@ -104,7 +104,7 @@ def test_acknowledged_topics_survive_a_full_disk(room_bytes: int) -> None:
     for meets_it in (create_topics, start):
         with pytest.raises((DiskError, AssertionError), match="no space left on the disk"):
             meets_it()
-    assert "unforeseen-failure" not in [event.kind for event in node.observed]
+    assert "unexpected-failure" not in [event.kind for event in node.observed]
     node.disk.capacity_bytes = None
     node.restart()
     node.run(1_000)

@@ -284,11 +284,11 @@ def test_logged_events_are_counted() -> None:
     before = scrape(node)
     assert before["kafka_controller_kafkacontroller_newactivecontrollerscount"] == 1
     assert before["kafka_server_raft_metrics_election_latency_max"] >= 0
-    events.note(observed("isr-refused", partition="orders-0", error="INELIGIBLE_REPLICA"))
+    events.note(observed("isr-change-rejected", partition="orders-0", error="INELIGIBLE_REPLICA"))
     events.note(observed("broker-fenced", node=2, why="its session timed out"))
     events.note(observed("broker-fenced", node=2, why="it shut down"))
-    events.note(observed("unforeseen-failure", part="controller"))
-    events.note(observed("unforeseen-failure", part="fetch"))
+    events.note(observed("unexpected-failure", part="controller"))
+    events.note(observed("unexpected-failure", part="fetch"))
     samples = scrape(node)
     assert samples["kafka_server_replicamanager_failedisrupdates_total"] == 1
     assert samples["kafka_controller_kafkacontroller_timedoutbrokerheartbeatcount"] == 1

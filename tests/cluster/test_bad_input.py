@@ -310,7 +310,7 @@ def test_corrupt_unflushed_log_is_truncated_and_the_rest_is_served(own_cluster: 
     cluster.kill(1)
     damage_batch(cluster.node(1).data_dir / "sick-0" / f"{0:020}.log", index=25, position=position)
     cluster.start(1)
-    (line,) = [line for line in cluster.log_of(1).splitlines() if "log-tail-cut" in line]
+    (line,) = [line for line in cluster.log_of(1).splitlines() if "log-tail-truncated" in line]
     assert "/sick-0 " in line
     assert read_values(cluster, "well") == [b"%d" % number for number in range(50)]
     left = read_values(cluster, "sick", timeout_s=2)

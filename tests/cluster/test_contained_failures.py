@@ -57,5 +57,5 @@ def test_broker_keeps_serving_after_unexpected_exceptions(
     assert "node 1: 2 x unexpected error" in trio.run(ask)
     assert pid_of(node) == pid
     log = node.log_path.read_text()
-    assert log.count("unforeseen-failure") == log.count("Traceback") == 2
+    assert log.count("unexpected-failure") == log.count("Traceback") == 2
     assert "StopIteration: injected bug" in log

@@ -265,10 +265,12 @@ def test_network_partition_injected_during_startup_is_applied(own_cluster: Start
     for delay_s in (0.0, 0.05, 0.15):
         cluster.kill(1)
         cluster.node(1).faults_path.unlink(missing_ok=True)
-        before = cluster.log_of(1).count("network-cut")
+        before = cluster.log_of(1).count("network-faults-changed")
         start_process(cluster.node(1))
         time.sleep(delay_s)
         cluster.node(1).faults_path.write_text('{"cut_to": [9]}')
         send_signal(cluster.node(1), signal.SIGUSR1)
-        eventually(lambda before=before: cluster.log_of(1).count("network-cut") > before, what="the node applies the network partition")
+        eventually(
+            lambda before=before: cluster.log_of(1).count("network-faults-changed") > before, what="the node applies the network partition"
+        )
         assert [node.node_id for node in cluster.running()] == [1]

@@ -91,7 +91,7 @@ def test_table_of_shares_shows_what_has_changed() -> None:
     after = view(partition(0, (4, 2)), partition(1, (2, 4)), brokers=(2, 4), voters=(2, 3, 4))
     lines = shares_table(attrs.evolve(before, fenced={1: False, 2: False}), after).splitlines()
     assert [line.split("  ") for line in (" ".join(each.split()) for each in lines)] == [
-        ["NODE REPLICAS LEADERS SIZE VOTES"],
+        ["NODE REPLICAS LEADERS SIZE VOTER"],
         ["1 2 -> - 1 -> - 2.0 MB -> - yes -> -"],
         ["2 2 1 2.0 MB yes"],
         ["4 - -> 2 - -> 1 - -> 2.0 MB - -> yes"],

@@ -208,7 +208,7 @@ def test_follower_opens_a_new_session_if_the_leader_lost_the_old_one() -> None:
     response = world.produce(1, "a")
     world.advance(20)
     assert response.produced.error_code == 0
-    assert "fetch-session-refused" in world[2].kinds()
+    assert "fetch-session-rejected" in world[2].kinds()
 
 
 def test_follower_refetches_records_lost_in_a_power_failure() -> None:

@@ -181,4 +181,4 @@ async def _inject_faults(
     faults = {"cut_to": cut_to, "cut_from": cut_from, "delay_to_ms": delay_to_ms or {}}
     (server.directory / "faults.json").write_text(json.dumps(faults))
     os.kill(os.getpid(), signal.SIGUSR1)
-    await eventually(lambda: any(event == "network-cut" for event, _ in server.log.lines[before:]))
+    await eventually(lambda: any(event == "network-faults-changed" for event, _ in server.log.lines[before:]))

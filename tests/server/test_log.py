@@ -40,7 +40,7 @@ def test_peer_warnings_are_rate_limited(capsys: pytest.CaptureFixture[str], monk
     log.peer_warning("bad-frame")
     lines = capsys.readouterr().err.splitlines()
     assert len(lines) == PEER_LINES_PER_SECOND + 2
-    assert lines[-2].endswith("peer-lines-held-back count=7")
+    assert lines[-2].endswith("peer-warnings-suppressed count=7")
 
 
 @pytest.mark.parametrize("name", ["a\nforged-line", "a\rb", "\x1b[2J", "a\x00", "a\u2028b"])

@@ -123,7 +123,7 @@ async def test_event_loop_stall_is_logged(tmp_path: Path) -> None:
         await trio.sleep(0.05)
         time.sleep(1.7)  # noqa: ASYNC251 - the point is that nothing else runs
         await trio.sleep(0.05)
-        (fields,) = [fields for event, fields in server.log.lines if event == "held-up"]
+        (fields,) = [fields for event, fields in server.log.lines if event == "event-loop-stalled"]
         assert 600 <= fields["late_ms"] < 5_000
         assert fields["cpu_ms"] < 500
 
@@ -133,7 +133,7 @@ async def test_past_deadline_is_not_logged_as_stall(tmp_path: Path) -> None:
         server.node.deadline_ms = 0
         await (await server.connect()).round_trip(b"e")
         await eventually(lambda: server.node.ticks)
-        assert "held-up" not in [event for event, _ in server.log.lines]
+        assert "event-loop-stalled" not in [event for event, _ in server.log.lines]
 
 
 async def test_response_is_sent_after_persist_completes(tmp_path: Path) -> None:

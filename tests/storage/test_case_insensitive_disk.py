@@ -117,7 +117,7 @@ def test_a_name_too_long_for_the_checksum_fails_alone() -> None:
     broker.run(10)
     with pytest.raises(ApiError, match="differs only in case"):
         broker.create("X" + "x" * 248)
-    assert "log-move-given-up" in [event.kind for event in broker.events]
+    assert "log-move-aborted" in [event.kind for event in broker.events]
     assert len(list(broker.logs.placement.online())) == 2
     broker.check()
 

@@ -69,7 +69,7 @@ def test_torn_tail_is_truncated_and_reported() -> None:
     file.append([world.log.read(39, max_bytes=1).records[0][:50], bytes(100)])
     world.restart()
     assert world.values() == expected(40)
-    assert [event.kind for event in world.observed] == ["log-tail-cut"]
+    assert [event.kind for event in world.observed] == ["log-tail-truncated"]
     assert world.disk.open(path).size_bytes == world.log.segments[-1].size_bytes
 
 
@@ -88,7 +88,7 @@ def test_corruption_above_the_recovery_point_is_truncated() -> None:
     world.restart()
     assert world.log.offline_reason is None
     assert world.values() == expected(segment.base_offset)
-    assert [event.kind for event in world.observed] == ["log-tail-cut"]
+    assert [event.kind for event in world.observed] == ["log-tail-truncated"]
     assert world.append(b"again", epoch=3).base_offset == segment.base_offset
 
 
@@ -118,7 +118,7 @@ def test_last_batch_with_a_corrupt_base_offset_is_truncated() -> None:
     world.restart()
     assert world.log.log_end_offset == 9
     assert world.values() == expected(9)
-    assert [event.kind for event in world.observed] == ["log-tail-cut"]
+    assert [event.kind for event in world.observed] == ["log-tail-truncated"]
 
 
 def test_gaps_from_the_leaders_compaction_survive_a_crash() -> None:

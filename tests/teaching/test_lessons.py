@@ -35,7 +35,7 @@ def test_lesson_matches_its_run(part: Part) -> None:
         profile=part.profile,
         plan=script.plan,
         broken_rules=part.rules,
-        overlooked=script.overlooked,
+        ignored_invariants=script.ignored_invariants,
         watch=watch,
     )
     assert outcome_mismatch(part, result) is None

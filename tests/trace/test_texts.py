@@ -61,7 +61,7 @@ def test_node_events_are_translated() -> None:
     assert {phrase for each in tables for phrase in each.values()} - korean == set()
     source = "\n".join(path.read_text(encoding="utf-8") for path in Path(str(raftkafka.__file__)).parent.rglob("*.py"))
     others = set(OBSERVED.findall(source)) - {kind for each in tables for kind in each} - {*phrases.REPEATED}
-    assert {"log-tail-cut", "group-stable"} <= others
+    assert {"log-tail-truncated", "group-stable"} <= others
     plain = {kind.replace("-", " ") for kind in others}
     assert {each for each in plain if each not in korean and f"{{group}} {each}" not in korean} == set()
 

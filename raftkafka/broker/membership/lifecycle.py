@@ -276,7 +276,7 @@ class BrokerLifecycle:
             return
         if not isinstance(reply, RegisterBrokerReply) or reply.error != ErrorCode.NONE:
             if isinstance(reply, RegisterBrokerReply):
-                self.outputs.append(observed("registration-refused", error=reply.error.name, message=reply.message))
+                self.outputs.append(observed("registration-rejected", error=reply.error.name, message=reply.message))
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
             return
         self.broker_epoch = reply.broker_epoch
@@ -364,7 +364,7 @@ class BrokerLifecycle:
                 self._stop("the broker was unregistered")
             return
         if reply.error != ErrorCode.NONE:
-            self.outputs.append(observed("heartbeat-refused", error=reply.error.name))
+            self.outputs.append(observed("heartbeat-rejected", error=reply.error.name))
             return
         self._renewed(reply, sent_ms=self._sent_ms, requested_ms=self._requested_timeout_ms)
         self._traffic.acknowledged()

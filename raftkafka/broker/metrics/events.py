@@ -12,7 +12,7 @@ from raftkafka.base.failures import UNEXPECTED_FAILURE
 from raftkafka.base.ids import NO_NODE
 from raftkafka.base.observed import ObservedEvent
 
-COUNTED = frozenset({"isr-refused", "group-assigned", "group-stable", "share-group-assigned", "snapshot-installed"})
+COUNTED = frozenset({"isr-change-rejected", "group-assigned", "group-stable", "share-group-assigned", "snapshot-installed"})
 """The event kinds that are counted without looking at their fields."""
 ELECTION_BEGINS = frozenset({"prospective", "candidate"})
 CONTROLLER_COMPONENTS = frozenset({"controller", "balancer"})

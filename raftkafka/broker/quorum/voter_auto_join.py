@@ -162,7 +162,7 @@ class VoterAutoJoin:
                 response: Any
                 response, _ = read_message(response_class, version, reply.body)
                 if response.error_code != ErrorCode.NONE:
-                    self._emit(observed("change-of-voters-refused", error=ErrorCode(response.error_code).name))
+                    self._emit(observed("voter-change-rejected", error=ErrorCode(response.error_code).name))
 
         forward = Forward(
             api_key=api_key, api_version=version, client_id=None, client_host="", principal=NODE, body=write_message(request, version)
@@ -171,7 +171,7 @@ class VoterAutoJoin:
 
 
 _EVENT_KINDS: dict[type[_Request], str] = {
-    AddRaftVoterRequest: "asks-for-a-vote",
-    RemoveRaftVoterRequest: "gives-up-the-vote-of-a-lost-directory",
-    UpdateRaftVoterRequest: "tells-its-endpoints",
+    AddRaftVoterRequest: "add-voter-requested",
+    RemoveRaftVoterRequest: "remove-old-voter-requested",
+    UpdateRaftVoterRequest: "update-voter-requested",
 }

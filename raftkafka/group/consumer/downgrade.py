@@ -139,7 +139,9 @@ def _write_downgrade(
     table.classic_groups[group.group_id] = classic_group
     for member_id in member_ids:
         cancel_timers(table, group.group_id, member_id)
-    table.observe("group-is-classic", group=group.group_id, generation=classic_group.generation, members=len(classic_group.members))
+    table.observe(
+        "group-downgraded-to-classic", group=group.group_id, generation=classic_group.generation, members=len(classic_group.members)
+    )
     prepare_rebalance(table, classic_group, f"downgraded to a classic group: {reason}", instant)
     table.run_task(start_session_timers(table, classic_group))
 

@@ -42,7 +42,7 @@ def leave(
         draft.put(CurrentAssignmentChange(member_id, away))
         table.append(draft.records(), committed, instant)
         table.timers.cancel(revocation_key(group.group_id, member_id))
-        table.observe("group-member-away", group=group.group_id, member=member_id, instance=instance_id)
+        table.observe("group-static-member-left", group=group.group_id, member=member_id, instance=instance_id)
     else:
         remove(table, group, [member_id], "left", committed, instant)
 
@@ -61,7 +61,7 @@ def remove(table: GroupTable, group: ConsumerGroup, member_ids: Sequence[str], r
         table.append(draft.records(), committed, instant)
         if is_to_be_classic:
             start_downgrade_task(table, group, reason)
-        table.observe("group-members-gone", group=group.group_id, members=", ".join(member_ids), epoch=draft.group.epoch, reason=reason)
+        table.observe("group-members-removed", group=group.group_id, members=", ".join(member_ids), epoch=draft.group.epoch, reason=reason)
         group.pacing.changed_ms = instant.now_ms
     for member_id in member_ids:
         cancel_timers(table, group.group_id, member_id)

@@ -166,7 +166,7 @@ def remove(table: GroupTable, group: ShareGroup, member_id: str, reason: str, co
     table.append(draft.records(), committed, instant)
     table.timers.cancel(heartbeat_key(group.group_id, member_id))
     group.pacing.changed_ms = instant.now_ms
-    table.observe("group-members-gone", group=group.group_id, members=member_id, epoch=group.epoch, reason=reason)
+    table.observe("group-members-removed", group=group.group_id, members=member_id, epoch=group.epoch, reason=reason)
 
 
 def start_session_timer(table: GroupTable, group_id: str, member_id: str, instant: Instant) -> None:

@@ -44,7 +44,7 @@ def run(script: str, random_faults: bool, lesson: str, send: Callable[[str], Non
         return
     seed = 1 if given.seed is None else given.seed
     plan = None if random_faults else given.plan
-    made = Run(seed, profile=profile, plan=plan, broken_rules=rules, overlooked=given.overlooked, sink=None, detailed=False)
+    made = Run(seed, profile=profile, plan=plan, broken_rules=rules, ignored_invariants=given.ignored_invariants, sink=None, detailed=False)
     recorder = RunRecorder(made.world)
     made.world.trace.watcher = recorder
     pace = _PeriodicSender(

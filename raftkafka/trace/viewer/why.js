@@ -46,9 +46,9 @@ truncates its log from {} < me follows n{} in epoch {}
 n{x} has a different directory id {} < n{x} has an empty disk
 n{x} has a different directory id {} < n{x} starts
 voter set is now {} < me n{} has a different directory id {}
-voter set is now {} < * asks for a vote: {}
+voter set is now {} < * add voter requested: {}
 voter set is now {} < me starts with epoch {}
-asks for a vote: {} < me starts
+add voter requested: {} < me starts
 is the active controller in epoch {e}, {} < me LEADS the quorum in epoch {e} {}
 is no longer the active controller, {} < me resigns in epoch {}
 controller bootstraps the cluster < me is the active controller in epoch {}

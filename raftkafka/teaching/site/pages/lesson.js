@@ -7,7 +7,7 @@ const LONGEST_US = 400_000;
 /** Shows the introduction of a lesson at once and runs one part. The steps appear when the run has finished. */
 function openLesson(number, part) {
   showLesson(number, part);
-  simulate({ seed: 0, profile: "", broken: [], overlooked: [], settings: {}, plan: [] }, { lesson: { number, part } });
+  simulate({ seed: 0, profile: "", broken: [], ignored_invariants: [], settings: {}, plan: [] }, { lesson: { number, part } });
 }
 
 /** Builds the list of lessons. */

@@ -9,7 +9,7 @@ function scriptOf(run) {
   const lines = [`seed ${run.seed}`];
   if (run.profile) lines.push(`profile ${run.profile}`);
   if (run.broken.length) lines.push(`break ${run.broken.join(", ")}`);
-  if (run.overlooked.length) lines.push(`overlook ${run.overlooked.join(", ")}`);
+  if (run.ignored_invariants.length) lines.push(`overlook ${run.ignored_invariants.join(", ")}`);
   for (const [path, value] of Object.entries(run.settings)) lines.push(`set ${path} ${value}`);
   return `${[...lines, ...(run.plan || [])].join("\n")}\n`;
 }
@@ -21,8 +21,8 @@ function readAddress() {
   return {
     lesson: given.get("lesson"),
     at: Number(given.get("at")) || 0,
-    run: isEmpty ? { seed: 7, profile: "", broken: [], overlooked: [], settings: { duration_ms: 10000 }, plan: [] } : {
-      seed: given.get("seed") || "1", profile: given.get("profile") || "", broken: list("break", ","), overlooked: list("overlook", ","),
+    run: isEmpty ? { seed: 7, profile: "", broken: [], ignored_invariants: [], settings: { duration_ms: 10000 }, plan: [] } : {
+      seed: given.get("seed") || "1", profile: given.get("profile") || "", broken: list("break", ","), ignored_invariants: list("overlook", ","),
       settings: Object.fromEntries(list("set", ",").map((each) => each.split(":"))), plan: given.has("plan") ? list("plan", ";") : null,
     },
   };
@@ -32,7 +32,7 @@ function addressOf(run, at) {
   const parts = [`seed=${run.seed}`];
   if (run.profile) parts.push(`profile=${run.profile}`);
   if (run.broken.length) parts.push(`break=${run.broken.join(",")}`);
-  if (run.overlooked.length) parts.push(`overlook=${run.overlooked.join(",")}`);
+  if (run.ignored_invariants.length) parts.push(`overlook=${run.ignored_invariants.join(",")}`);
   const settings = Object.entries(run.settings).map(([path, value]) => `${path}:${value}`);
   if (settings.length) parts.push(`set=${settings.join(",")}`);
   if (run.plan) parts.push(`plan=${encodeURIComponent(run.plan.join(";"))}`);
@@ -173,8 +173,8 @@ function onRunEnd(message) {
 
 /** Returns the run of a lesson, so that the user can modify it. */
 function runOf({ script, plan }) {
-  const { seed, profile, broken_rules: broken, overlooked, settings } = script;
-  return { seed, profile: profile || "", broken, overlooked, settings, plan };
+  const { seed, profile, broken_rules: broken, ignored_invariants, settings } = script;
+  return { seed, profile: profile || "", broken, ignored_invariants, settings, plan };
 }
 
 /** Returns the command that reproduces the run in a terminal. */

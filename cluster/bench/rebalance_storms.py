@@ -41,9 +41,9 @@ class RebalanceStorm:
     share: bool = False
 
 
-CROWDS = {
-    "500 consumers, classic": RebalanceStorm(members=500, partitions=1_000, client={"group.protocol": "classic"}),
-    "500 consumers, new protocol": RebalanceStorm(members=500, partitions=1_000, client={"group.protocol": "consumer"}),
+STORMS = {
+    "500 consumers, classic protocol": RebalanceStorm(members=500, partitions=1_000, client={"group.protocol": "classic"}),
+    "500 consumers, consumer protocol": RebalanceStorm(members=500, partitions=1_000, client={"group.protocol": "consumer"}),
     "500 share consumers": RebalanceStorm(members=500, partitions=1_000, client={}, share=True),
     "1,000 groups": RebalanceStorm(members=1_000, partitions=2, client={"group.protocol": "consumer"}, groups=True),
 }
@@ -60,23 +60,23 @@ class StormLatency:
 
 def measure_storm(system: System, name: str) -> StormLatency:
     """Starts the members of a scenario, and measures produce latency while they join."""
-    crowd = CROWDS[name]
-    topic, written = new_topic(system, partitions=crowd.partitions), new_topic(system, partitions=3)
+    storm = STORMS[name]
+    topic, written = new_topic(system, partitions=storm.partitions), new_topic(system, partitions=3)
     begun = time.monotonic()
     settled: list[float] = []
     with _members(system, topic, name, settled):
         p50, p99 = latency_ms(system, written, rate=RATE, seconds=SECONDS)
-        while not crowd.share and len(settled) < PROCESSES:
+        while not storm.share and len(settled) < PROCESSES:
             if time.monotonic() - begun > _SETTLED_TIMEOUT_S:
                 raise TimeoutError(f"{name}: not all members had partitions within {_SETTLED_TIMEOUT_S} s")
             time.sleep(_ROUND_S)
-    return StormLatency(p50_ms=p50, p99_ms=p99, settled_s=None if crowd.share else max(settled) - begun)
+    return StormLatency(p50_ms=p50, p99_ms=p99, settled_s=None if storm.share else max(settled) - begun)
 
 
 @contextmanager
 def _members(system: System, topic: str, name: str, settled: list[float]) -> Iterator[None]:
     """Runs the members until the block ends. Appends to `settled` the time at which each process has all its assignments."""
-    command = [sys.executable, "-P", "-m", "raftkafka.cluster.bench.crowds", system.bootstrap, topic, name]
+    command = [sys.executable, "-P", "-m", "raftkafka.cluster.bench.rebalance_storms", system.bootstrap, topic, name]
     processes = [subprocess.Popen([*command, str(number)], stdout=subprocess.PIPE, text=True) for number in range(PROCESSES)]
     try:
         for process in processes:
@@ -97,12 +97,12 @@ def _listen(process: subprocess.Popen[str], settled: list[float]) -> None:
 def main(arguments: Sequence[str]) -> None:
     """Runs one process's share of the members, and polls them in turn until it is killed."""
     bootstrap, topic, name, process = arguments
-    crowd = CROWDS[name]
+    storm = STORMS[name]
     os.nice(_NICENESS)
-    numbers = range(crowd.members // PROCESSES)
-    group = [f"{topic}-{process}-{number}" if crowd.groups else topic for number in numbers]
-    client = {"bootstrap.servers": bootstrap, "log_level": "0", **crowd.client}
-    if crowd.share:
+    numbers = range(storm.members // PROCESSES)
+    group = [f"{topic}-{process}-{number}" if storm.groups else topic for number in numbers]
+    client = {"bootstrap.servers": bootstrap, "log_level": "0", **storm.client}
+    if storm.share:
         sharing = [ShareConsumer({**client, "group.id": group[number]}) for number in numbers]
         for each in sharing:
             each.subscribe([topic])

@@ -51,7 +51,10 @@ STORMS = {
 
 @attrs.frozen(kw_only=True)
 class StormLatency:
-    """Produce latencies. `settled_s` is the time until every member had partitions, or None for a share group."""
+    """Produce latencies during a rebalance storm.
+
+    `settled_s` is the time until every group member had partitions, or None for a share group.
+    """
 
     p50_ms: float
     p99_ms: float

@@ -133,7 +133,10 @@ SCRIPTED_FAULTS: Mapping[str, Callable[[Cluster, Step], Effect]] = {
 
 
 def steps_of(script: Sequence[Step], *, node_ids: Sequence[int]) -> tuple[Step, ...]:
-    """Returns the steps for a cluster of these nodes, in order of time. Raises `UnsupportedFault` for the first impossible step."""
+    """Returns the script's steps in order of time, with each rolling restart expanded into `stop` steps.
+
+    Raises `UnsupportedFault` if a step names an unknown node, or a fault that only the simulator supports.
+    """
     steps: list[Step] = []
     for step in script:
         missing = [node_id for node_id in step.nodes if node_id not in node_ids]

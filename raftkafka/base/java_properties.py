@@ -55,7 +55,7 @@ def numbered_properties(text: str, *, source: str) -> Iterator[tuple[int, str, s
 
 
 def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
-    """Joins lines that end in a backslash, and skips comments and blank lines. The number is that of the first line."""
+    """Joins lines that end in a backslash, and skips comments and blank lines. Each result has the number of its first line."""
     parts: list[str] = []
     first_number = 0
     for number, raw in enumerate(re.split(r"\r\n|\r|\n", text), start=1):

@@ -37,7 +37,7 @@ class PendingResponse:
 
     @property
     def timeout_reply(self) -> Any:
-        """The response to send if the wait ends before all live brokers have applied the records."""
+        """The response to send if the request times out before all live brokers have applied the records."""
         return self.reply if self.late_reply is None else self.late_reply
 
 

@@ -36,7 +36,7 @@ SendVerification = Callable[[VerificationRequest, ResultsCallback], None]
 
 
 class VerificationGuard:
-    """A token that proves that no marker of the producer was appended since verification began. A marker removes the token."""
+    """A token that proves that no commit or abort marker of the producer was appended since verification began. A marker removes it."""
 
     __slots__ = ("producer_epoch",)
 

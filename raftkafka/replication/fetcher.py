@@ -158,7 +158,7 @@ class LeaderFetcher:
                 self._changed[key] = None
 
     def send(self, now_ms: int) -> None:
-        """Opens the link or sends the next request, if either is due."""
+        """Connects to the leader or sends the next Fetch request, if either is due."""
         if not self.targets:
             self._close_unused()
             return
@@ -346,7 +346,7 @@ class LeaderFetcher:
         return deadline_ms if deadline_ms < self._next_delay_end_ms else self._next_delay_end_ms
 
     def tick(self, now_ms: int) -> None:
-        """Closes the link if the leader has not responded in time, resumes delayed partitions, and reconnects."""
+        """Closes the connection if the leader has not responded in time, resumes delayed partitions, and reconnects."""
         if now_ms >= self._response_deadline_ms:
             self._replicas.outputs.append(CloseLeaderLink(self.leader_id))
             self.failed(now_ms)

@@ -121,7 +121,7 @@ class OpenLeaderLink:
 
 @attrs.frozen
 class CloseLeaderLink:
-    """Output: close the link, because it is unused or the leader does not respond. No callback is needed."""
+    """Output: close the connection to the leader, because it is unused or the leader does not respond. No callback is needed."""
 
     leader_id: NodeId
 

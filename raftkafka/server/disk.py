@@ -149,7 +149,7 @@ class PosixDisk:
         return boot_id()
 
     def fail(self, directories: Sequence[str]) -> None:
-        """Injects a disk failure: from now on every read and write in these directories fails. The list replaces the previous one."""
+        """Injects a disk failure: from now on every read and write in these directories fails. Each call replaces the previous one."""
         self._failing = tuple(os.path.abspath(self.absolute(directory)) for directory in directories)
         for file in [file for file in self._open if self._fails(file.path)]:
             file.release_descriptor()

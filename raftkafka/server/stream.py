@@ -2,8 +2,7 @@
 
 Reading: all streams receive into one shared buffer, and frames are passed on without copying. A stream whose frames arrive complete
 therefore owns no memory. A partial frame is moved to the stream's own buffer (`_Backlog`), which grows with the bytes received, not with
-the
-length that the peer claims. That buffer returns to a pool when it is empty.
+the length that the peer claims. That buffer returns to a pool when it is empty.
 
 Writing: `send` tries one non-blocking `sendmsg`. Only the bytes that the socket does not accept are queued, and a writer task sends them.
 
@@ -99,9 +98,9 @@ class Unsent:
 
 
 class SlowStreamQueue:
-    """Throttles streams whose turns are slow.
+    """Throttles streams whose frames take long to handle, so that together they use at most about half of the event loop's time.
 
-    They take turns one at a time, however many there are. After each slow turn, the other streams get the event loop for an equal time.
+    These streams run one at a time. After each slow turn (one round of handling frames), the other streams get an equal amount of time.
     """
 
     def __init__(self) -> None:

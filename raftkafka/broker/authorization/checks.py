@@ -55,9 +55,9 @@ class AuthorizationRequest:
 
 @attrs.define
 class AuthorizationResult:
-    """The result of a check.
+    """The result of an authorization check.
 
-    `request` is the authorized part of the request, or None if nothing is authorized. The list holds each denied part with its error.
+    `request` is the authorized part of the request, or None if nothing is authorized. `rejected` holds each denied part with its error.
     `finish` modifies the response before it is sent.
     """
 

@@ -93,7 +93,10 @@ class ControllerSession:
         return self._unapplied is not None
 
     def advance(self, now_ms: int) -> None:
-        """Updates `state`. The wait counts from when the broker noticed the lapse, so a broker that was stalled has time to renew."""
+        """Updates `state`. A lapsed session expires after half a session timeout, or `MAX_WAIT_MS` at most.
+
+        That time counts from when the broker noticed the lapse, so a broker that was stalled has time to renew its session.
+        """
         if not self.is_lost(now_ms):
             self.state = SessionState.VALID
         elif self.state is SessionState.VALID:

@@ -51,8 +51,8 @@ class PartitionResult(HasErrorCode, Protocol):
 
 
 class RequestCounts:
-    """The request counters of one node. `clock_ms` returns the time at the end of a turn. It is None in the simulator, where turns take no
-    time.
+    """The request counters of one node. `clock_ms` returns the time at the end of a turn (one round of handling events). It is None in the
+    simulator, where turns take no time.
     """
 
     def __init__(self, clock_ms: Callable[[], int] | None = None) -> None:

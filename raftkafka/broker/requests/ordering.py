@@ -44,7 +44,7 @@ class RequestOrder:
         return bool(waiting) and any(each in waiting and may_begin(waiting[each][0][0]) for each in connections)
 
     def resume(self, now_ms: int, wall_ms: int) -> None:
-        """Starts the requests that no longer have to wait, on the connections that completed a response in this turn."""
+        """Starts the requests that no longer have to wait, on the connections that have just completed a response."""
         for connection, waiting in [(each, waiting) for each, waiting in self._waiting.items() if each.flush_scheduled]:
             while waiting and may_begin(waiting[0][0]):
                 _, begin = waiting.popleft()

@@ -76,7 +76,7 @@ def clog(world: World, fault: Fault) -> Undo:
 
 
 def swizzle_clog(world: World, fault: Fault) -> Undo:
-    """Clogs some nodes one by one, and later unclogs them one by one in a different order, as FoundationDB's tests do."""
+    """Holds back the traffic of some nodes, one node after another, and later releases it in random order, as FoundationDB's tests do."""
     rng = random.Random(fault.amount)
     nodes = rng.sample(list(world.machines), rng.randint(1, len(world.machines)))
     undos: dict[str, Undo] = {}

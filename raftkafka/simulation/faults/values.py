@@ -73,7 +73,7 @@ class FaultKind(enum.Enum):
     CLOG = "clog"
     """Traffic between two nodes is held back and delivered later. No connection is reset."""
     SWIZZLE_CLOG = "swizzle-clog"
-    """Some nodes are clogged one by one and unclogged in a different order. The amount seeds the choice."""
+    """The traffic of some nodes is held back, one node after another, and released in random order. The amount seeds the choice."""
     HEAVY_TAILS = "heavy-tails"
     """A small fraction of all messages has a very long delay."""
 

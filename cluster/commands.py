@@ -306,8 +306,8 @@ def _show_welcome(layout: ClusterLayout, *, ready_s: float | None, console: str 
     from raftkafka.cluster.snapshot import all_views
     from raftkafka.cluster.status import nodes_now
 
-    answering = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
-    views = trio.run(lambda: all_views(answering, with_partitions=False))
+    running_nodes = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
+    views = trio.run(lambda: all_views(running_nodes, with_partitions=False))
     nodes = nodes_now(layout, views=views)
     print(welcome(layout, nodes=nodes, version=metadata.version("raftkafka"), ready_s=ready_s, console=console))
 

@@ -27,6 +27,6 @@ async def make_leader(cluster: ClusterClient, where: TopicPartition, node_id: in
     wanted = ReassignableTopic(name=where.topic, partitions=[ReassignablePartition(partition_index=where.partition, replicas=order)])
     moved = await cluster.send_to_controller(AlterPartitionReassignmentsRequest(timeout_ms=CHANGE_TIMEOUT_MS, topics=[wanted]))
     raise_for_error(moved.error_code, moved.error_message)
-    for each in (part for answered in moved.responses for part in answered.partitions):
+    for each in (part for topic_result in moved.responses for part in topic_result.partitions):
         raise_for_error(each.error_code, each.error_message)
     await elect_preferred(cluster, [where])

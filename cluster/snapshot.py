@@ -175,10 +175,10 @@ async def all_views(nodes: Sequence[NodeLayout], *, with_partitions: bool = True
 
 def best_view(views: Mapping[int, ClusterView | None]) -> ClusterView | None:
     """Returns the view with the highest epoch. It prefers the leader's view, because only that has the followers' offsets."""
-    answered = [(node_id, view) for node_id, view in views.items() if view is not None]
-    if not answered:
+    responding = [(node_id, view) for node_id, view in views.items() if view is not None]
+    if not responding:
         return None
-    return max(answered, key=lambda each: (each[1].quorum.leader_epoch, each[1].quorum.leader_id == each[0]))[1]
+    return max(responding, key=lambda each: (each[1].quorum.leader_epoch, each[1].quorum.leader_id == each[0]))[1]
 
 
 async def wait_until_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout], *, timeout_s: float) -> bool:

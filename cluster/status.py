@@ -31,21 +31,21 @@ class Status:
 
 def status_of(layout: ClusterLayout) -> Status:
     """Queries every running node."""
-    answering = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
-    views = trio.run(lambda: all_views(answering))
+    running_nodes = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
+    views = trio.run(lambda: all_views(running_nodes))
     view = best_view(views)
     paragraphs = [nodes_now(layout, views=views)]
-    if view is None and answering:
+    if view is None and running_nodes:
         again = f"`{advise(layout.name, 'cluster-down')}` and then `{advise(layout.name, 'cluster')}`"
         paragraphs.append(
-            f"No node responds, though {len(answering)} are running. Their logs are in {layout.directory}; {again} restart them."
+            f"No node responds, though {len(running_nodes)} are running. Their logs are in {layout.directory}; {again} restart them."
         )
     elif view is None:
         paragraphs.append(
             f"No node responds. Start the cluster with `{advise(layout.name, 'cluster')}`; the logs are in {layout.directory}."
         )
     else:
-        waiting = waiting_report(layout, view.partitions, fenced=view.fenced, running=[node.node_id for node in answering])
+        waiting = waiting_report(layout, view.partitions, fenced=view.fenced, running=[node.node_id for node in running_nodes])
         paragraphs += [quorum_line(view), partitions_report(view.partitions), waiting]
     paragraphs.append(failures_report(layout, views))
     is_healthy = view is not None and view.all_unfenced([node.node_id for node in layout.nodes]) and all(p.healthy for p in view.partitions)

@@ -77,9 +77,9 @@ def _poll_until(consumer: Consumer, enough: Callable[[set[int]], bool], *, what:
                 seen.add(partition)
 
 
-def _listen(process: subprocess.Popen[str], said: list[float]) -> None:
+def _listen(process: subprocess.Popen[str], timestamps: list[float]) -> None:
     assert process.stdout is not None
-    said.extend(float(line) for line in process.stdout)
+    timestamps.extend(float(line) for line in process.stdout)
 
 
 @contextmanager

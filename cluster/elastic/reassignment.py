@@ -96,9 +96,11 @@ async def _begin(client: ClusterClient, batch: Sequence[Target]) -> None:
     response = await client.send_to_controller(request)
     raise_on_error(response.error_code, response.error_message)
     for topic in response.responses:
-        for answer in topic.partitions:
-            if answer.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The topic was deleted in the meantime.
-                raise_on_error(answer.error_code, f"{topic.name}-{answer.partition_index}: {answer.error_message}")
+        for partition_result in topic.partitions:
+            if partition_result.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # The topic was deleted in the meantime.
+                raise_on_error(
+                    partition_result.error_code, f"{topic.name}-{partition_result.partition_index}: {partition_result.error_message}"
+                )
 
 
 async def _wait(client: ClusterClient, batch: Sequence[Target], meter: _ProgressTracker, *, cluster: str) -> None:

@@ -161,9 +161,9 @@ def _require_removable(view: ClusterView, layout: ClusterLayout, node: NodeLayou
 def _plan_drain(view: ClusterView, node: NodeLayout) -> ReplicaPlan:
     try:
         return drain(NodeId(node.node_id), placed_brokers(view, leaving=[node.node_id]), placed_partitions(view))
-    except ApiError as refusal:
+    except ApiError as rejection:
         add = advise(node.cluster, "scale-out")
-        raise ClusterError(f"{refusal.message} Add a node first (`{add}`), or give the topic fewer replicas.") from None
+        raise ClusterError(f"{rejection.message} Add a node first (`{add}`), or give the topic fewer replicas.") from None
 
 
 async def _drain(layout: ClusterLayout, client: ClusterClient, node: NodeLayout, *, bytes_per_second: int) -> None:

@@ -199,12 +199,12 @@ class Session:
         self._recording.invoke(self.process, "committed", {})
         try:
             requested = [TopicPartition(self._topic, partition_of(key)) for key in keys]
-            answers = self._consumer.committed(requested, timeout=COMMIT_TIMEOUT_S)
+            responses = self._consumer.committed(requested, timeout=COMMIT_TIMEOUT_S)
         except KafkaException as failed:
             self._recording.complete(OpType.FAIL, self.process, "committed", {}, failed.args[0].name())
             return {}
-        answered = [response for response in answers if response.error is None]
-        found = {key_of(response.partition): response.offset if response.offset >= 0 else None for response in answered}
+        successful = [response for response in responses if response.error is None]
+        found = {key_of(response.partition): response.offset if response.offset >= 0 else None for response in successful}
         self._recording.complete(OpType.OK, self.process, "committed", found)
         return {key: offset for key, offset in found.items() if offset is not None}
 

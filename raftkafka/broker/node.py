@@ -139,7 +139,7 @@ class BrokerNode:
         self._stalls = self._components.stalls
         self._replication = ReplicaBridge(self._components, emit=self._effects.append)
         self._shutdown = Shutdown(self._components, self._effects.append)
-        self._log_lane: OrderedEffectQueue[ObservedEvent] = OrderedEffectQueue()
+        self._log_queue: OrderedEffectQueue[ObservedEvent] = OrderedEffectQueue()
         self._list = ComponentList(self._list_components())
         self._dirty = True
         """Whether `process_pending` must run every component."""
@@ -327,7 +327,7 @@ class BrokerNode:
             self._components.raft.persisted(own_token, now_ms)
         else:
             self._components.counts.flushes[rounded(now_ms - since_ms)] += 1
-            self._log_lane.persisted(own_token)
+            self._log_queue.persisted(own_token)
             self._components.logs.persisted(own_token)
 
     def persist_failed(self, token: int, error: DiskError, now_ms: int) -> None:
@@ -336,7 +336,7 @@ class BrokerNode:
         """
         owner, own_token, _ = self._tokens.pop(token)
         if owner == "logs":
-            self._log_lane.persisted(own_token)
+            self._log_queue.persisted(own_token)
             self._components.logs.persist_failed(own_token, error)
         else:
             self._effects.append(Halt(f"the metadata log cannot be written: {error}"))
@@ -518,8 +518,8 @@ class BrokerNode:
 
     def _process_logs(self, _now_ms: int) -> None:
         for log_output in self._components.logs.drain():
-            self._log_lane.push(log_output)
-        for log_output in self._log_lane.take():
+            self._log_queue.push(log_output)
+        for log_output in self._log_queue.take():
             self._emit_mapped("logs", log_output)
 
     def _process_lifecycle(self, now_ms: int) -> bool:

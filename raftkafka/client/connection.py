@@ -92,8 +92,8 @@ class BrokerConnection:
             raise AuthenticationFailed(
                 f"{self.address} closed the connection during authentication. Check that the listener uses SASL"
             ) from None
-        except AuthenticationError as refusal:
-            raise AuthenticationFailed(f"{self.address} rejected the authentication: {refusal}") from None
+        except AuthenticationError as rejection:
+            raise AuthenticationFailed(f"{self.address} rejected the authentication: {rejection}") from None
 
     async def negotiate(self) -> None:
         """Requests the API versions that the broker supports."""

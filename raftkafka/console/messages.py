@@ -108,10 +108,10 @@ def _write(
 
     from raftkafka.tools.clients import open_producer
 
-    answers: list[dict[str, Any]] = []
+    deliveries: list[dict[str, Any]] = []
 
     def delivered(error: Any, message: Any) -> None:
-        answers.append({"error": error.str()} if error is not None else {"partition": message.partition(), "offset": message.offset()})
+        deliveries.append({"error": error.str()} if error is not None else {"partition": message.partition(), "offset": message.offset()})
 
     timeouts = {"request.timeout.ms": str(WRITE_TIMEOUT_MS // 2), "delivery.timeout.ms": str(WRITE_TIMEOUT_MS)}
     producer = open_producer({**settings, "linger.ms": "0", **timeouts})
@@ -120,9 +120,9 @@ def _write(
     except KafkaException as error:
         raise BadRequest(error.args[0].str()) from None
     producer.flush()
-    if "error" in answers[0]:
-        raise BadRequest(f"Failed to produce the record: {answers[0]['error']}.")
-    return answers[0]
+    if "error" in deliveries[0]:
+        raise BadRequest(f"Failed to produce the record: {deliveries[0]['error']}.")
+    return deliveries[0]
 
 
 class _Search:

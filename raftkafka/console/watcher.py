@@ -171,10 +171,10 @@ class Watcher:
         """Returns whether to request the partitions from this node. The node with the highest quorum epoch is chosen, preferably the quorum
         leader.
         """
-        answered = {each: view.quorum for each, view in self._views.items() if view is not None}
-        if not answered:
+        responding = {each: view.quorum for each, view in self._views.items() if view is not None}
+        if not responding:
             return True
-        return node_id == max(answered, key=lambda each: (answered[each].leader_epoch, answered[each].leader_id == each, -each))
+        return node_id == max(responding, key=lambda each: (responding[each].leader_epoch, responding[each].leader_id == each, -each))
 
     def _pause_s(self, took_s: float) -> float:
         is_fast = trio.current_time() < self._fast_polling_until or (self.snapshot is not None and not self.snapshot.is_fully_replicated)

@@ -168,8 +168,8 @@ class FetchService:
     def _failed(self, fetched: FetchedPartition, error: Exception) -> FetchPartitionResult:
         """Returns the error result for a partition whose read raised an unexpected exception."""
         requested = fetched.request
-        refusal = self._replicas.failures.contain(error, part="fetch", partition=str(fetched.partition))
-        return FetchPartitionResult(requested.topic, requested.topic_id, requested.partition, error_code=int(refusal.code))
+        rejection = self._replicas.failures.contain(error, part="fetch", partition=str(fetched.partition))
+        return FetchPartitionResult(requested.topic, requested.topic_id, requested.partition, error_code=int(rejection.code))
 
     def _respond(self, context: FetchContext, collected: Collected) -> None:
         done = context.done

@@ -100,11 +100,11 @@ class MergedTrace:
         return max(0, at_us - self._since_us)
 
     def _message(
-        self, at_us: int, source: str, target: str, key: int, kind: str, is_answer: bool, is_idle: bool, name: str, text: str
+        self, at_us: int, source: str, target: str, key: int, kind: str, is_response: bool, is_idle: bool, name: str, text: str
     ) -> None:
         """Adds a message. One between a client and a node has no key, and is shown as arriving immediately."""
         sent_us = self._time(at_us)
-        flags = (RESPONSE if is_answer else 0) + (IDLE if is_idle else 0)
+        flags = (RESPONSE if is_response else 0) + (IDLE if is_idle else 0)
         lanes = [self._lanes.index(source), self._lanes.index(target)]
         row = [sent_us, NEVER if key else sent_us, *lanes, KINDS.index(kind), flags, self._texts.index(name), self._texts.index(text)]
         self._messages.append(row)

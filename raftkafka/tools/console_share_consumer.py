@@ -73,9 +73,9 @@ def main(arguments: Sequence[str]) -> int:
         raise UsageError(f"{options.text('formatter')}: this tool supports only Kafka's built-in formatters.") from None
     check_bootstrap(settings["bootstrap.servers"])
     run = _Run(options, formatter)
-    refused = startup_error(settings, topic)
-    if refused is not None:
-        log("ERROR", _TERMINATING, _TOOL, refused)
+    startup_failure = startup_error(settings, topic)
+    if startup_failure is not None:
+        log("ERROR", _TERMINATING, _TOOL, startup_failure)
     else:
         end_on_sigterm()
         consumer = open_share_consumer(settings)

@@ -103,9 +103,9 @@ def main(arguments: Sequence[str]) -> int:
     if params.interval_ms <= 0:
         raise ToolError("Reporting interval must be greater than 0.")
     check_bootstrap(params.settings["bootstrap.servers"])
-    refused = startup_error(params.settings, None if options.has("include") else params.topic)
-    if refused is not None:
-        raise ToolError(refused)
+    startup_failure = startup_error(params.settings, None if options.has("include") else params.topic)
+    if startup_failure is not None:
+        raise ToolError(startup_failure)
     statistics = LastStatistics()
     consumer = open_consumer(params.settings, on_statistics=statistics.keep if options.has("print-metrics") else None)
     run = _Run(params)

@@ -119,9 +119,9 @@ def main(arguments: Sequence[str]) -> int:
     if not options.has("hide-header"):
         print("start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.sec, data.consumed.in.nMsg, fetch.time.ms")
     check_bootstrap(settings["bootstrap.servers"])
-    refused = startup_error(settings, topic)
-    if refused is not None:
-        raise ToolError(refused)
+    startup_failure = startup_error(settings, topic)
+    if startup_failure is not None:
+        raise ToolError(startup_failure)
     statistics = LastStatistics() if options.has("print-metrics") else None
     consumers, started = [], time.time()
     for number in range(1, (options.number("threads") or 1) + 1):

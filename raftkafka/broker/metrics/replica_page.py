@@ -90,8 +90,8 @@ def replica_page(components: Components, now_ms: int) -> Chunks:
     prefix = "server_replicamanager"
     yield from counter(f"{prefix}_isrshrinks", "ISR shrinks of partitions that this broker leads.", [("", counts.isr_shrinks)])
     yield from counter(f"{prefix}_isrexpands", "ISR expansions of partitions that this broker leads.", [("", counts.isr_expands)])
-    refused = components.counts.events.counts["isr-change-rejected"]
-    yield from counter(f"{prefix}_failedisrupdates", "ISR changes that the controller rejected.", [("", refused)])
+    rejected_count = components.counts.events.counts["isr-change-rejected"]
+    yield from counter(f"{prefix}_failedisrupdates", "ISR changes that the controller rejected.", [("", rejected_count)])
     for name, text, value in PARTITION_GAUGES:
         yield from gauges(name, text, ((row.labels, int(value(row))) for row in rows))
     yield from _fetchers(components, rows, now_ms)

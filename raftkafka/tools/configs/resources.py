@@ -127,8 +127,8 @@ def _check_topic_name(name: str) -> None:
 
     try:
         validate_topic_name(name)
-    except ApiError as refusal:
-        raise ToolError(refusal.message) from None
+    except ApiError as rejection:
+        raise ToolError(rejection.message) from None
 
 
 async def _all_names(cluster: ClusterClient, entity_type: str) -> Sequence[str]:

@@ -50,9 +50,9 @@ def main(arguments: Sequence[str]) -> int:
     except KeyError:
         raise UsageError(f"{command.formatter}: this tool supports only Kafka's built-in formatters.") from None
     check_bootstrap(command.settings["bootstrap.servers"])
-    refused = startup_error(command.settings, command.topic)
-    if refused is not None:
-        log("ERROR", _TERMINATING, _TOOL, refused)
+    startup_failure = startup_error(command.settings, command.topic)
+    if startup_failure is not None:
+        log("ERROR", _TERMINATING, _TOOL, startup_failure)
         print("Processed a total of 0 messages", file=sys.stderr)
         return 0
     end_on_sigterm()

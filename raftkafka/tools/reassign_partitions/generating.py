@@ -54,7 +54,7 @@ def _proposed(
         partitions = sorted(partition for partition in current if partition.topic == topic)
         try:
             placed = place(brokers, partition_count=len(partitions), replication_factor=len(current[partitions[0]]), rng=rng)
-        except ApiError as refusal:
-            raise Failed(refusal.message.partition(" time(s): ")[2] or refusal.message) from None
+        except ApiError as rejection:
+            raise Failed(rejection.message.partition(" time(s): ")[2] or rejection.message) from None
         proposed.update(zip(partitions, placed, strict=True))
     return proposed

@@ -260,7 +260,6 @@ def test_credentials_on_apache_kafka(apache_cluster: System) -> None:
         "--describe --entity-type users",
         "--alter --user alice --add-config SCRAM-SHA-256=[password=x],SCRAM-SHA-512=[password=y]",
         "--alter --user alice --add-config SCRAM-SHA-256=[iterations=1,password=x]",
-        "--alter --user alice --add-config SCRAM-SHA-256=nonsense",
         "--alter --user alice --add-config SCRAM-SHA-256=[password=z],producer_byte_rate=1",
         "--alter --user-defaults --add-config SCRAM-SHA-256=[password=z]",
         "--alter --user bob --delete-config SCRAM-SHA-256",
@@ -278,7 +277,11 @@ def test_a_user_is_added_and_removed(configured: RealCluster) -> None:
 @on_a_cluster
 @pytest.mark.parametrize(
     "change",
-    ["--user alice --add-config SCRAM-SHA-256=[iteration=1,password=sesame]", "--broker 1 --add-config ssl.keystore.password=sesame"],
+    [
+        "--user alice --add-config SCRAM-SHA-256=[iteration=1,password=sesame]",
+        "--user alice --add-config SCRAM-SHA-256=sesame",  # Apache Kafka's tool repeats this value in its error.
+        "--broker 1 --add-config ssl.keystore.password=sesame",
+    ],
 )
 def test_errors_do_not_contain_passwords(configured: RealCluster, change: str) -> None:
     ours = run_in_process(TOOL, "--bootstrap-server", configured.bootstrap, "--alter", *change.split())

@@ -24,7 +24,7 @@ class Area(enum.Enum):
     REPLICATION = "replication"
     STORAGE = "storage"
     COORDINATOR = "coordinator"
-    AUTHORIZATION = "rights"
+    AUTHORIZATION = "authorization"
     TRANSACTIONS = "transactions"
 
 

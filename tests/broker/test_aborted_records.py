@@ -55,6 +55,7 @@ def committed_from(node: OneNode, offset: int) -> dict[int, bytes]:
             offset = header.next_offset
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("restarts", "step"), [(False, 1), (True, 5)])
 def test_aborted_records_stay_hidden_for_every_log_start_offset(restarts: bool, step: int) -> None:
     """The log start offset falls inside transactions and segments. A restart rebuilds the producer state from the remaining log."""

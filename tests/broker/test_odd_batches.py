@@ -102,6 +102,7 @@ def test_zstd_requires_produce_version_7() -> None:
     assert produce(node, "events", batch, version=7).error_code == ErrorCode.NONE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "configs",
     [{}, *(pytest.param(each, marks=pytest.mark.slow) for each in ({"compression_type": "zstd"}, {"cleanup_policy": "compact"}))],

@@ -46,6 +46,7 @@ def step(at_s: float, duration_s: float, fault: str, *nodes: int, amount: int = 
     return Step(at_s=at_s, duration_s=duration_s, fault=fault, nodes=nodes, amount=amount, text=f"{fault} {nodes}")
 
 
+@pytest.mark.slow
 def test_node_restarts_when_its_last_overlapping_fault_ends(cluster: Cluster, tmp_path: Path) -> None:
     nemesis, recording = running(cluster, tmp_path, step(0, 0.3, "kill", 2), step(0.1, 0.6, "kill-all"))
     nemesis.start()
@@ -60,6 +61,7 @@ def test_node_restarts_when_its_last_overlapping_fault_ends(cluster: Cluster, tm
     assert output == [("kill", "begin"), ("kill-all", "begin"), ("kill", "end"), ("kill-all", "end")]
 
 
+@pytest.mark.slow
 def test_overlapping_network_faults_are_combined(cluster: Cluster, network: FakeNetwork, tmp_path: Path) -> None:
     steps = (step(0, 0.4, "isolate", 1), step(0.1, 0.6, "cut-one-way", 2, 3), step(0.2, 0.1, "slow-network", 3, 2, amount=50))
     nemesis, _ = running(cluster, tmp_path, *steps)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import attrs
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -87,6 +88,7 @@ def test_steady_load_converges_in_a_bounded_number_of_moves(generated: Generated
     assert world.moves(world.pass_time(30_000)) == []
 
 
+@pytest.mark.slow
 @EXAMPLES
 @given(generated_clusters())
 def test_balancer_converges_after_load_shift_and_broker_restart(generated: GeneratedCluster) -> None:
@@ -159,6 +161,7 @@ def test_balancer_converges_under_ten_percent_fluctuation(generated: GeneratedCl
     run_until_stable(world)
 
 
+@pytest.mark.slow
 @EXAMPLES
 @given(generated_clusters())
 def test_leader_and_replica_moves_converge_and_leave_no_throttle(generated: GeneratedCluster) -> None:

@@ -464,6 +464,7 @@ def test_existing_cluster_keeps_its_size(layout: ClusterLayout) -> None:
         commands.up(name="dev", node_count=5, first_port=None)
 
 
+@pytest.mark.slow
 def test_startup_failure_shows_the_log_tail(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     failing = [sys.executable, "-c", "raise SystemExit('the disk is on fire')"]
     monkeypatch.setattr(processes, "broker_command", lambda node: [*failing, str(node.properties_path)])

@@ -103,6 +103,7 @@ def watched(*options: str, until: str, times: int) -> tuple[str, int]:
     return seen.decode(), code
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("interruptible")
 def test_watch_redraws_in_place_until_control_c(layout: ClusterLayout) -> None:
     save_layout(layout)
@@ -113,6 +114,7 @@ def test_watch_redraws_in_place_until_control_c(layout: ClusterLayout) -> None:
     assert "interrupted" not in text
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("interruptible")
 def test_watch_with_json_prints_one_line_per_update(layout: ClusterLayout) -> None:
     save_layout(layout)

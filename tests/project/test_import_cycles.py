@@ -42,6 +42,7 @@ def find_cycle(sources: Mapping[str, str]) -> list[str]:
     return []
 
 
+@pytest.mark.slow
 def test_product_has_no_import_cycle() -> None:
     sources = product_sources()
     assert {"raftkafka.broker.node", "raftkafka.cluster.layout", "jepsen_like.checker"} <= sources.keys()

@@ -44,6 +44,7 @@ def test_invariants_hold(seed: int) -> None:
     run_seed(seed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", seeds(SEEDS))
 def test_invariants_hold_during_membership_changes(seed: int) -> None:
     run_seed(seed, "changing")

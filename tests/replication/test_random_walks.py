@@ -209,6 +209,7 @@ class Walk:
         assert all(response.times == 1 for _, response in self.waiting)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("first_seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(10, 100, 10))])
 def test_no_acknowledged_record_is_lost(first_seed: int) -> None:
     for seed in range(first_seed, first_seed + 10):

@@ -152,6 +152,7 @@ def finish_move(world: World) -> None:
         world.process_pending()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(4))
 def test_kill_during_a_move_loses_nothing(part: int) -> None:
     moved = 0

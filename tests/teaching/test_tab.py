@@ -31,6 +31,7 @@ def test_trace_is_streamed_in_pieces_with_late_arrivals() -> None:
     assert sum(arrived < 0 for _, arrived, *_ in messages) < len(messages) / 10
 
 
+@pytest.mark.slow
 def test_random_faults_reproduce_the_run_of_the_seed() -> None:
     begun, *_, end = messages_of("seed 5\nset duration_ms 3000\n", random_faults=True)
     result = run_seed(5, profile=attrs.evolve(load_profile(DEFAULT), duration_ms=3_000))

@@ -81,6 +81,7 @@ def test_unknown_option_gives_a_short_error(subcommand: str, capsys: pytest.Capt
     assert not hint or hint == [f"Try {TOOLS[subcommand].script}.sh --help."]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("subcommand", sorted(set(SIMPLE_COMMANDS) - BY_LIBRDKAFKA))
 def test_unreachable_broker_gives_a_short_error(subcommand: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (port,) = unused_ports(1)

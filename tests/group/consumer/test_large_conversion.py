@@ -43,6 +43,7 @@ def begin_to_join(world: World, member: Member) -> None:
     assert world.scheduler
 
 
+@pytest.mark.slow
 def test_large_group_upgrades_and_downgrades_in_short_steps(world: World) -> None:
     old, new = classic_group(world), Member(world, "N")
     with short_steps(world):

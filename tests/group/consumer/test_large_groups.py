@@ -136,6 +136,7 @@ def test_new_coordinator_recomputes_a_partly_written_target() -> None:
     ]
 
 
+@pytest.mark.slow
 def test_heartbeats_of_a_thousand_new_groups_are_spread_over_time() -> None:
     world = World(consumer=ConsumerGroupSettings(heartbeat_interval_ms=5_000))
     due = [(world.now_ms, number, Member(world, "m", group=f"g{number}")) for number in range(GROUPS)]

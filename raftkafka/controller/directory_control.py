@@ -105,6 +105,7 @@ class _Assignment:
             min_isr=self._policy.min_isr(name, len(partition.replicas)),
             election=Election.UNCLEAN if self._policy.unclean_election(name) else Election.ONLINE,
             may_lead=may_lead(self._image, assigned, self._live),
+            decisions=self._settings.decisions,
             disabled_rules=self._settings.disabled_rules,
         )
         if change is None:

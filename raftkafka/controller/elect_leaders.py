@@ -90,6 +90,7 @@ class _Elections:
             min_isr=self._policy.min_isr(topic_name, len(partition.replicas)),
             election=self._election,
             may_lead=may_lead(self._image, partition, self._live),
+            decisions=self._settings.decisions,
             disabled_rules=self._settings.disabled_rules,
         )
         if change is None:

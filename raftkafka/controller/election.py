@@ -29,6 +29,7 @@ import attrs
 
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 from raftkafka.metadata.records import NO_LEADER_CHANGE, NO_STATE_CHANGE, NodeIds, PartitionChangeRecord
 from raftkafka.metadata.topics import RECOVERING, PartitionRegistration
 
@@ -66,6 +67,7 @@ def change_partition(
     min_isr: int,
     election: Election,
     may_lead: Callable[[NodeId], bool],
+    decisions: Decisions = STANDARD_DECISIONS,
     disabled_rules: Rules = NO_RULES,
 ) -> PartitionChangeRecord | None:
     """Returns the record that moves the partition to the target state and elects its leader, or None if nothing changes."""
@@ -73,7 +75,7 @@ def change_partition(
     change.complete_reassignment()
     change.update_elr(min_isr, target.unclean_shutdown)
     change.skip_empty_last_known_leader(target.emptied)
-    change.elect(election, may_lead)
+    change.elect(election, may_lead, decisions)
     change.clear_elr_at_min_isr(min_isr)
     return change.to_record(key)
 
@@ -139,9 +141,9 @@ class _Change:
         if emptied is not None and self.last_known_elr == (emptied,):
             self.last_known_elr = (self.replicas[(self.replicas.index(emptied) + 1) % len(self.replicas)],)
 
-    def elect(self, election: Election, may_lead: Callable[[NodeId], bool]) -> None:
+    def elect(self, election: Election, may_lead: Callable[[NodeId], bool], decisions: Decisions) -> None:
         """Elects the leader and updates the ISR and the ELR to match (rules 3 and 4)."""
-        leader, unclean = self._winner(election, may_lead)
+        leader, unclean = self._winner(election, may_lead, decisions)
         if leader == self.old.leader:
             return
         self.leader = leader
@@ -158,29 +160,23 @@ class _Change:
             self.isr = (leader,)
             self.elr = tuple(replica for replica in self.elr if replica != leader)
         elif leader not in self.isr:
-            self.isr = (leader, *self.isr)  # Reached only if ELECT_FROM_ISR is turned off.
+            self.isr = (leader, *self.isr)  # The leader is in the ISR whichever replica `elect_leader` returns.
 
     def clear_elr_at_min_isr(self, min_isr: int) -> None:
         """Clears the ELR if the election restored the minimum ISR size, because the high watermark can then advance again (rule 2)."""
         if len(self.isr) >= min(min_isr, len(self.replicas)):
             self.elr = ()
 
-    def _winner(self, election: Election, may_lead: Callable[[NodeId], bool]) -> tuple[NodeId, bool]:
+    def _winner(self, election: Election, may_lead: Callable[[NodeId], bool], decisions: Decisions) -> tuple[NodeId, bool]:
         """Returns the leader (`NO_NODE` if there is none) and whether it may lack committed records."""
-
-        unsafe_ignore_isr = Rule.ELECT_FROM_ISR in self.disabled_rules
-
-        def is_valid(replica: NodeId) -> bool:
-            return (unsafe_ignore_isr or replica in self.isr or (not self.isr and replica in self.elr)) and may_lead(replica)
-
+        by_preference = [self.old.leader, *self.replicas]
         wanted = self.replicas[0] if self.wanted_leader is None else self.wanted_leader
-        if election is Election.PREFERRED and wanted in self.replicas and is_valid(wanted):
-            return wanted, False
-        if is_valid(self.old.leader):
-            return self.old.leader, False
-        for replica in self.replicas:
-            if is_valid(replica):
-                return replica, False
+        if election is Election.PREFERRED and wanted in self.replicas:
+            by_preference.insert(0, wanted)
+        live_replicas = [replica for replica in dict.fromkeys(by_preference) if replica != NO_NODE and may_lead(replica)]
+        leader = decisions.elect_leader(live_replicas=live_replicas, isr=self.isr, elr=self.elr)
+        if leader is not None:
+            return leader, False
         last_known = [replica for replica in self.last_known_elr if replica in self.replicas and may_lead(replica)]
         if not self.isr and not self.elr and last_known:
             return last_known[0], True

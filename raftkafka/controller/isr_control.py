@@ -73,6 +73,7 @@ def _decide_one(
         min_isr=policy.min_isr(topic.name, len(partition.replicas)),
         election=Election.UNCLEAN if policy.unclean_election(topic.name) else Election.ONLINE,
         may_lead=lambda replica: is_active(image, replica) and image.brokers[replica].has_online(partition.directory(replica)),
+        decisions=settings.decisions,
         disabled_rules=settings.disabled_rules,
     )
     if change is None:

@@ -124,6 +124,7 @@ def _changes(
                 min_isr=policy.min_isr(topic.name, len(partition.replicas)),
                 election=Election.UNCLEAN if policy.unclean_election(topic.name) else Election.ONLINE,
                 may_lead=may_lead(image, partition, live),
+                decisions=settings.decisions,
                 disabled_rules=settings.disabled_rules,
             )
             if change is not None:

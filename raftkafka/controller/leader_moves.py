@@ -36,22 +36,22 @@ def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], se
     """Returns a decision with the moves that are possible, and an event with the reason for each."""
     live = active_brokers(image)
     policy = TopicPolicy(image, settings)
-    disabled_rules = settings.disabled_rules
-    if Rule.MOVE_INSIDE_ISR in disabled_rules:  # Unsafe: lets the election below choose a replica outside the ISR.
-        disabled_rules |= {Rule.ELECT_FROM_ISR}
+    unsafe_ignore_isr = settings.unsafe_skips(Rule.MOVE_INSIDE_ISR)
     changes: list[PartitionChangeRecord] = []
     events: list[ObservedEvent] = []
     for each in wanted:
         topic = image.topics.by_id[each.key.topic_id]
         partition = topic.partitions[each.key.partition]
+        isr = (each.target, *partition.isr) if unsafe_ignore_isr and each.target not in partition.isr else None
         change = change_partition(
             each.key,
             partition,
-            PartitionTarget(wanted_leader=each.target),
+            PartitionTarget(wanted_leader=each.target, isr=isr),
             min_isr=policy.min_isr(topic.name, len(partition.replicas)),
             election=Election.PREFERRED,
             may_lead=may_lead(image, partition, live),
-            disabled_rules=disabled_rules,
+            decisions=settings.decisions,
+            disabled_rules=settings.disabled_rules,
         )
         if change is None or change.leader != each.target:
             continue

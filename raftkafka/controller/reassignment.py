@@ -155,6 +155,7 @@ class _Alteration:
             min_isr=self._policy.min_isr(topic.name, len(target.replicas)),
             election=Election.UNCLEAN if self._policy.unclean_election(topic.name) else Election.ONLINE,
             may_lead=may_lead(self._image, partition, self._live),
+            decisions=self._settings.decisions,
             disabled_rules=self._settings.disabled_rules,
         )
         if change is None:

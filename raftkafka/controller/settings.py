@@ -9,6 +9,7 @@ from types import MappingProxyType
 import attrs
 
 from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 from raftkafka.metadata.records import Record
 
 FEATURES: Mapping[str, int] = MappingProxyType(
@@ -63,6 +64,7 @@ class ControllerSettings:
     features: Mapping[str, int] = FEATURES
     static: Mapping[str, str] = MappingProxyType({})
     """This node's static configs, which provide the defaults of a new topic's configs."""
+    decisions: Decisions = STANDARD_DECISIONS
     disabled_rules: Rules = NO_RULES
     """Safety rules to turn off, for lessons and tests only. See `base.rules`."""
 

@@ -10,6 +10,7 @@ from __future__ import annotations
 import attrs
 
 from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 
 
 @attrs.frozen(kw_only=True)
@@ -47,6 +48,7 @@ class RaftConfig:
     """The maximum number of unacknowledged `AppendRequest`s per follower."""
     snapshot_chunk_bytes: int = 1 << 19
 
+    decisions: Decisions = STANDARD_DECISIONS
     disabled_rules: Rules = NO_RULES
     """Safety rules to turn off. Only lessons, and tests that prove that the simulator detects the violation, set this."""
 

@@ -219,21 +219,33 @@ def _respond(state: RaftState, source: NodeId, request: VoteRequest, rejection: 
 
 def _rejection_reason(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> str | None:
     """Returns the reason to reject the vote request, or None if this node grants it."""
+    if request.epoch >= state.epoch and not request.transfer and state.follows_live_leader(now_ms):
+        return "a leader is alive"
+    # A node that knows the leader of its epoch has no vote left. A pre-vote is about the next epoch, in which no node has voted.
+    voted_for = state.voted_for if state.leader_id is None else state.leader_id
+    is_granted = state.config.decisions.grant_vote(
+        candidate_id=source,
+        candidate_term=request.epoch,
+        candidate_last_log_term=request.last_epoch,
+        candidate_last_log_index=request.end_offset,
+        current_term=state.epoch,
+        voted_for=None if request.pre_vote else voted_for,
+        last_log_term=state.log.last_epoch,
+        last_log_index=state.log.end_offset,
+    )
+    is_already_elected = not request.pre_vote and (source, request.epoch) == (state.leader_id, state.epoch)
+    return None if is_granted and not is_already_elected else _describe_rejection(state, request)
+
+
+def _describe_rejection(state: RaftState, request: VoteRequest) -> str:
+    """Returns the words in which the event log reports a rejected vote."""
     if request.epoch < state.epoch:
         return f"its epoch is below {state.epoch}"
-    if not request.transfer and state.follows_live_leader(now_ms):
-        return "a leader is alive"
-    if _candidate_log(request) < _own_log(state) and not state.config.unsafe_skips(Rule.COMPARE_LOGS):
+    if _candidate_log(request) < _own_log(state):
         return f"this node's log is newer, with end offset {state.log.end_offset} in epoch {state.log.last_epoch}"
-    if request.pre_vote or request.epoch > state.epoch:
-        return None  # This node cannot have voted in the epoch that the sender wants to lead.
-    if state.config.unsafe_skips(Rule.VOTE_ONCE_PER_EPOCH):
-        return None
     if state.leader_id is not None:
         return f"node {state.leader_id} leads this epoch"
-    if state.voted_for not in (None, source):
-        return f"it voted for node {state.voted_for}"
-    return None
+    return f"it voted for node {state.voted_for}"
 
 
 def _candidate_log(request: VoteRequest) -> tuple[int, int]:

@@ -14,8 +14,8 @@ from __future__ import annotations
 
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
-from raftkafka.base.rules import Rule
 from raftkafka.raft.effects import LeaderContact, WriteEntries
+from raftkafka.raft.log import Terms
 from raftkafka.raft.messages import AppendRequest, AppendResponse, SnapshotRequest
 from raftkafka.raft.roles import Follower, Leader
 from raftkafka.raft.snapshots import on_snapshot_request
@@ -48,10 +48,11 @@ def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, 
         _reject(state, source, request)
         return
     role.leader_high_watermark = max(role.leader_high_watermark, request.high_watermark)
-    if request.base_offset > log.start_offset and not _has_previous(state, request):
+    kept_end_offset = _check_append(state, request)
+    if kept_end_offset is None:
         _reject(state, source, request)
         return
-    _append_entries(state, request)
+    _append_entries(state, request, kept_end_offset)
     match_offset = max(request.base_offset + len(request.entries), log.start_offset)
     send, acknowledged_offset = state.send, match_offset
     if not request.entries:  # A heartbeat: respond immediately, and acknowledge only the entries that are already durable.
@@ -77,42 +78,34 @@ def on_snapshot_from_leader(state: RaftState, source: NodeId, request: SnapshotR
         on_snapshot_request(state, role, source, request)
 
 
-def _has_previous(state: RaftState, request: AppendRequest) -> bool:
-    """The consistency check: returns whether this log has the entry before `base_offset` with the expected epoch. (Paper 5.3)"""
-    if request.base_offset > state.log.end_offset:
-        return False
-    if state.config.unsafe_skips(Rule.CHECK_PREVIOUS_ENTRY):
-        return True
-    return state.log.epoch_at(request.base_offset - 1) == request.previous_epoch
+def _check_append(state: RaftState, request: AppendRequest) -> int | None:
+    """Runs the consistency check. Returns the end offset of the entries to keep, or None if the logs do not match. (Paper 5.3)
 
-
-def _append_entries(state: RaftState, request: AppendRequest) -> None:
-    """Skips the entries that the log or the snapshot already has, truncates the log at the first conflict, and appends the rest."""
+    The entries in the snapshot are committed, so they match the leader's, and the check starts after them.
+    """
     log = state.log
-    skipped = 0
-    for entry in request.entries:
-        if entry.offset >= log.end_offset or (entry.offset >= log.start_offset and log.epoch_at(entry.offset) != entry.epoch):
-            break
-        skipped += 1
-    entries = request.entries[skipped:]
-    start_offset = request.base_offset + skipped
-    if not entries:
-        if state.config.unsafe_skips(Rule.TRUNCATE_ON_CONFLICT):
-            _unsafe_truncate_without_conflict(state, start_offset)
+    in_snapshot = max(0, log.start_offset - request.base_offset)
+    return state.config.decisions.check_append(
+        log=Terms(log),
+        last_log_index=log.end_offset,
+        prev_log_index=request.base_offset + in_snapshot,
+        prev_log_term=request.previous_epoch if request.base_offset > log.start_offset else log.start_epoch,
+        entry_terms=[entry.epoch for entry in request.entries[in_snapshot:]],
+    )
+
+
+def _append_entries(state: RaftState, request: AppendRequest, kept_end_offset: int) -> None:
+    """Truncates the log at `kept_end_offset`, and appends the request's entries from that offset on."""
+    entries = request.entries[kept_end_offset - request.base_offset :]
+    if kept_end_offset < state.log.end_offset:
+        state.truncate(kept_end_offset)
+    elif not entries:
         return
-    if start_offset < log.end_offset:
-        state.truncate(start_offset)
-    log.append(entries)
+    state.log.append(entries)
     state.apply_voter_entries(entries)
-    state.emit(WriteEntries(start_offset, entries))
-    state.barrier()
-
-
-def _unsafe_truncate_without_conflict(state: RaftState, end_offset: int) -> None:
-    """Truncates the log at the end of a request, which can discard acknowledged entries if the request was delayed."""
-    if end_offset < state.log.end_offset:
-        state.truncate(end_offset)
-        state.emit(WriteEntries(end_offset, ()))
+    state.emit(WriteEntries(kept_end_offset, entries))
+    if entries:
+        state.barrier()
 
 
 def _reject(state: RaftState, source: NodeId, request: AppendRequest) -> None:

@@ -12,7 +12,7 @@ in one round trip per epoch.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from raftkafka.raft.messages import Entry
 
@@ -120,3 +120,23 @@ class RaftLog:
             return min(self.start_epoch, epoch), self.start_offset
         ends_at = self._epoch_starts[found + 1] if found + 1 < len(self._epochs) else self.end_offset
         return self._epochs[found], ends_at
+
+
+class Terms(Mapping[int, int]):
+    """A view of a log for `decisions.raft`: the term of each entry by its index, which is its offset plus one."""
+
+    __slots__ = ("_log",)
+
+    def __init__(self, log: RaftLog) -> None:
+        self._log = log
+
+    def __getitem__(self, index: int) -> int:
+        if not self._log.start_offset <= index <= self._log.end_offset:
+            raise KeyError(index)
+        return self._log.epoch_at(index - 1)
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(range(self._log.start_offset, self._log.end_offset + 1))
+
+    def __len__(self) -> int:
+        return self._log.end_offset - self._log.start_offset + 1

@@ -21,6 +21,7 @@ from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
 from raftkafka.raft.effects import WriteEntries
+from raftkafka.raft.log import Terms
 from raftkafka.raft.messages import ABSENT, AppendRequest, AppendResponse, Entry, EntryKind, SnapshotResponse, TimeoutNow
 from raftkafka.raft.roles import Leader, Replica
 from raftkafka.raft.snapshots import begin_snapshot, send_chunk
@@ -223,13 +224,11 @@ def maybe_commit(state: RaftState) -> None:
     offsets = [replica.match_offset for replica in role.replicas.values() if replica.is_voter]
     if state.is_voter:
         offsets.append(state.persisted_end_offset)
-    if len(offsets) < state.majority:
-        return
-    offsets.sort(reverse=True)
-    majority_offset = offsets[state.majority - 1]
-    includes_own_epoch = majority_offset > role.start_offset
-    if includes_own_epoch or state.config.unsafe_skips(Rule.COMMIT_ONLY_OWN_EPOCH):
-        state.advance_high_watermark(majority_offset)
+    offsets += [0] * (len(state.voters) - len(offsets))  # A voter whose disk was replaced has nothing that counts.
+    commit_index = state.config.decisions.advance_commit_index(
+        commit_index=state.high_watermark, match_indexes=offsets, current_term=state.epoch, log=Terms(state.log)
+    )
+    state.advance_high_watermark(commit_index)
 
 
 # -- timeouts

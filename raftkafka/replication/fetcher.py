@@ -19,7 +19,6 @@ from raftkafka.base.errors import ApiError, CorruptRecord
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
-from raftkafka.base.rules import Rule
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData, FetchResponseData
 from raftkafka.replication.follower import FetchAction, apply_fetched
 from raftkafka.replication.follower_throttle import FollowerThrottle
@@ -78,7 +77,6 @@ class LeaderFetcher:
         "_session_id",
         "_settings",
         "_throttle",
-        "_unsafe_omit_epoch",
         "_urgent",
         "leader_id",
         "targets",
@@ -106,7 +104,6 @@ class LeaderFetcher:
         self._leader_declined_session = False
         self._urgent = False
         self._throttle = FollowerThrottle(replicas)
-        self._unsafe_omit_epoch = replicas.is_disabled(Rule.TRUNCATE_BY_EPOCH)
 
     def add(self, partition: Partition) -> None:
         """Starts fetching the partition from its log end offset. Also called when its leader epoch changes."""
@@ -227,7 +224,7 @@ class LeaderFetcher:
             target.requested_offset,
             self._throttle.max_bytes(partition, self._settings.fetch_max_bytes, now_ms),
             current_leader_epoch=partition.leader_epoch,
-            last_fetched_epoch=-1 if self._unsafe_omit_epoch else log.epochs.latest_epoch,
+            last_fetched_epoch=log.epochs.latest_epoch,
             log_start_offset=NO_REPLICA if partition.is_leaving else log.log_start_offset,
             high_watermark=FORCE_RESPONSE if partition.truncated_waiters else partition.high_watermark,
         )

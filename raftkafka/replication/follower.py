@@ -80,10 +80,12 @@ def become_follower(replicas: Replicas, partition: Partition) -> None:
         _, offset = log.epochs.end_offset_for(partition.leader_epoch)
         _truncate(replicas, partition, max(offset, log.log_start_offset), reason="damaged-epoch")
     if log.log_end_offset > partition.high_watermark:
-        if replicas.is_disabled(Rule.TRUNCATE_BY_EPOCH):  # Unsafe: the protocol before KIP-101.
-            _truncate(replicas, partition, partition.high_watermark, reason="high-watermark")
-        elif log.latest_epoch() < 0:
-            _truncate(replicas, partition, partition.high_watermark, reason="no-epochs")
+        has_epochs = log.latest_epoch() >= 0
+        offset = replicas.decisions.offset_to_follow_from(
+            log_end_offset=log.log_end_offset, high_watermark=partition.high_watermark, has_epochs=has_epochs
+        )
+        if offset < log.log_end_offset:
+            _truncate(replicas, partition, offset, reason="high-watermark" if has_epochs else "no-epochs")
 
 
 def _handle_error(replicas: Replicas, partition: Partition, result: FetchPartitionResult) -> FetchAction:
@@ -144,13 +146,13 @@ def _truncate_to_divergence(replicas: Replicas, partition: Partition, leader_epo
     in the leader's log.
     """
     log = partition.log
-    epoch, end_offset = log.epochs.end_offset_for(leader_epoch)
-    if epoch < 0:
-        offset = leader_end_offset
-    elif epoch != leader_epoch:
-        offset = end_offset  # This log lacks that epoch. Remove all later epochs, and compare again on the next fetch.
-    else:
-        offset = min(end_offset, leader_end_offset)
+    offset = replicas.decisions.truncation_offset(
+        epoch_start_offsets=dict(log.epochs.entries),
+        log_end_offset=log.log_end_offset,
+        high_watermark=partition.high_watermark,
+        leader_epoch=leader_epoch,
+        leader_end_offset=leader_end_offset,
+    )
     _truncate(replicas, partition, max(log.log_start_offset, min(offset, log.log_end_offset)), reason="diverged")
 
 

@@ -72,10 +72,6 @@ class FollowerProgress:
         self.last_fetch_leader_end = leader_end_offset
         self.last_fetch_ms = now_ms
 
-    def is_caught_up(self, leader_end_offset: int, *, lag_max_ms: int, now_ms: int) -> bool:
-        """Returns whether the follower has the whole log, or was caught up within the last `lag_max_ms`."""
-        return self.log_end_offset == leader_end_offset or now_ms - self.last_caught_up_ms <= lag_max_ms
-
 
 @attrs.frozen(eq=False)
 class IsrProposal:
@@ -94,11 +90,7 @@ class Leader(Generic[P]):
     __slots__ = (
         "_lag_max_ms",
         "_replicas",
-        "_unsafe_advance_under_min_isr",
-        "_unsafe_commit_by_majority",
         "_unsafe_concurrent_proposals",
-        "_unsafe_expand_early",
-        "_unsafe_ignore_old_isr",
         "all_isr_fetched_in_epoch",
         "epoch",
         "expansion_blocked",
@@ -130,10 +122,6 @@ class Leader(Generic[P]):
         """Whether every ISR member has fetched from this leader in this epoch. If so, no member holds records that the leader lacks."""
         self._replicas = replicas
         self._lag_max_ms = lag_max_ms
-        self._unsafe_ignore_old_isr = replicas.is_disabled(Rule.COUNT_MAXIMAL_ISR)
-        self._unsafe_commit_by_majority = replicas.is_disabled(Rule.COUNT_WHOLE_ISR)
-        self._unsafe_expand_early = replicas.is_disabled(Rule.EXPAND_PAST_EPOCH_START)
-        self._unsafe_advance_under_min_isr = replicas.is_disabled(Rule.FREEZE_UNDER_MIN_ISR)
         self._unsafe_concurrent_proposals = replicas.is_disabled(Rule.ONE_PROPOSAL)
         self.update(registration, now_ms)
 
@@ -211,41 +199,41 @@ class Leader(Generic[P]):
 
     def advance_high_watermark(self, now_ms: int) -> bool:
         """Advances the high watermark to the lowest log end offset in the maximal ISR. Returns whether it advanced."""
-        if len(self.isr) < self.min_isr and not self._unsafe_advance_under_min_isr:
+        partition = self.partition
+        if partition.log.log_end_offset <= partition.high_watermark:
             return False
-        if self._unsafe_commit_by_majority:
-            return self._unsafe_advance_by_majority()
-        end_offset = self.partition.log.log_end_offset
-        if end_offset <= self.partition.high_watermark:
+        end_offsets: dict[int, int] = {self._replicas.node_id: partition.ack_end_offset}
+        maximal_isr = self.maximal_isr
+        for node_id, progress in self.followers.items():
+            end_offsets[node_id] = progress.log_end_offset
+            if node_id not in maximal_isr and self._is_joining_isr(progress, now_ms):
+                maximal_isr |= {node_id}
+        new = self._replicas.decisions.advance_high_watermark(
+            high_watermark=partition.high_watermark,
+            log_end_offsets=end_offsets,
+            isr=self.isr,
+            maximal_isr=maximal_isr,
+            min_isr=self.min_isr,
+        )
+        if new <= partition.high_watermark:
             return False
-        new = self.partition.ack_end_offset
-        for progress in self.followers.values():
-            if progress.log_end_offset < new and (
-                progress.node_id in self.maximal_isr or self._is_joining_isr(progress, end_offset, now_ms)
-            ):
-                new = progress.log_end_offset
-        if new <= self.partition.high_watermark:
-            return False
-        self.partition.high_watermark = new
+        partition.high_watermark = new
         return True
 
-    def _unsafe_advance_by_majority(self) -> bool:
-        """Unsafe variant for a disabled COUNT_WHOLE_ISR rule: commits the records that a majority of the ISR holds, as a quorum would."""
-        held = [progress.log_end_offset for progress in self.followers.values() if progress.node_id in self.maximal_isr]
-        held.append(self.partition.ack_end_offset)
-        held.sort(reverse=True)
-        new = held[len(held) // 2]
-        if new <= self.partition.high_watermark:
-            return False
-        self.partition.high_watermark = new
-        return True
+    def _is_lagging(self, progress: FollowerProgress, now_ms: int) -> bool:
+        return self._replicas.decisions.is_lagging(
+            follower_end_offset=progress.log_end_offset,
+            leader_end_offset=self.partition.log.log_end_offset,
+            ms_since_caught_up=now_ms - progress.last_caught_up_ms,
+            max_lag_ms=self._lag_max_ms,
+        )
 
-    def _is_joining_isr(self, progress: FollowerProgress, end_offset: int, now_ms: int) -> bool:
+    def _is_joining_isr(self, progress: FollowerProgress, now_ms: int) -> bool:
         """Returns whether a replica outside the ISR is caught up and eligible to join.
 
         The high watermark waits for such a replica. Otherwise it could stay ahead of the replica forever, and the replica could never join.
         """
-        return progress.is_caught_up(end_offset, lag_max_ms=self._lag_max_ms, now_ms=now_ms) and self._replicas.may_join_isr(
+        return not self._is_lagging(progress, now_ms) and self._replicas.may_join_isr(
             progress.node_id, progress.broker_epoch, self.partition.key
         )
 
@@ -259,17 +247,17 @@ class Leader(Generic[P]):
         if self._must_wait_to_propose or self.expansion_blocked or len(self.isr) > len(self.followers):
             return None
         high_watermark = self.partition.high_watermark
-        enough = max(high_watermark, self.start_offset)
-        if self._unsafe_expand_early:
-            enough = high_watermark
-        elif high_watermark < self.start_offset and not self.under_min_isr:
+        if high_watermark < self.start_offset and not self.under_min_isr:
             return None
         end_offset = self.partition.log.log_end_offset
         joining = [
             progress.node_id
             for progress in self.followers.values()
             if progress.node_id not in self.isr
-            and progress.log_end_offset >= (enough if progress.node_id == fetching else end_offset)
+            and (progress.node_id == fetching or progress.log_end_offset >= end_offset)
+            and self._replicas.decisions.may_join_isr(
+                follower_end_offset=progress.log_end_offset, high_watermark=high_watermark, epoch_start_offset=self.start_offset
+            )
             and self._replicas.may_join_isr(progress.node_id, progress.broker_epoch, self.partition.key)
         ]
         return self._propose((*self.isr, *joining)) if joining else None
@@ -280,12 +268,7 @@ class Leader(Generic[P]):
         """
         if self._must_wait_to_propose:
             return None
-        end_offset = self.partition.log.log_end_offset
-        lagging = {
-            progress.node_id
-            for progress in self.followers.values()
-            if not progress.is_caught_up(end_offset, lag_max_ms=self._lag_max_ms, now_ms=now_ms)
-        }
+        lagging = {node_id for node_id, progress in self.followers.items() if node_id in self.isr and self._is_lagging(progress, now_ms)}
         remaining = tuple(node_id for node_id in self.isr if node_id not in lagging)
         return self._propose(remaining) if len(remaining) < len(self.isr) else None
 
@@ -323,9 +306,7 @@ class Leader(Generic[P]):
             leader_recovery_state=RECOVERED,
         )
         self.pending = IsrProposal(item=item, isr=isr)
-        self.maximal_isr = frozenset(self.isr) | frozenset(isr)
-        if self._unsafe_ignore_old_isr:
-            self.maximal_isr = frozenset(isr)
+        self.maximal_isr = self._replicas.decisions.maximal_isr(isr=self.isr, proposed_isr=isr)
         return self.pending
 
     def _fetched_broker_epoch(self, node_id: NodeId) -> int:

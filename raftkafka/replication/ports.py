@@ -7,6 +7,7 @@ from typing import Protocol, TypeVar
 
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey
 from raftkafka.base.rules import Rule
+from raftkafka.decisions.table import Decisions
 from raftkafka.replication.unreachable_brokers import UnreachableBrokers
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.partition_log import PartitionLog
@@ -71,6 +72,7 @@ class LeaderContext(Protocol[P]):
 
     node_id: NodeId
     broker_epoch: int
+    decisions: Decisions
     dirty: dict[P, None]
     unreachable: UnreachableBrokers
 

@@ -86,6 +86,7 @@ class ReplicaManager:
             node_id,
             follower_silence_ms=settings.follower_silence_ms,
             rack_aware=settings.rack_aware_selector,
+            decisions=settings.decisions,
             disabled_rules=settings.disabled_rules,
             failures=failures,
         )

@@ -8,6 +8,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_TOPIC_ID, NodeId, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 from raftkafka.metadata.image import BrokerRegistration, MetadataImage
 from raftkafka.replication.partition import Partition
 from raftkafka.replication.sequence_gaps import SequenceGaps
@@ -27,6 +28,7 @@ class Replicas:
         "_unsafe_ignore_broker_epoch",
         "broker_epoch",
         "by_key",
+        "decisions",
         "dirty",
         "disabled_rules",
         "failures",
@@ -54,10 +56,12 @@ class Replicas:
         *,
         follower_silence_ms: int,
         rack_aware: bool = False,
+        decisions: Decisions = STANDARD_DECISIONS,
         disabled_rules: Rules = NO_RULES,
         failures: Failures | None = None,
     ) -> None:
         self.node_id = node_id
+        self.decisions = decisions
         self.disabled_rules = disabled_rules
         self.unsafe_ignore_divergence = self.is_disabled(Rule.CHECK_DIVERGENCE)
         self.unsafe_read_past_lso = self.is_disabled(Rule.HOLD_AT_STABLE_OFFSET)

@@ -9,12 +9,15 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping
 
+import attrs
+
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import DirectoryId, NodeId, id_to_text, random_id
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.broker.node import BrokerNode
+from raftkafka.decisions.table import Replacements
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Voter
 from raftkafka.simulation.disk import SimDisk
@@ -44,10 +47,12 @@ class SimCluster:
         dynamic_quorum: bool = False,
         default_timeouts: bool = False,
         overrides: Mapping[str, str] | None = None,
+        replacements: Replacements | None = None,
     ) -> None:
         self.rng = random.Random(f"{seed}/cluster")
         self.cluster_id = id_to_text(random_id(self.rng))
         self._initial_nodes, self._overrides = range(1, node_count + 1), overrides or {}
+        self._replacements = replacements
         self._is_dynamic = dynamic_quorum
         self._timeouts = {} if default_timeouts else LONG_TIMEOUTS
         self._all_nodes = range(1, node_count + spare_count + 1)
@@ -81,6 +86,8 @@ class SimCluster:
             write_meta_properties(disk, LOG_DIR, meta)
             if self._is_dynamic:
                 self._write_initial_voters(node_id, disk, erasures=erasures)
+        if self._replacements:
+            config = attrs.evolve(config, decisions=config.decisions.replace(self._replacements))
         return BrokerNode(config=config, disk=disk, rng=rng, meta=meta)
 
     def _write_initial_voters(self, node_id: int, disk: Disk, *, erasures: int) -> None:

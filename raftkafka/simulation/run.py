@@ -14,6 +14,7 @@ import attrs
 from jepsen_like.checker.verdict import findings
 from jepsen_like.history import History
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
+from raftkafka.decisions.table import Replacements
 from raftkafka.simulation.checks import violations_of
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.cluster_queries import log_start_offsets, nodes_with_stale_metadata, pending_directory_moves
@@ -99,7 +100,7 @@ def run_seed(
 
 
 class Run:
-    """A run in progress. Tests pass `make_node` to substitute nodes that are deliberately faulty."""
+    """A run in progress. Tests pass `make_node` to substitute faulty nodes, and labs pass `replacements` for decision functions."""
 
     def __init__(
         self,
@@ -112,6 +113,7 @@ class Run:
         sink: Callable[[str], None] | None,
         detailed: bool,
         make_node: MakeNode | None = None,
+        replacements: Replacements | None = None,
     ) -> None:
         self.given_profile = profile
         self._allowed_losses = 0
@@ -129,6 +131,7 @@ class Run:
             dynamic_quorum=profile.dynamic_quorum,
             default_timeouts=profile.default_timeouts,
             overrides=overrides,
+            replacements=replacements,
         )
         settings = WorldSettings(
             node_count=profile.node_count,

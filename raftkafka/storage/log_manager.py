@@ -30,6 +30,7 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.scheduler import run_to_completion
+from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 from raftkafka.storage.checkpoints import (
     CLEAN_SHUTDOWN_FILE,
     PARTITION_METADATA_FILE,
@@ -73,6 +74,7 @@ class LogManagerSettings:
     checkpoint_interval_ms: int = 60_000
     """How often recovery points and log start offsets are written, in addition to each `checkpoint` call."""
     cleaner: CleanerSettings = attrs.field(factory=CleanerSettings)
+    decisions: Decisions = STANDARD_DECISIONS
     disabled_rules: Rules = NO_RULES
     """The safety rules that are disabled for teaching; see `base.rules`."""
 
@@ -547,6 +549,7 @@ class LogManager:
     def _add(self, directory: LogDirectory, log: PartitionLog) -> None:
         self._logs[log.key] = log
         self.placement.put(log.key, directory)
+        log.decisions = self._settings.decisions
         log.on_flush_wanted = self._want_flush
         log.on_recovery_point_lowered = self._checkpoints.recovery_point_lowered
         log.on_disk_failure = self._disk_failed

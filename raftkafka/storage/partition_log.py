@@ -22,6 +22,7 @@ from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.scheduler import run_to_completion
+from raftkafka.decisions.table import STANDARD_DECISIONS
 from raftkafka.storage import cleaner_swap, producer_snapshots, recovery_checkpoint
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.config import LogConfig, TimestampType
@@ -110,7 +111,7 @@ class PartitionLog:
         self._retired: list[LogSegment] = []
         self.on_disk_failure: Callable[[PartitionLog], None] | None = None
         """Called when a failed disk operation has taken the log offline."""
-        self._unsafe_skip_sequence_check = Rule.CHECK_SEQUENCE in disabled_rules
+        self.decisions = STANDARD_DECISIONS
         self._unsafe_keep_max_timestamp = Rule.SET_MAX_TIMESTAMP in disabled_rules
         self._unsafe_skip_producer_state = Rule.REPLICATE_PRODUCER_STATE in disabled_rules
         self._disk = disk
@@ -229,7 +230,7 @@ class PartitionLog:
         marker: EndTransactionMarker | None = None
         if header.producer_id >= 0:
             if origin is AppendOrigin.CLIENT:
-                known = None if self._unsafe_skip_sequence_check else self._checked(header)
+                known = self._checked(header)
                 if known is not None:
                     return self._duplicate(known, len(records))
             elif header.attributes & CONTROL_FLAG:
@@ -593,12 +594,12 @@ class PartitionLog:
         again.
         """
         try:
-            return self.producers.check(header)
+            return self.producers.check(header, self.decisions)
         except ApiError as error:
             if self._recall_before is None or error.code is not ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
                 raise
         self._recall_batches()
-        return self.producers.check(header)
+        return self.producers.check(header, self.decisions)
 
     def _recall_batches(self) -> None:
         """Restores the recent batches that the snapshot omits, because a producer may retry any batch that it has in flight."""

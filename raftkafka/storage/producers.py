@@ -20,6 +20,7 @@ from typing import NamedTuple
 from crc32c import crc32c
 
 from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
+from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 from raftkafka.storage.index import AbortedTransaction
 from raftkafka.storage.record_batch import (
     MAX_SEQUENCE,
@@ -118,7 +119,7 @@ class ProducerStates:
     def get(self, producer_id: int) -> ProducerEntry | None:
         return self._entries.get(producer_id)
 
-    def check(self, header: BatchHeader) -> AppendedBatch | None:
+    def check(self, header: BatchHeader, decisions: Decisions = STANDARD_DECISIONS) -> AppendedBatch | None:
         """Validates a client's batch. Returns None if it may be appended, or the original batch if it is a duplicate.
 
         Raises `ApiError` for a stale epoch, an out-of-order sequence, or a non-transactional batch inside a transaction. An unknown
@@ -132,29 +133,27 @@ class ProducerStates:
                 ErrorCode.INVALID_TXN_STATE,
                 f"Expected transactional write from producer {header.producer_id}, which has a transaction open here",
             )
-        sequence = header.base_sequence
-        if header.producer_epoch == entry.producer_epoch:
-            last = entry.last_sequence
-            if sequence == (0 if last == MAX_SEQUENCE else last + 1):
-                return None
-            for batch in entry.batches:
-                if batch.base_sequence == sequence and batch.last_sequence == header.last_sequence:
-                    return batch
-            if entry.producer_epoch == NO_PRODUCER_EPOCH:
-                return None
+        is_same_epoch = header.producer_epoch == entry.producer_epoch
+        if not is_same_epoch:
+            self._check_epoch(entry, header.producer_epoch)
+        sequence, last_sequence = header.base_sequence, header.last_sequence
+        recent = entry.batches if is_same_epoch else []  # A new epoch starts again at sequence 0.
+        verdict = decisions.check_sequence(base_sequence=sequence, last_sequence=last_sequence, recent_batches=recent)
+        if verdict == "duplicate" and recent:
+            return next((batch for batch in recent if (batch.base_sequence, batch.last_sequence) == (sequence, last_sequence)), recent[-1])
+        if verdict == "append" or entry.producer_epoch == NO_PRODUCER_EPOCH:
+            return None
+        if is_same_epoch:
             raise ApiError(
                 ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
                 f"Out of order sequence number for producer {header.producer_id}: {sequence} (incoming seq. number), "
-                f"{last} (current end sequence number)",
+                f"{entry.last_sequence} (current end sequence number)",
             )
-        self._check_epoch(entry, header.producer_epoch)
-        if sequence != 0 and entry.producer_epoch != NO_PRODUCER_EPOCH:
-            raise ApiError(
-                ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
-                f"Invalid sequence number for new epoch of producer {header.producer_id}: {header.producer_epoch} (request epoch), "
-                f"{sequence} (seq. number), {entry.producer_epoch} (current producer epoch)",
-            )
-        return None
+        raise ApiError(
+            ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
+            f"Invalid sequence number for new epoch of producer {header.producer_id}: {header.producer_epoch} (request epoch), "
+            f"{sequence} (seq. number), {entry.producer_epoch} (current producer epoch)",
+        )
 
     def check_epoch(self, header: BatchHeader) -> None:
         """Rejects a batch from a producer that a newer epoch has fenced."""

@@ -22,6 +22,7 @@ from crc32c import crc32c
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord
+from raftkafka.decisions import partitions
 from raftkafka.storage.compression import DEFAULT_LIMIT_BYTES, Compression, compress, decompress
 
 HEADER_SIZE = 61
@@ -42,7 +43,7 @@ NO_PRODUCER_ID = -1
 NO_PRODUCER_EPOCH = -1
 NO_SEQUENCE = -1
 NO_EPOCH = -1
-MAX_SEQUENCE = 2**31 - 1
+MAX_SEQUENCE = partitions.MAX_SEQUENCE
 
 HEADER = struct.Struct(">qiibIhiqqqhii")
 _OFFSET = struct.Struct(">q")

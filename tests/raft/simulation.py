@@ -30,6 +30,7 @@ from raftkafka.raft.messages import Entry, EntryKind
 from raftkafka.raft.node import NotLeader
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.voters import Voter
+from raftkafka.unsafe_decisions import decisions_without
 from tests.raft.invariants import Invariants, Violation, require
 from tests.raft.sim_node import SimNode
 from tests.raft.swarm import Swarm
@@ -58,6 +59,7 @@ class Simulation:
             max_append_bytes=self.rng.choice((100, 1_000, 1 << 20)),
             max_in_flight=self.rng.choice((2, 32)),
             snapshot_chunk_bytes=self.rng.choice((2_000, 1 << 19)),
+            decisions=decisions_without(disabled_rules),
             disabled_rules=disabled_rules,
         )
         self.now_ms = 1_000

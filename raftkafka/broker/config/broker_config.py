@@ -16,6 +16,7 @@ import attrs
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import BROKEN_RULES_KEY, NO_RULES, Rules
 from raftkafka.broker.config.listeners import HostPort
+from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS, parse_value
 from raftkafka.metadata.control_messages import ListenerEndpoint
 from raftkafka.security.authorizer import AUTHORIZER_KEY
@@ -54,6 +55,8 @@ class BrokerConfig:
     notices: tuple[str, ...] = ()
     disabled_rules: Rules = NO_RULES
     """The safety rules that this node deliberately breaks. See `base.rules`."""
+    decisions: Decisions = attrs.field(default=STANDARD_DECISIONS, eq=False, repr=False)
+    """The functions that make the central decisions of replication. A disabled safety rule or a lab replaces some of them."""
 
     # Each of the following attributes holds the config key of the same name.
     controller_listener_tls_optional: bool

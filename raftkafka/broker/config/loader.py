@@ -41,6 +41,7 @@ from raftkafka.broker.config.property_checks import key_error
 from raftkafka.broker.config.providers import ProviderError, resolve_entries
 from raftkafka.broker.config.security_checks import NodeSecurity, is_security_setting, scope_error, unused_notices
 from raftkafka.broker.coordinators.group_configs import group_config_errors
+from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 from raftkafka.metadata.config_checks import broker_value_error
 from raftkafka.metadata.config_defs import BROKER_DEFS, InvalidValue, nearest_names, parse_value
 from raftkafka.metadata.control_messages import ListenerEndpoint
@@ -209,6 +210,7 @@ class _Reader:
             static=static,
             notices=tuple(notices),
             disabled_rules=broken,
+            decisions=_decisions(broken),
             **values,
         )
 
@@ -480,3 +482,11 @@ class _Reader:
             low_value, high_value = values[ATTRIBUTE_OF_KEY[low]], values[ATTRIBUTE_OF_KEY[high]]
             if low_value >= high_value:
                 self._problem(low, f"it is {low_value}, which must be less than {high} ({high_value}).")
+
+
+def _decisions(disabled_rules: Rules) -> Decisions:
+    if not disabled_rules:
+        return STANDARD_DECISIONS
+    from raftkafka.unsafe_decisions import decisions_without  # A normal node never loads the wrong variants.
+
+    return decisions_without(disabled_rules)

@@ -206,6 +206,11 @@ class BrokerNode:
 
     # Events
 
+    @property
+    def now_ms(self) -> int:
+        """The time of the latest input."""
+        return self._now_ms
+
     def start(self, now_ms: int, wall_ms: int) -> None:
         """Joins the metadata quorum at once and opens the logs in a background task. The broker stays fenced until the logs are open."""
         self._now_ms = self._started_ms = self._components.counts.started_ms = now_ms

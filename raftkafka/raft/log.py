@@ -38,6 +38,11 @@ class RaftLog:
     def last_epoch(self) -> int:
         return self._entries[-1].epoch if self._entries else self.start_epoch
 
+    @property
+    def epoch_starts(self) -> tuple[tuple[int, int], ...]:
+        """The (epoch, offset of its first entry) of each epoch in the log."""
+        return tuple(zip(self._epochs, self._epoch_starts, strict=True))
+
     def epoch_at(self, offset: int) -> int:
         """Returns the epoch of the entry at `offset`. For `start_offset - 1` that is the snapshot's epoch, or 0 without a snapshot."""
         assert self.start_offset - 1 <= offset < self.end_offset, f"offset {offset} is not in the log"

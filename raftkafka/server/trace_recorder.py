@@ -146,10 +146,7 @@ class TraceRecorder:
         self.spent_s, self._drained_at = 0.0, began
         for change in self._states.changes(self.me, self._node, with_growth=with_growth):
             self._event_log.changed(change)
-            state = change.after
-            ends = [state.log_start_offset, state.log_end_offset, state.high_watermark]
-            row = [state.role, state.leader_epoch, *ends, state.isr, state.proposed_isr, state.epochs]
-            replicas.append([now_us, change.subject, *row])
+            replicas.append([now_us, change.subject, *change.after.as_row()])
         update = {
             "node": self.me,
             "now": now_us,

@@ -124,6 +124,7 @@ class Network:
         self._extra_delay_us: dict[tuple[str, str], int] = {}
         self._link_delay_us: dict[tuple[str, str], int] = {}
         self._refusals: dict[Route, int] = {}
+        self._drops: list[Callable[[Side, bytes], bool]] = []
         self._next_number = 1
 
     def add_machine(self, name: str, acceptor: Acceptor) -> None:
@@ -214,6 +215,7 @@ class Network:
             self.heal(source, target)
         self._extra_delay_us.clear()
         self._refusals.clear()
+        self._drops.clear()
         self.lengthen_tail(0)
 
     def lengthen_tail(self, tail_us: int) -> None:
@@ -241,6 +243,10 @@ class Network:
         count = self._refusals.pop(route, 0)
         if count > 1:
             self._refusals[route] = count - 1
+
+    def drop_next(self, matches: Callable[[Side, bytes], bool]) -> None:
+        """Loses the next write that matches, and keeps its connection open. TCP never does this, but the Raft paper's network does."""
+        self._drops.append(matches)
 
     def drop_connections(self, machine: str, peer_machine: str) -> None:
         """Resets every connection between two machines."""
@@ -282,6 +288,9 @@ class Network:
         side._arrives_us = arrives_us
         if self._trace.watcher is not None:
             self._trace.watcher.sent(side.number, side.machine, side.peer_machine, data)
+        if self._drops and data is not None and (drop := next((each for each in self._drops if each(side, data)), None)):
+            self._drops.remove(drop)
+            return
         heap.schedule_at(arrives_us, partial(self._deliver, side, data))
 
     def _deliver(self, side: Side, data: bytes | None) -> None:

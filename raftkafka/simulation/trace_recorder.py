@@ -21,6 +21,7 @@ from raftkafka.simulation.run import Result
 from raftkafka.simulation.world import World
 from raftkafka.trace.buffer import TraceBuffer
 from raftkafka.trace.event_log import EventLog
+from raftkafka.trace.focus import Focus
 from raftkafka.trace.messages import MessageReader
 from raftkafka.trace.moment import key_moment
 from raftkafka.trace.page import page
@@ -151,8 +152,23 @@ def title_of(seed: int, profile: str, broken_rules: Sequence[str]) -> str:
     return ", ".join(shown)
 
 
-def page_of(recorder: RunRecorder, result: Result, *, broken_rules: Sequence[str] = (), command: str = "") -> str:
-    """Returns the viewer's HTML page for a recorded run. `command` is the command line that reproduces the run."""
-    title = title_of(result.seed, result.profile.name, broken_rules)
-    content = {**recorder.content(result, [rule_named(name) for name in broken_rules]), "title": title, "command": command}
-    return page(f"raftkafka, seed {result.seed}", content)
+def page_of(
+    recorder: RunRecorder,
+    result: Result,
+    *,
+    broken_rules: Sequence[str] = (),
+    command: str = "",
+    focus: Focus | None = None,
+    title: str = "",
+) -> str:
+    """Returns the viewer's HTML page for a recorded run. `command` is the command line that reproduces the run.
+
+    The page opens at the key moment of the run, unless `focus` says otherwise.
+    """
+    content = {
+        **recorder.content(result, [rule_named(name) for name in broken_rules]),
+        "title": title or title_of(result.seed, result.profile.name, broken_rules),
+        "command": command,
+        "focus": (focus or Focus()).as_json(),
+    }
+    return page(title or f"raftkafka, seed {result.seed}", content)

@@ -9,6 +9,7 @@ Read the modules in this order:
     event_log.py       combines these three into the lines of an event log
     buffer.py          stores a trace in the format that the viewer reads
     moment.py          finds the key moment, at which the viewer opens
+    focus.py           describes the view, log, messages and moment that a page shows first
     page.py            builds the viewer's HTML page
-    viewer/            the viewer's JavaScript, HTML and CSS; start with model.js and page.js
+    viewer/            the viewer's JavaScript, HTML and CSS; start with model.js, scene.js and page.js
 """

@@ -91,19 +91,7 @@ class TraceBuffer:
 
     def replica(self, at_us: int, change: ReplicaChange) -> None:
         """Records the new state of a replica."""
-        state = change.after
-        row = [
-            at_us,
-            state.role,
-            state.leader_epoch,
-            state.log_start_offset,
-            state.log_end_offset,
-            state.high_watermark,
-            list(state.isr),
-            list(state.proposed_isr),
-            [list(each) for each in state.epochs],
-        ]
-        self._replicas.setdefault((change.subject, change.who), []).append(row)
+        self._replicas.setdefault((change.subject, change.who), []).append([at_us, *change.after.as_row()])
 
     def machine(self, at_us: int, name: str, state: str) -> None:
         """Records that a host is now `up`, `paused` or `down`."""

@@ -39,7 +39,7 @@ def key_moment(trace: Trace, invariant: str, text: str) -> dict[str, int] | None
     before = sorted({when for when, what, _ in events if when < at_us and what in SIGNIFICANT})
     span_us = at_us - before[-STEPS_BEFORE] if len(before) >= STEPS_BEFORE else SHORTEST_US
     span_us = min(max(span_us * 6 // 5, SHORTEST_US), LONGEST_US)
-    return {"at": at_us, "from": max(0, at_us - span_us), "to": at_us + span_us // 4}
+    return {"at": at_us, "from": max(0, at_us - span_us), "to": at_us + span_us}
 
 
 def _of_violation(trace: Trace, events: Sequence[Event], invariant: str, text: str) -> int | None:

@@ -14,7 +14,9 @@ from typing import Any
 
 SCRIPTS = (
     *("en.js", "ko.js", "texts.js", "model.js", "theme.js"),
-    *("timeline.js", "overview.js", "strips.js", "numbers.js", "why.js", "page.js"),
+    *("dom.js", "scene.js", "clients.js", "traffic.js", "records.js", "cards.js", "arrows.js", "picture.js"),
+    *("timeline.js", "overview.js", "numbers.js", "why.js", "playback.js", "events.js", "timeline_controls.js", "summary.js"),
+    *("focus.js", "page.js"),
 )
 """The viewer's scripts, in dependency order."""
 DATA = "{{data}}"

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from itertools import islice
+from typing import Any
 
 import attrs
 
@@ -14,11 +15,36 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
 from raftkafka.metadata.topics import TopicImage
+from raftkafka.raft.roles import Candidate, Leader, Prospective
+from raftkafka.raft.state import RaftState
+from raftkafka.raft.status import role_name
 from raftkafka.replication.partition import Partition
 from raftkafka.trace.source import TraceSource
 
 QUORUM = "quorum"
 """The name under which the metadata log is listed among the partitions."""
+
+
+@attrs.frozen(kw_only=True)
+class RaftDetails:
+    """The state of a Raft node besides its log. The viewer reads these fields by name."""
+
+    voted_for: int | None
+    votes: tuple[int, ...] = ()
+    """The nodes that have granted their vote or pre-vote to this node in the current round."""
+    progress: tuple[tuple[int, int, int], ...] = ()
+    """The leader's (node id, next offset, match offset) for each other node."""
+    deadline_ms: int | None = None
+    """When the election timer expires, on the node's own clock. A leader has no election timer."""
+    remaining_ms: int = attrs.field(default=0, eq=False)
+
+
+@attrs.frozen(kw_only=True)
+class PartitionDetails:
+    """The assignment and configuration of a partition, as one broker knows them. The viewer reads these fields by name."""
+
+    assigned: tuple[int, ...]
+    min_isr: int
 
 
 @attrs.frozen(kw_only=True)
@@ -37,6 +63,21 @@ class ReplicaState:
     proposed_isr: tuple[int, ...] = ()
     epochs: tuple[tuple[int, int], ...] = ()
     """The (leader epoch, start offset) of each epoch in the log."""
+    details: RaftDetails | PartitionDetails | None = None
+
+    def as_row(self) -> list[Any]:
+        """Returns the state in the viewer's format. In older traces, a row ends before the details."""
+        return [
+            self.role,
+            self.leader_epoch,
+            self.log_start_offset,
+            self.log_end_offset,
+            self.high_watermark,
+            list(self.isr),
+            list(self.proposed_isr),
+            [list(each) for each in self.epochs],
+            attrs.asdict(self.details) if self.details is not None else {},
+        ]
 
     @property
     def leads(self) -> bool:
@@ -92,18 +133,20 @@ class ReplicaStates:
 
 
 def _states_of(node: BrokerNode, max_partitions: int | None) -> Iterator[tuple[str, ReplicaState]]:
-    status = node.components.raft.status(0)
+    raft = node.components.raft.state
     yield (
         QUORUM,
         ReplicaState(
-            role=status.role,
-            leader_epoch=status.epoch,
-            log_start_offset=status.log_start_offset,
-            log_end_offset=status.log_end_offset,
-            high_watermark=status.high_watermark,
+            role=role_name(raft),
+            leader_epoch=raft.epoch,
+            log_start_offset=raft.log.start_offset,
+            log_end_offset=raft.log.end_offset,
+            high_watermark=raft.high_watermark,
+            epochs=raft.log.epoch_starts,
+            details=_raft_details(raft, node.now_ms),
         ),
     )
-    for partition in islice(_partitions_of(node, internal_last=max_partitions is not None), max_partitions):
+    for partition, assigned in islice(_partitions_of(node, internal_last=max_partitions is not None), max_partitions):
         leader = partition.leader
         pending = leader.pending if leader is not None else None
         yield (
@@ -117,16 +160,32 @@ def _states_of(node: BrokerNode, max_partitions: int | None) -> Iterator[tuple[s
                 isr=tuple(leader.isr) if leader is not None else (),
                 proposed_isr=tuple(pending.isr) if pending is not None else (),
                 epochs=tuple(partition.log.epochs.entries),
+                details=PartitionDetails(assigned=assigned, min_isr=partition.min_insync_replicas),
             ),
         )
 
 
-def _partitions_of(node: BrokerNode, *, internal_last: bool) -> Iterator[Partition]:
+def _raft_details(raft: RaftState, now_ms: int) -> RaftDetails:
+    role = raft.role
+    if isinstance(role, Leader):
+        progress = tuple((node_id, each.next_offset, each.match_offset) for node_id, each in sorted(role.replicas.items()))
+        return RaftDetails(voted_for=raft.voted_for, progress=progress)
+    votes = role.votes if isinstance(role, Prospective | Candidate) else {}
+    return RaftDetails(
+        voted_for=raft.voted_for,
+        votes=tuple(sorted(node_id for node_id, granted in votes.items() if granted)),
+        deadline_ms=role.deadline_ms,
+        remaining_ms=role.deadline_ms - now_ms,
+    )
+
+
+def _partitions_of(node: BrokerNode, *, internal_last: bool) -> Iterator[tuple[Partition, tuple[int, ...]]]:
+    """Yields each partition that has a replica on the node, with the ids of all its replicas."""
     topics: Iterable[TopicImage] = node.components.services.image.topics.by_id.values()
     if internal_last:
         topics = sorted(topics, key=lambda topic: (topic.name.startswith("__"), topic.name))
     for topic in topics:
-        for number in topic.partitions:
+        for number, registration in topic.partitions.items():
             partition = node.components.replicas.partition(PartitionKey(topic.topic_id, number))
             if partition is not None:
-                yield partition
+                yield partition, tuple(registration.replicas)

@@ -53,8 +53,7 @@ def test_run_has_the_terminal_digest_and_continues_after_a_leader_kill(site: str
         expect(page.locator("#lab-digest")).to_contain_text("make sim SEED=7")
 
         leader = page.evaluate("goTo(6e6); model.leaderAt('records-0', 6e6).who")
-        place = page.evaluate("who => { timeline.draw(); return timeline.rowY.get(who); }", leader)
-        page.locator("#timeline").click(position={"x": 30, "y": place})
+        page.locator(f".card[data-host={leader}]").click()
         page.get_by_role("button", name="Kill", exact=True).click()
         page.wait_for_function("site.trace.digest && !site.isComputing", timeout=SIMULATION_TIMEOUT_MS)
         killed = page.evaluate("who => model.events.find((event) => event.who === who && event.text === 'is killed').at", leader)

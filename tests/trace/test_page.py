@@ -42,7 +42,8 @@ def test_page_opens_at_the_key_moment_and_shows_the_disabled_rule(address: str) 
         (offset,) = re.findall(r"at offset (\d+)", read(Rule.CHECK_SEQUENCE).text)
         assert ends[0] <= int(offset) < ends[1], "the page opens at the duplicate append, which is detected only at the commit"
         assert page.evaluate("state.cursor < model.violations[0].at")
-        assert page.evaluate("state.to - state.from") < 2e6
+        assert page.evaluate("(state.from + state.to) / 2") == page.evaluate("state.cursor")
+        expect(page.locator(".card.leads .outlined")).to_have_text(re.compile(f"{offset}$"))
 
 
 def test_why_traces_a_violation_back_to_the_fault(address: str) -> None:
@@ -62,18 +63,6 @@ def test_metrics_follow_the_cursor(address: str) -> None:
         expect(page.locator("#number-shrinks")).not_to_have_text("0")
         page.keyboard.press("Home")
         expect(page.locator("#number-shrinks")).to_have_text("0")
-
-
-def test_differences_between_replicas_are_marked(address: str) -> None:
-    with opened(address) as page:
-        page.evaluate("goTo(trace.faults[0][1] - 1000)")
-        labels = page.evaluate(
-            """() => {
-                const leading = model.stateAt("records-1", model.leaderAt("records-1", state.cursor).who, state.cursor);
-                return model.nodes.map((who) => strips.drawDifferences(model.stateAt("records-1", who, state.cursor), leading, 0, 5, 0));
-            }"""
-        )
-        assert any(each.startswith("−") for each in labels)
 
 
 def test_keyboard_shortcuts(address: str) -> None:
@@ -104,5 +93,5 @@ def test_korean_with_dark_theme_on_a_phone(address: str) -> None:
         assert page.evaluate("tone") == "dark"
         assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"]
         page.locator("#events li", has_text="시작").first.scroll_into_view_if_needed()
-        order = page.evaluate("['summary', 'timeline', 'logs', 'events'].map((id) => element(id).getBoundingClientRect().top)")
+        order = page.evaluate("['brokers', 'logs', 'summary', 'events'].map((id) => element(id).getBoundingClientRect().top)")
         assert order == sorted(order)

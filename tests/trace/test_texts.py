@@ -42,7 +42,8 @@ def test_every_key_that_the_scripts_use_is_defined() -> None:
     parts = [part for folder in folders for part in folder.iterdir() if part.name.endswith((".js", ".html"))]
     program = "\n".join(part.read_text(encoding="utf-8") for part in parts)
     used = set(re.findall(r"""\bt\("([\w.]+)"|data-(?:text|title)="([\w.]+)\"""", program))
-    assert {one or other for one, other in used} - table("en.js").keys() == set()
+    added = set(re.findall(r'^\s*"([\w.]+)": ', program, re.MULTILINE))  # a page adds its own texts with `addTexts`
+    assert {one or other for one, other in used} - table("en.js").keys() - added == set()
 
 
 def test_translations_use_only_placeholders_of_the_english_text() -> None:

@@ -4,7 +4,7 @@ Read in this order:
 - `values.py` defines faults and plans, and their text format.
 - `draw.py` generates a random plan.
 - `nemesis.py` schedules the faults of a plan and ends them.
-- `machines.py`, `stalls.py`, `network.py`, `disks.py` and `recovery.py` implement the fault kinds.
+- `machines.py`, `stalls.py`, `network.py`, `disks.py`, `raft.py` and `recovery.py` implement the fault kinds.
 - `settings.py` validates the config changes of `set` faults.
 """
 

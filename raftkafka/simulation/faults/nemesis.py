@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from raftkafka.simulation.events import US_PER_MS, Event
-from raftkafka.simulation.faults import disks, machines, network, recovery, stalls
+from raftkafka.simulation.faults import disks, machines, network, raft, recovery, stalls
 from raftkafka.simulation.faults.values import Fault, FaultPlan
 from raftkafka.simulation.faults.values import FaultKind as Kind
 from raftkafka.simulation.world import World
@@ -63,6 +63,8 @@ INJECTORS: Mapping[Kind, Injector] = {
     Kind.REFUSE_IN: network.refuse_in,
     Kind.REFUSE_OUT: network.refuse_out,
     Kind.REFUSE_NODE: network.refuse_node,
+    Kind.DROP_MESSAGE: raft.drop_message,
+    Kind.ELECTION_TIMEOUT: raft.election_timeout,
     Kind.SET: machines.set_setting,
 }
 

@@ -101,6 +101,11 @@ class FaultKind(enum.Enum):
     REFUSE_NODE = "refuse-node"
     """Like `REFUSE`, for connections in both directions between the node and all other nodes."""
 
+    DROP_MESSAGE = "drop-message"
+    """The next Raft message from the node to its peer is lost. The amount delays the fault by microseconds, to select one message."""
+    ELECTION_TIMEOUT = "election-timeout"
+    """The election timer of the node expires now. A leader has no election timer, and is not affected."""
+
     SET = "set"
     """A config of the cluster or of its producers changes permanently. Random plans never include this kind."""
 
@@ -167,6 +172,8 @@ KIND_TRAITS: Mapping[FaultKind, KindTraits] = {
     FaultKind.REFUSE_IN: KindTraits(amounts=_PORTS, min_nodes=2, is_lasting=True),
     FaultKind.REFUSE_OUT: KindTraits(amounts=_PORTS, min_nodes=2, is_lasting=True),
     FaultKind.REFUSE_NODE: KindTraits(amounts=_PORTS, min_nodes=2, is_lasting=True),
+    FaultKind.DROP_MESSAGE: KindTraits(has_peer=True, amounts=_SELECTORS, min_nodes=2),
+    FaultKind.ELECTION_TIMEOUT: KindTraits(),
     FaultKind.SET: KindTraits(is_cluster_wide=True, has_setting=True),
 }
 
@@ -181,6 +188,8 @@ SPECIAL_KINDS = (
     FaultKind.DAMAGE_DERIVED_FILES,
     FaultKind.FAIL_DIRECTORY,
     FaultKind.LOSE_DISK,
+    FaultKind.DROP_MESSAGE,
+    FaultKind.ELECTION_TIMEOUT,
     FaultKind.SET,
 )
 """Faults that `kinds = "all"` excludes, because they need specially configured nodes or an explicit plan."""

@@ -26,6 +26,11 @@ function lowerBound(length, valueAt, value) {
   return low;
 }
 
+/** Names the fields of a row of `ReplicaState.as_row`. Older traces have no details. */
+function replicaState([time, role, epoch, start, end, highWatermark, isr, proposed, epochs, details = {}]) {
+  return { time, role, epoch, start, end, highWatermark, isr, proposed, epochs, details };
+}
+
 function indexTrace(trace) {
   const nodes = trace.lanes.slice(0, trace.nodes);
   const activeLanes = new Set(trace.messages.flatMap((row) => [row[2], row[3]]));
@@ -114,9 +119,7 @@ function indexTrace(trace) {
     const states = replicas.get(subject)?.get(who);
     if (!states) return null;
     const index = lowerBound(states.length, (place) => states[place][0], at + 1) - 1;
-    if (index < 0) return null;
-    const [time, role, epoch, start, logEnd, highWatermark, isr, proposed, epochs] = states[index];
-    return { time, role, epoch, start, end: logEnd, highWatermark, isr, proposed, epochs };
+    return index < 0 ? null : replicaState(states[index]);
   }
 
   /** Returns the leadership with the highest epoch at a time, or null if the log has no leader. */
@@ -169,6 +172,7 @@ function indexTrace(trace) {
   return {
     nodes, clients, nodeIndex, begin, end, sent, arrived, replicas, subjects, outagesOf, outageAt, leadershipsOf, stateAt, leaderAt, lastEnd,
     events, violations, message, eachMessage, messageCount: count, roleOf, isRemoved,
+    isSampled: "begin_us" in trace, // Real nodes report their states at intervals, and only some of their messages.
   };
 }
 

@@ -37,20 +37,22 @@ function numbersAt(at) {
   model.counts ??= collectCounts(model);
   const { failed, commits, shrinks } = model.counts;
   const before = (times) => lowerBound(times.length, (place) => times[place], at + 1);
-  const found = { under: 0, offline: 0, shrinks: before(shrinks), failed: before(failed), lag: 0 };
+  const found = { under: 0, offline: 0, internal: { under: 0, offline: 0 }, shrinks: before(shrinks), failed: before(failed), lag: 0 };
   for (const subject of model.subjects) {
     if (subject === "quorum") continue;
     const replicas = [...model.replicas.get(subject).keys()].filter((who) => model.stateAt(subject, who, at) && !model.isRemoved(subject, who, at));
     if (!replicas.length) continue;
     const leader = model.leaderAt(subject, at);
     const state = leader && model.stateAt(subject, leader.who, at);
-    if (!state) found.offline += model.leadershipsOf.get(subject).some((each) => each.from < at) ? 1 : 0;
-    else if (state.isr.length && state.isr.length < replicas.length) found.under += 1;
+    const counts = subject.startsWith("__") ? found.internal : found;
+    if (!state) counts.offline += model.leadershipsOf.get(subject).some((each) => each.from < at) ? 1 : 0;
+    else if (state.isr.length && state.isr.length < (state.details.assigned ?? replicas).length) counts.under += 1;
     const committed = commits.get(subject);
     const place = committed ? lowerBound(committed.length, (index) => committed[index][0], at + 1) - 1 : -1;
     if (place >= 0 && state) found.lag += Math.max(0, state.highWatermark - committed[place][1]);
   }
-  return found;
+  // The console counts from the cluster's metadata, which also has the partitions that no running node traces.
+  return { ...found, ...trace.health?.findLast(([since]) => since <= at)?.[1] };
 }
 
 /** Shows the metrics, and highlights under-replicated and offline partitions. */
@@ -62,12 +64,13 @@ function showNumbers(at) {
       const cell = document.createElement("span");
       const value = document.createElement("b");
       value.id = `number-${name}`;
-      cell.append(value, ` ${t(`number.${name}`)}`);
+      cell.append(value, ` ${t(`number.${name}`)} `, document.createElement("span"));
       return cell;
     }));
   }
   NUMBERS.forEach((name, index) => {
     element(`number-${name}`).textContent = String(found[name]);
+    box.children[index].lastChild.textContent = found.internal[name] ? t("number.internal", { count: found.internal[name] }) : "";
     box.children[index].className = found[name] && (name === "under" || name === "offline") ? "bad" : found[name] ? "" : "zero";
   });
 }

@@ -19,6 +19,11 @@ const language = (() => {
   return wanted.find((each) => each in TEXTS) || "en";
 })();
 
+/** Adds the interface texts of a page that embeds the viewer: {en: {key: text}, ko: {key: text}}. */
+function addTexts(tables) {
+  for (const [name, table] of Object.entries(tables)) Object.assign(TEXTS[name], table);
+}
+
 /** Returns the interface text for a key, with the values substituted. */
 function t(key, values = {}) {
   return fill(TEXTS[language][key] ?? key, (name) => String(values[name]));

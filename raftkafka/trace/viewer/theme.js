@@ -40,8 +40,3 @@ function nodeColour(name) {
 function kindColour(kind) {
   return KIND_COLOURS[tone][kind];
 }
-
-function epochColour(epoch, committed) {
-  const lightness = tone === "dark" ? (committed ? 52 : 32) : committed ? 60 : 84;
-  return `hsl(${(205 + epoch * 67) % 360} ${tone === "dark" ? 48 : 62}% ${lightness}%)`;
-}

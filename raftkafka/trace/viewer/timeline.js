@@ -92,7 +92,7 @@ class Timeline {
     context.textBaseline = "middle";
     context.save();
     context.beginPath();
-    context.rect(GUTTER, 0, this.width - GUTTER, this.height);
+    context.rect(GUTTER, 0, Math.min(this.width, this.x(this.state.limit) + 8) - GUTTER, this.height);
     context.clip();
     this.drawFaults();
     this.drawRows();
@@ -117,7 +117,7 @@ class Timeline {
     context.textAlign = "center";
     for (let at = Math.ceil(this.state.from / step) * step; at <= this.state.to; at += step) {
       const x = this.x(at);
-      if (x < GUTTER + 18 || x > this.width - 24) continue;
+      if (at < 0 || x < GUTTER + 18 || x > this.width - 24) continue;
       context.fillText(`${seconds(at, digits)} s`, x, AXIS / 2);
       context.fillRect(x, AXIS - 4, 1, 4);
     }
@@ -143,17 +143,17 @@ class Timeline {
       if (isNode) {
         context.font = `10px ${FONT}`;
         context.fillStyle = outage ? colours.red : colours.soft;
-        context.fillText(outage ? t(`state.${outage[2]}`) : this.roleText(name), GUTTER - 8, y + 15, room);
+        const lines = outage ? [t(`state.${outage[2]}`)] : this.roles(name);
+        lines.forEach((line, index) => context.fillText(line, GUTTER - 8, y + 15 + 12 * index, room));
       }
     }
     context.font = `11px ${FONT}`;
   }
 
-  roleText(node) {
-    const quorum = model.stateAt("quorum", node, this.state.cursor);
-    if (!quorum) return "";
-    const key = `role.${quorum.role}`;
-    return t(key in TEXTS.en ? key : "role.other", { role: quorum.role, epoch: quorum.epoch });
+  /** Returns the roles of a node, for the selected partition and for the cluster. */
+  roles(node) {
+    const [leads, controls] = [shownPartition(), QUORUM].map((subject) => leadership(subject, node, this.state.cursor));
+    return [leads && t(`leader.${leads}`), controls && t(`controller.${controls}`)].filter(Boolean);
   }
 
   drawFaults() {
@@ -302,8 +302,8 @@ class Timeline {
     context.textAlign = "left";
     for (const [kind, { x, y, x2, y2, index }] of marks) {
       const text = shortened(messageText(model.message(index)), 34);
-      const at = [x + (x2 - x) * 0.3 + 5, y + (y2 - y) * 0.3];
       const width = context.measureText(text).width;
+      const at = [Math.min(this.width - width - 2, x + (x2 - x) * 0.3 + 5), y + (y2 - y) * 0.3];
       if (taken.some(([left, top, right]) => at[0] < right && at[0] + width > left && Math.abs(at[1] - top) < 11)) continue;
       taken.push([at[0], at[1], at[0] + width]);
       context.fillStyle = withAlpha(colours.panel, 0.8);

@@ -34,12 +34,11 @@ function buildLab() {
   faults.id = "lab-faults";
   lab.append(textElement("h2", t("lab.title")), busyLine, textElement("p", t("lab.break")), nodes, faults, buildSettings(), buildSharing(), buildLessons());
   viewer.onNode = openMenu;
+  viewer.onMessage = openMessageMenu;
   const menu = document.createElement("dialog");
   menu.id = "node-menu";
   menu.addEventListener("click", (event) => event.target === menu && menu.close());
-  const caption = textElement("div", "");
-  caption.id = "caption";
-  document.body.append(menu, caption);
+  document.body.append(menu);
 }
 
 function buildSettings() {
@@ -105,7 +104,6 @@ function rerunWith(lines, atMs, others = (line) => true) {
 }
 
 function openMenu(node, x, y) {
-  const menu = element("node-menu");
   const atMs = cursorMs();
   const active = site.trace.plan.filter((line) => {
     const [, at, lasts, kind, who] = /^(\d+) ms \+(\d+) (\S+) (\S+)/.exec(line) || [];
@@ -113,19 +111,34 @@ function openMenu(node, x, y) {
   });
   const choices = active.map((line) => {
     const [, at, , rest] = /^(\d+) ms \+(\d+) (.*)$/.exec(line);
-    return actionButton(t(`undo.${rest.split(" ")[0]}`, { node }), () => act(() => rerunWith([`${at} ms +${Math.max(1, atMs - at)} ${rest}`], atMs, (other) => other !== line)), "primary");
+    return actionButton(t(`undo.${rest.split(" ")[0]}`, { node }), () => rerunWith([`${at} ms +${Math.max(1, atMs - at)} ${rest}`], atMs, (other) => other !== line), "primary");
   });
   const lasts = Math.max(site.trace.duration_ms, atMs + AFTER_FAULT_MS) - atMs;
   const faultButtons = FAULT_KINDS.map((kind) => {
-    const button = actionButton(t(`inject.${kind}`, { node }), () => act(() => rerunWith([`${atMs} ms +${lasts} ${kind} ${node}`], atMs)));
+    const button = actionButton(t(`inject.${kind}`, { node }), () => rerunWith([`${atMs} ms +${lasts} ${kind} ${node}`], atMs));
     button.dataset.fault = kind;
     return button;
   });
-  const act = (then) => {
-    menu.close();
-    then();
-  };
-  menu.replaceChildren(textElement("b", t("lab.menu", { node, at: seconds(state.cursor, 3) })), ...choices, ...(active.length ? [] : faultButtons));
+  const hasTimer = shownFocus.view === "raft" && !model.outageAt(node, state.cursor) && electionTimer(node, state.cursor) !== null;
+  const timeout = hasTimer ? [actionButton(t("lab.timeout"), () => rerunWith([`${atMs} ms +0 election-timeout ${node}`], atMs), "primary")] : [];
+  const hint = hasTimer && model.leaderAt(QUORUM, state.cursor) ? [textElement("p", t("lab.timeoutHint"), "hint")] : [];
+  showMenu(t("lab.menu", { node, at: seconds(state.cursor, 3) }), [...timeout, ...hint, ...choices, ...(active.length ? [] : faultButtons)], x, y);
+}
+
+function openMessageMenu(message, x, y) {
+  const sentUs = message.at - site.trace.start_us;
+  const atMs = Math.floor(sentUs / 1000);
+  const drop = () => rerunWith([`${atMs} ms +0 drop-message ${message.from} ${message.to} ${sentUs % 1000}`], atMs);
+  const choice = sentUs >= 0 ? actionButton(t("lab.drop"), drop, "primary") : textElement("p", t("lab.tooEarly", { at: seconds(site.trace.start_us) }), "hint");
+  showMenu(`${message.from} → ${message.to}: ${message.label.name}`, [choice], x, y);
+}
+
+/** Pauses playback, and shows a menu at the position of a click. Any button closes it. */
+function showMenu(title, items, x, y) {
+  const menu = element("node-menu");
+  play(false);
+  menu.replaceChildren(textElement("b", title), ...items);
+  for (const item of menu.querySelectorAll("button")) item.addEventListener("click", () => menu.close());
   menu.showModal();
   if (x !== undefined) {
     menu.style.left = `${Math.max(8, Math.min(x, window.innerWidth - menu.offsetWidth - 8))}px`;

@@ -1,0 +1,137 @@
+"use strict";
+// Draws replicas as rows of numbered records: the end of one log in a broker's card, and all logs aligned by offset below the cards.
+
+const EPOCH_COLOURS = 8;
+const RECORD_HEIGHT = 24;
+const LOG_ROW = 46;
+
+function epochClass(epoch) {
+  return epoch === null ? "epoch-unknown" : `epoch-${epoch % EPOCH_COLOURS}`;
+}
+
+/** Returns the width of a column, which must have room for the largest offset. */
+function columnWidth(scene) {
+  const digits = String(Math.max(0, ...scene.brokers.flatMap(({ replica, truncated }) => [replica?.end ?? 0, truncated?.end ?? 0]))).length;
+  return Math.max(27, digits * 7 + 10);
+}
+
+/** Returns the x coordinate of the boundary before an offset, or null if the offset is outside the columns. */
+function boundaryX(columns, width, offset) {
+  const after = columns.indexOf(offset);
+  if (after >= 0) return after * width;
+  const before = columns.indexOf(offset - 1);
+  if (before >= 0) return (before + 1) * width;
+  const gap = columns.findIndex((column, index) => column === null && (columns[index - 1] ?? -1) < offset && offset < (columns[index + 1] ?? Infinity));
+  return gap < 0 ? null : (gap + 0.5) * width;
+}
+
+/** Returns the records of a log in the given columns. A Raft entry shows its term, as in the paper, and a Kafka record its offset. */
+function recordCells(scene, log, columns, width, { divergesAt = null, isTruncated = false } = {}) {
+  return columns.map((offset, index) => {
+    const place = { transform: `translate(${index * width} 0)` };
+    const caption = (text) => tag("text", { x: width / 2, y: RECORD_HEIGHT / 2 }, text);
+    const box = (...inside) => tag("rect", { x: 1.5, y: 0.5, width: width - 3, height: RECORD_HEIGHT - 1, rx: 4 }, inside);
+    if (offset === null) {
+      const hidesRecords = log.start < (columns[index + 1] ?? Infinity) && log.end > (columns[index - 1] ?? -1) + 1;
+      return tag("g", { ...place, class: "gap" }, hidesRecords && caption("…"));
+    }
+    if (offset < log.start || offset >= log.end) return tag("g", { ...place, class: "slot" }, !isTruncated && offset >= log.end && box());
+    const epoch = epochOf(log, offset);
+    const status = isTruncated ? "truncated" : offset < log.highWatermark ? "committed" : "uncommitted";
+    const marks = [divergesAt !== null && offset >= divergesAt && "diverged", offset === shownFocus.offset && "outlined"];
+    const title = t(scene.isRaft ? "record.entry" : "record.record", { index: offset + 1, offset, epoch: epoch ?? "?", status: t(`record.${status}`) });
+    return tag("g", { ...place, class: classes("record", status, epochClass(epoch), ...marks), "data-offset": offset },
+      box(tag("title", {}, title)), caption(scene.isRaft ? epoch ?? "?" : offset),
+      isTruncated && tag("path", { d: `M3 ${RECORD_HEIGHT - 3}L${width - 3} 3` }));
+  });
+}
+
+function watermarkLine(x, top) {
+  return tag("path", { class: "watermark", d: `M${x} ${top}V${RECORD_HEIGHT + 3}` });
+}
+
+/** Returns the last records of a replica, for its card. All cards of replicas that are equally long show the same offsets. */
+function logTail(scene, { replica, divergesAt }, room) {
+  const width = columnWidth(scene);
+  const count = Math.max(1, Math.floor(room / width));
+  const longest = Math.max(...scene.brokers.map((broker) => broker.replica?.end ?? 0));
+  const first = Math.max(replica.start, Math.min(longest - count, replica.end - Math.ceil(count / 2)));
+  const columns = Array.from({ length: count }, (_, index) => first + index);
+  const watermark = boundaryX(columns, width, replica.highWatermark);
+  return tag("svg", { class: "tail", width: count * width, height: RECORD_HEIGHT },
+    recordCells(scene, replica, columns, width, { divergesAt }), watermark !== null && watermarkLine(watermark, -3));
+}
+
+/** Returns all replicas, one above the other, so that equal offsets are in the same column. */
+function alignedLogs(scene, room) {
+  const isNarrow = room < NARROW;
+  const [left, right] = isNarrow ? [28, 30] : [104, scene.isRaft ? 60 : 112];
+  const width = columnWidth(scene);
+  const columns = chooseColumns(scene, Math.max(4, Math.floor((room - left - right) / width)), shownFocus.offset);
+  const layout = { columns, width, left, isNarrow, right: room - left };
+  let y = scene.isRaft ? 34 : 16;
+  const rows = scene.brokers.filter((broker) => broker.isAssigned).map((broker) => {
+    const row = tag("g", { class: classes("log", broker.outage && "inactive"), "data-node": broker.name, transform: `translate(${left} ${y})` }, logRow(scene, broker, layout));
+    y += LOG_ROW + (broker.truncated ? RECORD_HEIGHT + 4 : 0) + (scene.isRaft ? 4 : 0);
+    return row;
+  });
+  const indexes = scene.isRaft && tag("g", { class: "indexes", transform: `translate(${left} 8)` }, !isNarrow && tag("text", { class: "axis", x: -left }, "index"),
+    columns.map((offset, index) => offset !== null && tag("text", { x: (index + 0.5) * width }, offset + 1)));
+  return tag("svg", { width: room, height: y - 14 }, indexes, rows);
+}
+
+function logRow(scene, broker, layout) {
+  const { replica, truncated } = broker;
+  const { columns, width, left, isNarrow } = layout;
+  const middle = RECORD_HEIGHT / 2;
+  const role = broker.outage ? t(`state.${broker.outage}`) : broker.leads ? t(`row.${broker.leads}`) : scene.isRaft && replica ? t(`raft.${replica.role}`) : t("row.follower");
+  const name = tag("text", { class: "name", x: -left, y: middle }, broker.name, !isNarrow && tag("tspan", { dx: 6 }, role));
+  if (!replica) return [name, tag("text", { class: "note", x: 2, y: middle }, t(broker.outage && model.isSampled ? "log.unknown" : "log.unopened"))];
+  return [
+    name, recordCells(scene, replica, columns, width, broker), scene.isRaft ? raftMarkers(broker, layout) : partitionMarkers(broker, layout),
+    truncated && tag("g", { transform: `translate(0 ${RECORD_HEIGHT + (scene.isRaft ? 9 : 5)})` },
+      tag("text", { class: "note bad", x: -left, y: middle }, isNarrow ? "✕" : t(broker.isErased ? "log.erased" : "log.truncated", { count: truncated.end - truncated.start })),
+      recordCells(scene, truncated, columns, width, { isTruncated: true })),
+  ];
+}
+
+/** Returns the high watermark's line and label. The label is on the left, over the committed records. */
+function watermarkMarker({ highWatermark }, { columns, width, left }, text) {
+  const x = boundaryX(columns, width, highWatermark);
+  return x !== null && [watermarkLine(x, -13), tag("text", { class: "marker strong end", x: Math.max(x - 4, text.length * 6 - left), y: -8 }, text)];
+}
+
+function partitionMarkers({ replica }, layout) {
+  const end = boundaryX(layout.columns, layout.width, replica.end);
+  const [watermark, logEnd] = layout.isNarrow ? ["HW", "LEO"] : [t("log.highWatermark"), t("log.endOffset")];
+  const text = `${logEnd} ${replica.end}`;
+  const fits = end + text.length * 6 < layout.right;
+  return [
+    watermarkMarker(replica, layout, `${watermark} ${replica.highWatermark}`),
+    end !== null && tag("text", { class: "marker", x: Math.max(end + 5, layout.isNarrow ? 10 : 0), y: -8 }, fits ? text : "LEO"),
+  ];
+}
+
+/** Marks the leader's matchIndex for this follower with a dot, and its nextIndex with an arrow, as RaftScope does. */
+function raftMarkers({ replica, progress }, layout) {
+  const centre = (offset) => (layout.columns.includes(offset) ? layout.columns.indexOf(offset) + 0.5 : (boundaryX(layout.columns, 1, offset) ?? NaN) + 0.5) * layout.width;
+  const [next, match] = progress ? [centre(progress[0]), progress[1] > 0 ? centre(progress[1] - 1) : NaN] : [NaN, NaN];
+  return [
+    watermarkMarker(replica, layout, `commitIndex ${replica.highWatermark}`),
+    !Number.isNaN(match) && tag("circle", { class: "progress", cx: match, cy: RECORD_HEIGHT + 5, r: 3.5 }),
+    !Number.isNaN(next) && tag("path", { class: "progress", d: `M${next} ${RECORD_HEIGHT + 1}l5 8h-10z` }),
+  ];
+}
+
+/** Returns the key to the colours and shapes that the scene uses. */
+function recordKey(scene) {
+  const logs = scene.brokers.flatMap((broker) => [broker.replica ?? [], broker.truncated ?? []]).flat();
+  const epochs = [...new Set(logs.flatMap((log) => log.epochs.map(([epoch]) => epoch)))].sort((a, b) => a - b).slice(-4);
+  const entry = (swatch, text) => tag("span", {}, tag("i", { class: swatch }), text);
+  return [
+    epochs.map((epoch) => entry(`committed ${epochClass(epoch)}`, t(scene.isRaft ? "key.term" : "key.epoch", { epoch }))),
+    entry("committed epoch-unknown", t("record.committed")), entry("uncommitted epoch-unknown", t("record.uncommitted")),
+    scene.brokers.some((broker) => broker.divergesAt !== null) && entry("diverged", t("key.diverged")),
+    scene.isRaft && [tag("span", {}, "● matchIndex"), tag("span", {}, "▲ nextIndex"), tag("span", { class: "aside" }, t("key.raft"))],
+  ];
+}

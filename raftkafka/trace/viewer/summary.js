@@ -1,0 +1,65 @@
+"use strict";
+// The page's heading and the summary of a finished run.
+
+function buildHead() {
+  element("title").textContent = localize(trace.title);
+  element("command").textContent = element("command").title = trace.command;
+  element("command").hidden = !trace.command;
+  const verdict = element("verdict");
+  const isBroken = trace.violations.length > 0;
+  const lost = trace.figures?.lost ?? 0;
+  const passed = lost ? t("verdict.lost", { lost }) : t("verdict.good");
+  verdict.textContent = isBroken ? t("verdict.broken") : trace.verdict === "good" ? passed : localize(trace.verdict);
+  verdict.title = localize(trace.summary);
+  verdict.className = isBroken ? "broken" : lost ? "lossy" : "";
+  verdict.hidden = !trace.verdict;
+}
+
+/** Returns a paragraph that starts with a bold label. */
+function sentence(head, text, className) {
+  const made = textElement("p", "", className);
+  made.append(textElement("b", `${head} `), text);
+  return made;
+}
+
+/** Formats a fault of a plan, such as `1200 ms +300 kill n2`, for display. */
+function faultText(from, text) {
+  const [, lasts, what] = /^\d+ ms \+(\d+) (.*)$/.exec(text) || [null, 0, text];
+  return `${seconds(from, 1)} s  ${localize(what)}${Number(lasts) ? `, ${Number(lasts) / 1000} s` : ""}`;
+}
+
+/** Builds the summary: the violation and the disabled safety rules, or the totals of a passing run, followed by the injected faults. */
+function buildSummary() {
+  const box = element("summary");
+  box.hidden = !trace.figures;
+  if (!trace.figures) return;
+  const [first] = trace.violations;
+  box.className = first ? "broken" : trace.figures.lost ? "lossy" : "";
+  const parts = [textElement("h2", t(first ? "summary.broken" : trace.figures.lost ? "summary.lossy" : "summary.good"))];
+  for (const rule of trace.rules) {
+    parts.push(sentence(t("summary.rule"), localize(rule.sentence)), sentence(t("summary.hazard"), localize(rule.hazard)));
+  }
+  if (first) {
+    if (first.statement) parts.push(sentence(t("summary.promise"), localize(first.statement)));
+    parts.push(textElement("p", first.text.split("\n").slice(0, 2).map(localize).join(" "), "what"));
+    if (first.before || first.after) parts.push(sentence(`${t("summary.before")}:`, localize(first.before)), sentence(`${t("summary.after")}:`, localize(first.after)));
+    const violation = model.violations[0];
+    const buttons = textElement("div", "", "buttons");
+    buttons.append(actionButton(t("summary.moment"), showMoment, "primary"), actionButton(t("why"), () => violation && showWhy(violation)));
+    parts.push(buttons);
+  } else {
+    parts.push(textElement("p", t(trace.figures.lost ? "summary.lost" : "summary.figures", trace.figures)));
+  }
+  if (trace.faults.length) {
+    const list = document.createElement("ul");
+    for (const [from, , , , text] of trace.faults.slice(0, 12)) {
+      const line = document.createElement("li");
+      line.append(actionButton(faultText(from, text), () => goTo(from)));
+      list.append(line);
+    }
+    parts.push(textElement("p", t("summary.faults"), "done"), list);
+  } else if (!first) {
+    parts.push(textElement("p", t("summary.nothing"), "done"));
+  }
+  box.replaceChildren(...parts);
+}

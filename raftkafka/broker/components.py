@@ -12,9 +12,11 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId, TopicId, TopicPartition, random_id
 from raftkafka.base.randomness import child_rng
+from raftkafka.base.rules import Rules
 from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.broker.bootstrap.initial_users import read_initial_users
 from raftkafka.broker.config.broker_config import BrokerConfig
+from raftkafka.broker.config.like_kafka import RULES_THAT_KAFKA_LACKS
 from raftkafka.broker.coordinators.coordinator_log import ReplicaCoordinatorLog
 from raftkafka.broker.coordinators.group_configs import EffectiveGroupSettings, consumer_group_settings, share_group_settings
 from raftkafka.broker.coordinators.producer_ids import ProducerIds
@@ -67,7 +69,7 @@ from raftkafka.storage.cleaner import CleanerSettings
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.meta_properties import METADATA_DIRECTORY, MetaProperties
 from raftkafka.transaction.coordinator import TransactionCoordinator
-from raftkafka.transaction.settings import TransactionSettings
+from raftkafka.transaction.settings import CONCURRENT_TRANSACTIONS_WAIT_MS, TransactionSettings
 
 TRANSACTION_VERSION = "transaction.version"
 """The feature whose level selects the transaction protocol version (KIP-890)."""
@@ -201,7 +203,7 @@ def build_components(
     topic_configs = TopicConfigResolver(node_id=config.node_id, static=config.static)
     logs = _logs(config, disk, topic_configs, rng)
     logs.failures = failures
-    stalls, timeout = Stalls(), AdaptiveTimeout(config.broker_session_timeout_ms)
+    stalls, timeout = Stalls(), AdaptiveTimeout(config.broker_session_timeout_ms, adapts=not config.like_kafka)
     channel = ControllerChannel(
         send=ports.send_control,
         first_correlation_id=int.from_bytes(incarnation_id[:CORRELATION_ID_BYTES]),
@@ -364,24 +366,36 @@ def _contacts(config: BrokerConfig) -> list[tuple[str, int]]:
 
 
 def _raft(config: BrokerConfig, disk: Disk, rng: random.Random, meta: MetaProperties, voters: dict[NodeId, tuple[str, int]]) -> RaftDriver:
-    timeout_ms = config.controller_quorum_election_timeout_ms
-    is_given = "controller.quorum.fetch.timeout.ms" in config.static
-    silence_ms = config.controller_quorum_fetch_timeout_ms if is_given else 2 * timeout_ms
     return RaftDriver(
         node_id=config.node_id,
         directory_id=meta.directory_id,
         voters={node_id: Voter(endpoints=((config.controller_listener_name, host, port),)) for node_id, (host, port) in voters.items()},
         disk=disk,
         directory=f"{config.metadata_log_dir}/{METADATA_DIRECTORY}",
-        config=RaftConfig(
-            election_timeout_min_ms=timeout_ms,
-            election_timeout_max_ms=2 * timeout_ms,
-            check_quorum_timeout_ms=silence_ms,
-            decisions=config.decisions,
-            disabled_rules=config.disabled_rules,
-        ),
+        config=_raft_config(config),
         rng=child_rng(rng),
     )
+
+
+def _raft_config(config: BrokerConfig) -> RaftConfig:
+    election_ms, fetch_ms = config.controller_quorum_election_timeout_ms, config.controller_quorum_fetch_timeout_ms
+    if config.like_kafka:  # In KRaft, a follower waits for the fetch timeout, and a leader resigns after 1.5 times that time.
+        min_ms, max_ms, silence_ms = fetch_ms, fetch_ms + election_ms // 2, fetch_ms * 3 // 2
+    else:
+        is_given = "controller.quorum.fetch.timeout.ms" in config.static
+        min_ms, max_ms, silence_ms = election_ms, 2 * election_ms, fetch_ms if is_given else 2 * election_ms
+    return RaftConfig(
+        election_timeout_min_ms=min_ms,
+        election_timeout_max_ms=max_ms,
+        check_quorum_timeout_ms=silence_ms,
+        decisions=config.decisions,
+        disabled_rules=config.disabled_rules,
+    )
+
+
+def _skipped_rules(config: BrokerConfig) -> Rules:
+    """Returns the safety rules that the session and the replicas skip."""
+    return config.disabled_rules | RULES_THAT_KAFKA_LACKS if config.like_kafka else config.disabled_rules
 
 
 def _session(config: BrokerConfig, raft: RaftDriver, applied_offset: Callable[[], int]) -> ControllerSession:
@@ -389,7 +403,7 @@ def _session(config: BrokerConfig, raft: RaftDriver, applied_offset: Callable[[]
         timeout_ms=config.broker_session_timeout_ms,
         applied_offset=applied_offset,
         is_irreplaceable=lambda: len(raft.state.voters) == 1 and config.node_id in raft.state.voters,
-        disabled_rules=config.disabled_rules,
+        disabled_rules=_skipped_rules(config),
     )
 
 
@@ -429,6 +443,7 @@ def _controller(
             static=config.static,
             initial_records=tuple(users),
             decisions=config.decisions,
+            like_kafka=config.like_kafka,
             disabled_rules=config.disabled_rules,
         ),
         rng=child_rng(rng),
@@ -498,6 +513,7 @@ def _group_settings(config: BrokerConfig) -> GroupSettings:
         offsets_retention_ms=config.offsets_retention_minutes * 60_000,
         offsets_retention_check_interval_ms=config.offsets_retention_check_interval_ms,
         offset_commit_timeout_ms=config.offsets_commit_timeout_ms,
+        like_kafka=config.like_kafka,
         disabled_rules=config.disabled_rules,
     )
 
@@ -508,6 +524,7 @@ def _transaction_settings(config: BrokerConfig) -> TransactionSettings:
         id_expiration_ms=config.transactional_id_expiration_ms,
         timeout_check_interval_ms=config.transaction_abort_timed_out_transaction_cleanup_interval_ms,
         expiry_check_interval_ms=config.transaction_remove_expired_transaction_cleanup_interval_ms,
+        concurrent_transactions_wait_ms=0 if config.like_kafka else CONCURRENT_TRANSACTIONS_WAIT_MS,
         disabled_rules=config.disabled_rules,
     )
 
@@ -540,6 +557,7 @@ def _logs(config: BrokerConfig, disk: Disk, topic_configs: TopicConfigResolver, 
         checkpoint_interval_ms=min(config.log_flush_offset_checkpoint_interval_ms, config.log_flush_start_offset_checkpoint_interval_ms),
         cleaner=cleaner_settings(config),
         decisions=config.decisions,
+        trusts_page_cache=not config.like_kafka,
         disabled_rules=config.disabled_rules,
     )
     logs = LogManager(disk=disk, log_dirs=config.log_dirs, settings=settings, rng=child_rng(rng))
@@ -588,7 +606,8 @@ def _replicas(
             high_watermark_linger_ms=READ_FOLLOWER_LINGER_MS if rack_aware else UNREAD_FOLLOWER_LINGER_MS,
             rack_aware_selector=rack_aware,
             decisions=config.decisions,
-            disabled_rules=config.disabled_rules,
+            like_kafka=config.like_kafka,
+            disabled_rules=_skipped_rules(config),
         ),
         topic_config=topic_config,
         rng=child_rng(rng),

@@ -699,11 +699,13 @@ class BrokerNode:
     def _peer_restarted(self, node_id: NodeId, incarnation_id: bytes) -> None:
         """Handles a new process that has identified itself as `node_id`, which proves that the process with `incarnation_id` has exited."""
         self._components.raft.peer_lost(node_id, self._now_ms)
-        if self._components.controller is not None:
+        if self._components.controller is not None and not self.config.like_kafka:
             self._components.controller.broker_lost(node_id, incarnation_id, self._now_ms)
 
     def _peer_unreachable(self, node_id: NodeId) -> None:
         """Starts a failover without waiting for timeouts, because the node has probably crashed. A wrong guess costs one election."""
+        if self.config.like_kafka:
+            return
         components = self._components
         components.raft.peer_lost(node_id, self._now_ms)
         components.replicas.unreachable.refused(node_id, self._now_ms)

@@ -65,7 +65,8 @@ def decide_register(
             records=[*changes, record],
             observed=[*observe_changes(image, changes)],
         )
-    if old is not None and old.is_active and sessions.is_valid(request.node_id, now_ms):
+    is_alive = sessions.is_unexpired if settings.like_kafka else sessions.is_valid
+    if old is not None and old.is_active and is_alive(request.node_id, now_ms):
         reason = (
             "Another broker is registered with that broker id. If the broker was recently restarted this should self-resolve once the "
             "heartbeat manager expires the broker's session."

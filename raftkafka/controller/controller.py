@@ -174,7 +174,7 @@ class QuorumController:
         self._epoch = epoch
         self._pending = self._committed = image
         self._appended_offset = image.offset
-        self._sessions.begin(image, now_ms, predecessor)
+        self._sessions.begin(image, now_ms, None if self._settings.like_kafka else predecessor)
         self._load_reports.begin(now_ms)
         self._balancer.begin(image, now_ms)
         self._observed.append(observed("controller-active", node=self._node_id, epoch=epoch, offset=image.offset))
@@ -285,7 +285,8 @@ class QuorumController:
             case AlterPartition():
                 current_registration(image, request.node_id, request.broker_epoch)
                 decision = decide_alter_partition(image, request, settings)
-                self._balancer.preferred_elections.isr_changed(image, decision.records, now_ms)
+                if not settings.like_kafka:
+                    self._balancer.preferred_elections.isr_changed(image, decision.records, now_ms)
                 return decision
             case BrokerHeartbeat():
                 current_registration(image, request.node_id, request.broker_epoch)

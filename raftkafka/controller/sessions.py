@@ -199,6 +199,10 @@ class BrokerSessions:
         session = self._sessions.get(node_id)
         return session is not None and not session.suspected and now_ms < self._deadline_ms(node_id)
 
+    def is_unexpired(self, node_id: NodeId, now_ms: int) -> bool:
+        """Returns whether the broker has a session that has not expired, even if the broker is suspected."""
+        return node_id in self._sessions and now_ms < self._deadline_ms(node_id)
+
     def expired(self, unfenced: Iterable[NodeId], now_ms: int) -> list[NodeId]:
         """Returns the brokers in `unfenced` whose sessions have expired."""
         return [node_id for node_id in unfenced if now_ms >= self._deadline_ms(node_id)]

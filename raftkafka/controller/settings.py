@@ -65,6 +65,8 @@ class ControllerSettings:
     static: Mapping[str, str] = MappingProxyType({})
     """This node's static configs, which provide the defaults of a new topic's configs."""
     decisions: Decisions = STANDARD_DECISIONS
+    like_kafka: bool = False
+    """Whether only the session timeout ends a session, and only the periodic check elects preferred leaders, as in Apache Kafka."""
     disabled_rules: Rules = NO_RULES
     """Safety rules to turn off, for lessons and tests only. See `base.rules`."""
 

@@ -47,6 +47,8 @@ class ConsumerGroupSettings:
     """group.consumer.assignors. The first one is the default."""
     migration_policy: MigrationPolicy = MigrationPolicy.BIDIRECTIONAL
     """group.consumer.migration.policy"""
+    has_fixed_intervals: bool = False
+    """Whether the two intervals also apply to a group that has just changed (like.kafka)."""
 
     def for_group(self, configs: Mapping[str, str]) -> ConsumerGroupSettings:
         """Returns these configs with one group's overrides applied (`kafka-configs --entity-type groups`)."""
@@ -73,6 +75,8 @@ class ShareGroupSettings:
     """group.share.assignment.interval.ms"""
     max_size: int = 200
     """group.share.max.size"""
+    has_fixed_intervals: bool = False
+    """Whether the two intervals also apply to a group that has just changed (like.kafka)."""
 
     def for_group(self, configs: Mapping[str, str]) -> ShareGroupSettings:
         """Returns these configs with one group's overrides applied."""
@@ -107,6 +111,8 @@ class GroupSettings:
     """offsets.retention.check.interval.ms"""
     offset_commit_timeout_ms: int = 5_000
     """offsets.commit.timeout.ms: how long a request waits for its records to be committed."""
+    like_kafka: bool = False
+    """like.kafka: whether expired members of a migrating group and the partitions of share groups are treated as in Apache Kafka."""
     disabled_rules: Rules = NO_RULES
     """The safety rules that are switched off for demonstration. See `base.rules`."""
 

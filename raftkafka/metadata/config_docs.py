@@ -167,6 +167,7 @@ _BROKER_ONLY_DOCS: Mapping[str, str] = {
         "Whether the controller balances leaders by measured traffic (load) or only elects preferred replicas (preferred)."
     ),
     "leader.replication.throttled.rate": "The bytes per second that this broker may send to followers from its throttled leader replicas.",
+    "like.kafka": "Whether the node uses Apache Kafka's timeouts and does nothing to make failures milder for clients than Kafka does.",
     "listener.security.protocol.map": "The security protocol of each listener, as a list of name:protocol.",
     "listeners": "The addresses on which the node accepts connections, as a list of name://host:port.",
     "log.cleaner.backoff.ms": "How long the log cleaner waits before it looks again when no log needs compaction.",

@@ -1,6 +1,6 @@
 """The broker configs that raftkafka has and Apache Kafka 4.3.1 does not, in the format of `config_table`.
 
-They control leader balancing, the HTTP listener and optional TLS on the controller listener.
+They control leader balancing, the HTTP listener, optional TLS on the controller listener, and whether failures look as they do on Kafka.
 
 Invariant: DescribeConfigs shows them only if they are set or requested, so that its output otherwise matches Apache Kafka's.
 
@@ -26,5 +26,6 @@ OWN_ROWS: tuple[BrokerRow, ...] = (
     ("leader.rebalance.replica.moves.enable", "true", "BOOLEAN", "read-only", ""),
     ("leader.rebalance.replica.throttle.bytes.per.second", "20971520", "LONG", "read-only", "[1,...]"),
     ("leader.rebalance.strategy", "load", "STRING", "read-only", "[preferred, load]"),
+    ("like.kafka", "false", "BOOLEAN", "read-only", ""),
 )
 # fmt: on

@@ -87,6 +87,7 @@ class ReplicaManager:
             follower_silence_ms=settings.follower_silence_ms,
             rack_aware=settings.rack_aware_selector,
             decisions=settings.decisions,
+            tracks_sequence_gaps=not settings.like_kafka,
             disabled_rules=settings.disabled_rules,
             failures=failures,
         )
@@ -508,7 +509,7 @@ class ReplicaManager:
         ]
         leaders = [partition.leader for partition in waiting if partition.leader is not None]
         silent = self._silent.check(leaders, now_ms, self.grace_ms)
-        for leader in leaders if silent else ():
+        for leader in leaders if silent and not self._settings.like_kafka else ():
             proposal = leader.propose_without(silent)
             if proposal is not None:
                 self._submit(leader, proposal)

@@ -57,6 +57,7 @@ class Replicas:
         follower_silence_ms: int,
         rack_aware: bool = False,
         decisions: Decisions = STANDARD_DECISIONS,
+        tracks_sequence_gaps: bool = True,
         disabled_rules: Rules = NO_RULES,
         failures: Failures | None = None,
     ) -> None:
@@ -77,7 +78,7 @@ class Replicas:
         self.unreachable = UnreachableBrokers(silence_ms=follower_silence_ms)
         self.voters: Callable[[], Collection[NodeId]] = tuple
         """Returns the voters of the metadata quorum."""
-        self.gaps = SequenceGaps()
+        self.gaps = SequenceGaps(is_enabled=tracks_sequence_gaps)
         self.traffic = TrafficMeter()
         self.dirty: dict[Partition, None] = {}
         self.has_lost_session = False

@@ -39,12 +39,13 @@ class SequenceGaps:
     The topic is its id, or its name if the broker did not know the topic when it rejected the batch.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_enabled: bool = True) -> None:
+        self._is_enabled = is_enabled
         self.errors: dict[tuple[bytes | str, int, int, int, int], ErrorCode] = {}
 
     def rejected(self, topic: bytes | str, partition: int, records: Buffer, code: ErrorCode) -> None:
         """Records that a batch which is not in the log was rejected with this error. `records` may be the header alone."""
-        if code not in RETRIABLE_ERRORS or len(records) < HEADER_SIZE:
+        if code not in RETRIABLE_ERRORS or len(records) < HEADER_SIZE or not self._is_enabled:
             return
         header = read_header(records)
         if header.producer_id < 0:

@@ -40,6 +40,7 @@ class ReplicaSettings:
     fetch_session_slots: int = 1_000  # max.incremental.fetch.session.cache.slots
     rack_aware_selector: bool = False  # replica.selector.class is the RackAwareReplicaSelector (KIP-392)
     decisions: Decisions = STANDARD_DECISIONS
+    like_kafka: bool = False  # like.kafka: switches off `silent_followers` and `sequence_gaps`
     disabled_rules: Rules = NO_RULES  # The safety rules that are disabled for teaching; see `base.rules`.
 
 

@@ -75,6 +75,8 @@ class LogManagerSettings:
     """How often recovery points and log start offsets are written, in addition to each `checkpoint` call."""
     cleaner: CleanerSettings = attrs.field(factory=CleanerSettings)
     decisions: Decisions = STANDARD_DECISIONS
+    trusts_page_cache: bool = True
+    """Whether a kill without a reboot counts as a shutdown that lost nothing. In Apache Kafka it is an unclean shutdown."""
     disabled_rules: Rules = NO_RULES
     """The safety rules that are disabled for teaching; see `base.rules`."""
 
@@ -187,7 +189,7 @@ class LogManager:
         epochs = list(dict.fromkeys(directory.clean_broker_epoch for directory in self.placement.directories))
         if len(epochs) == 1 and epochs[0] is not None:
             self.previous_broker_epoch = epochs[0]
-        else:
+        elif self._settings.trusts_page_cache:
             self.previous_broker_epoch = self._running.killed_epoch()
 
     def loading(self) -> Generator[int, None, None]:

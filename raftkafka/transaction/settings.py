@@ -6,6 +6,8 @@ import attrs
 
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 
+CONCURRENT_TRANSACTIONS_WAIT_MS = 500
+
 
 @attrs.frozen(kw_only=True)
 class TransactionSettings:
@@ -21,7 +23,7 @@ class TransactionSettings:
     """transaction.remove.expired.transaction.cleanup.interval.ms"""
     commit_timeout_ms: int = 5_000
     """How long a request waits for its record to be committed."""
-    concurrent_transactions_wait_ms: int = 500
+    concurrent_transactions_wait_ms: int = CONCURRENT_TRANSACTIONS_WAIT_MS
     """How long a request waits for the previous transaction to complete before it fails with CONCURRENT_TRANSACTIONS."""
     disabled_rules: Rules = NO_RULES
     """The safety rules that are switched off for demonstration. See `base.rules`."""

@@ -63,6 +63,8 @@ class BrokerConfig:
     """Whether connections between nodes may still be plaintext. It is set while TLS is being enabled on a running cluster."""
     http_listener_password: str | None = attrs.field(repr=False)
     broker_rack: str | None
+    like_kafka: bool
+    """Whether clients meet the same failures as on Apache Kafka. See `like_kafka.py`."""
 
     socket_request_max_bytes: int
     socket_send_buffer_bytes: int

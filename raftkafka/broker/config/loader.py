@@ -24,6 +24,7 @@ from raftkafka.broker.config.broker_config import ATTRIBUTE_OF_KEY, EFFECTIVE_KE
 from raftkafka.broker.config.environment import read_variables, variable_of
 from raftkafka.broker.config.ignored_configs import no_effect_notices
 from raftkafka.broker.config.java_options import JAVA_OPTIONS, JavaOptionError, entries_of_java_options
+from raftkafka.broker.config.like_kafka import KAFKA_DEFAULTS, LIKE_KAFKA_KEY
 from raftkafka.broker.config.listeners import (
     HostPort,
     ListenerError,
@@ -139,6 +140,8 @@ class _Reader:
         self.problems: list[str] = []
 
     def read(self, notices: list[str]) -> BrokerConfig | None:
+        if LIKE_KAFKA_KEY in self._entries and self._entries[LIKE_KAFKA_KEY].value.strip().lower() == "true":
+            self._entries = {key: PropertyEntry(key, value, LIKE_KAFKA_KEY) for key, value in KAFKA_DEFAULTS.items()} | self._entries
         values = {attribute: self._typed(key) for key, attribute in ATTRIBUTE_OF_KEY.items()}
         for attribute in ("sasl_mechanism_controller_protocol", "sasl_mechanism_inter_broker_protocol"):
             values[attribute] = values[attribute].upper()

@@ -55,6 +55,7 @@ def consumer_group_settings(config: BrokerConfig) -> ConsumerGroupSettings:
         max_size=config.group_consumer_max_size,
         assignors=tuple(config.group_consumer_assignors),
         migration_policy=MigrationPolicy(config.group_consumer_migration_policy.lower()),
+        has_fixed_intervals=config.like_kafka,
     )
 
 
@@ -65,6 +66,7 @@ def share_group_settings(config: BrokerConfig) -> ShareGroupSettings:
         heartbeat_interval_ms=config.group_share_heartbeat_interval_ms,
         assignment_interval_ms=config.group_share_assignment_interval_ms,
         max_size=config.group_share_max_size,
+        has_fixed_intervals=config.like_kafka,
     )
 
 

@@ -24,6 +24,7 @@ from typing import NamedTuple
 import attrs
 
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicPartition
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
 from raftkafka.base.scheduler import CooperativeTask
 from raftkafka.broker.components import Components
@@ -94,7 +95,7 @@ class HangingTransactions:
         self._defer = defer
         self._max_timeout_ms = components.services.config.transaction_max_timeout_ms
         self._interval_ms = min(LONGEST_INTERVAL_MS, max(100, self._max_timeout_ms // 4))
-        self._next_scan_ms = 0
+        self._next_scan_ms = NEVER_MS if components.services.config.like_kafka else 0
         self._tracked: dict[_Open, _Tracked] = {}
         self._check: _Check | None = None
 

@@ -40,6 +40,11 @@ def handle(services: Services, request: FindCoordinatorRequest, context: Request
         send_response(None)
         return
 
+    if services.config.like_kafka:
+        create_topics(services, [topic], lambda _: None, now_ms=context.now_ms)
+        send_response(None)
+        return
+
     def created(errors: dict[str, ApiError]) -> None:
         send_response(errors.get(topic))
 

@@ -13,6 +13,7 @@
 - Responses to librdkafka also list fenced brokers. librdkafka forgets an unlisted broker, and a transaction that waits for a coordinator on
   that broker then hangs forever, even after the broker returns or the coordinator moves.
 - A topic that is requested twice appears once in the response.
+- With `like.kafka`, the response waits neither for a new topic nor for an election, and lists no fenced broker.
 """
 
 from __future__ import annotations
@@ -49,13 +50,17 @@ def handle(services: Services, request: MetadataRequest, context: RequestContext
     if has_ids and context.api_version < FIRST_VERSION_WITH_TOPIC_IDS:
         raise ApiError(ErrorCode.INVALID_REQUEST, "requesting topics by id requires version 12 or later")
     missing = _topics_to_create(services, request, context)
+    like_kafka = services.config.like_kafka
+    if missing and like_kafka:
+        create_topics(services, missing, lambda _: None, now_ms=context.now_ms)
+        missing = []
 
     def send_response() -> None:
         if not (_may_have_lost_leadership(services, request) and services.disconnect_if_isolated(context.connection)):
             respond(_describe(services, request, context, {}))
 
     if not missing:
-        if request.topics and len(services.image.brokers) > 1:
+        if request.topics and len(services.image.brokers) > 1 and not like_kafka:
             services.suspects.hold(lambda: _leaders(services, request), respond.later(send_response), context.now_ms)
         else:
             send_response()
@@ -112,7 +117,7 @@ def _topics_to_create(services: Services, request: MetadataRequest, context: Req
 def _describe(services: Services, request: MetadataRequest, context: RequestContext, errors: dict[str, ApiError]) -> MetadataResponse:
     alive = _addresses(services.alive_brokers(), context)
     brokers = alive
-    if context.connection.uses_librdkafka and len(alive) < len(services.image.brokers):
+    if context.connection.uses_librdkafka and len(alive) < len(services.image.brokers) and not services.config.like_kafka:
         brokers = _addresses([broker for _, broker in sorted(services.image.brokers.items())], context)
     return MetadataResponse(
         brokers=brokers,

@@ -29,13 +29,14 @@ STEPS_PER_MINIMUM = 4
 class AdaptiveTimeout:
     """Keeps the longest delay of each second. It costs nothing on a host without delays."""
 
-    def __init__(self, minimum_ms: int) -> None:
+    def __init__(self, minimum_ms: int, *, adapts: bool = True) -> None:
         self.minimum_ms = minimum_ms
+        self._adapts = adapts
         self._longest_ms: dict[int, int] = {}
 
     def observe(self, delay_ms: int, now_ms: int) -> None:
         """Records a delay that has just ended."""
-        if delay_ms * NEGLIGIBLE_FRACTION >= self.minimum_ms:
+        if self._adapts and delay_ms * NEGLIGIBLE_FRACTION >= self.minimum_ms:
             second = now_ms // 1_000
             self._longest_ms[second] = max(delay_ms, self._longest_ms.get(second, 0))
 

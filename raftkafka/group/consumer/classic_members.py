@@ -58,7 +58,8 @@ def join(
         return
     draft = ConsumerDraft(group)
     _check_instance(group, request.member_id, request.group_instance_id)
-    if owned and request.member_id and member_id not in group.members and newcomer not in table.timers:
+    has_expired = request.member_id and member_id not in group.members and newcomer not in table.timers
+    if owned and has_expired and not table.settings.like_kafka:
         # This member has expired. If it rejoined as it is, it would commit old offsets when it revokes its partitions, and overwrite the
         # progress of their new owners.
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)

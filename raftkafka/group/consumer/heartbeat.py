@@ -109,7 +109,7 @@ def heartbeat(
 
 def _group(table: GroupTable, group_id: str) -> ConsumerGroup:
     group = table.consumers.get(group_id)
-    if group is None and table.find(group_id) is not None:
+    if group is None and table.find(group_id) is not None and not table.settings.like_kafka:
         # The group was downgraded, for example when this member's session expired. Clients rejoin after UNKNOWN_MEMBER_ID, whereas
         # GROUP_ID_NOT_FOUND is fatal to them.
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Group {group_id} is now a classic group. Rejoin the group.")

@@ -28,6 +28,9 @@ class Intervals(Protocol):
     @property
     def assignment_interval_ms(self) -> int: ...
 
+    @property
+    def has_fixed_intervals(self) -> bool: ...
+
 
 @attrs.define
 class Resolution:
@@ -59,11 +62,12 @@ class Pacing:
         """Returns whether the next target assignment may be computed now."""
         if self.assigned_ms is None:
             return True
-        return now_ms - self.assigned_ms >= min(settings.assignment_interval_ms, MS_PER_MEMBER * members)
+        interval_ms = settings.assignment_interval_ms
+        return now_ms - self.assigned_ms >= (interval_ms if settings.has_fixed_intervals else min(interval_ms, MS_PER_MEMBER * members))
 
     def heartbeat_interval_ms(self, settings: Intervals, *, members: int, now_ms: int) -> int:
         """Returns the interval until a member's next heartbeat. It is short while members may not yet know about the last change."""
         interval_ms = settings.heartbeat_interval_ms
-        if self.changed_ms is None or now_ms - self.changed_ms >= 2 * interval_ms:
+        if settings.has_fixed_intervals or self.changed_ms is None or now_ms - self.changed_ms >= 2 * interval_ms:
             return interval_ms
         return min(interval_ms, max(MIN_HEARTBEAT_INTERVAL_MS, MS_PER_MEMBER * members))

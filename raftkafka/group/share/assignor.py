@@ -21,7 +21,9 @@ US_PER_PARTITION = 2
 """The estimated CPU time, in microseconds, to assign one partition."""
 
 
-def assign_simple(wanted: Mapping[str, Collection[TopicId]], counts: Mapping[TopicId, int]) -> Assigning:
+def assign_simple(
+    wanted: Mapping[str, Collection[TopicId]], counts: Mapping[TopicId, int], *, members_per_partition: int = MEMBERS_PER_PARTITION
+) -> Assigning:
     """Computes each member's partitions from its subscribed topics. `counts` gives the partition count of each topic."""
     assigned: dict[str, set[PartitionKey]] = {member_id: set() for member_id in sorted(wanted)}
     turn = 0
@@ -31,7 +33,7 @@ def assign_simple(wanted: Mapping[str, Collection[TopicId]], counts: Mapping[Top
         for start in range(0, counts[topic_id] if members else 0, AT_ONCE):
             partitions = range(start, min(start + AT_ONCE, counts[topic_id]))
             for partition in partition_keys(topic_id, partitions):
-                for reader in range(min(MEMBERS_PER_PARTITION, len(members))):
+                for reader in range(min(members_per_partition, len(members))):
                     assigned[members[(turn + reader) % len(members)]].add(partition)
                 turn += 1
             yield US_PER_PARTITION * len(partitions)

@@ -87,7 +87,7 @@ def heartbeat(
     pacing, size = draft.group.pacing, len(draft.group.members)
     is_due = draft.group.epoch > draft.group.target_epoch and pacing.may_assign(settings, members=size, now_ms=instant.now_ms)
     if is_due and not is_large(draft.group):
-        assign(draft, table.topics, instant)
+        assign(table, draft, instant)
         pacing.assigned_ms = pacing.changed_ms = instant.now_ms
     known = draft.group.current_assignment(member_id)
     target = draft.group.targets.get(member_id, frozenset())

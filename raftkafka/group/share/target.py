@@ -17,7 +17,7 @@ from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.target import US_PER_TARGET, assign_in_background, assign_now, update_group_epoch
 from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, Assigning
-from raftkafka.group.share.assignor import US_PER_PARTITION, assign_simple
+from raftkafka.group.share.assignor import MEMBERS_PER_PARTITION, US_PER_PARTITION, assign_simple
 from raftkafka.group.share.changes import StatesChange
 from raftkafka.group.share.share_group import ShareDraft, ShareGroup
 
@@ -40,16 +40,16 @@ def _forget_deleted_topics(draft: ShareDraft, topics: TopicResolver) -> None:
         draft.put(StatesChange(kept))
 
 
-def assign(draft: ShareDraft, topics: TopicResolver, instant: Instant) -> None:
+def assign(table: GroupTable, draft: ShareDraft, instant: Instant) -> None:
     """Computes the target assignment for the current group epoch and adds it to the draft."""
-    assign_now(draft, _targets(draft.group, topics), instant)
+    assign_now(draft, _targets(table, draft.group), instant)
 
 
-def _targets(group: ShareGroup, topics: TopicResolver) -> Assigning:
-    counts = readable_counts(group)
+def _targets(table: GroupTable, group: ShareGroup) -> Assigning:
+    topics, counts = table.topics, readable_counts(group)
     ids = {name: topic_id for name in group.topics if (topic_id := topics.id_of(name)) in counts and topic_id is not None}
     wanted = {member_id: [ids[name] for name in member.topics if name in ids] for member_id, member in group.members.items()}
-    return assign_simple(wanted, counts)
+    return assign_simple(wanted, counts, members_per_partition=1 if table.settings.like_kafka else MEMBERS_PER_PARTITION)
 
 
 def is_large(group: ShareGroup) -> bool:
@@ -62,7 +62,7 @@ def is_large(group: ShareGroup) -> bool:
 
 def start_assignment_task(table: GroupTable, group: ShareGroup) -> None:
     """Starts a background task that computes the target assignment of a large group."""
-    assign_in_background(table, group, partial(_targets, group, table.topics), partial(report_assigned, table, group), overhead_us=1)
+    assign_in_background(table, group, partial(_targets, table, group), partial(report_assigned, table, group), overhead_us=1)
 
 
 def report_assigned(table: GroupTable, group: ShareGroup) -> None:

@@ -34,6 +34,10 @@ flag = $(call reject_unless_boolean,$1)$(if $(filter $(yes_words),$(call setting
 watch_option = $(if $(filter $(yes_words) $(no_words),$(WATCH)),$(call flag,WATCH,--watch 1),$(call option,WATCH,--watch))
 console_option = $(if $(filter $(no_words),$(CONSOLE)),$(call notice,CONSOLE)--no-console)
 
+# LIKE_KAFKA=0 switches an existing cluster back. SET holds key=value pairs, separated by spaces.
+like_kafka_option = $(if $(filter $(no_words),$(LIKE_KAFKA)),--no-like-kafka,$(call flag,LIKE_KAFKA,--like-kafka))
+set_options = $(foreach pair,$(call setting,SET),--set '$(subst ','\'',$(pair))')
+
 # WSL sets NAME to the host name in every shell, so NAME counts there only as an argument of make. Any other value may be meant as the
 # cluster's name: it is reported, and the targets that delete data stop rather than delete from the wrong cluster.
 name_is_from_wsl = $(and $(WSL_DISTRO_NAME)$(WSL_INTEROP),$(NAME),$(call from_environment,NAME))
@@ -57,9 +61,9 @@ $(VENV)/.dev: pyproject.toml requirements.lock scripts/setup
 ##@ Run a local cluster
 
 .PHONY: cluster cluster-status cluster-down cluster-clean
-cluster: $(VENV)/.runtime ## start a cluster and show its status | NODES=3 PORT=9092 NAME=dev ADVERTISE=host | SECURE=1 (TLS and SASL) CONSOLE=0 (no web console)
+cluster: $(VENV)/.runtime ## start a cluster and show its status | NODES=3 PORT=9092 NAME=dev ADVERTISE=host | SECURE=1 (TLS and SASL) CONSOLE=0 (no web console) | LIKE_KAFKA=1 (slow failover, as in Kafka) SET="key=value ..."
 	@$(CLUSTER) up $(NAMED) $(call option,NODES,--nodes) $(call option,PORT,--port) $(console_option) \
-		$(call option,ADVERTISE,--advertise) $(call flag,SECURE,--secure)
+		$(call option,ADVERTISE,--advertise) $(call flag,SECURE,--secure) $(like_kafka_option) $(set_options)
 
 cluster-status: $(VENV)/.runtime ## show the nodes, the quorum, leaders and ISRs | WATCH=1 (refresh interval in seconds)
 	@$(CLUSTER) status $(NAMED) $(watch_option)
@@ -101,9 +105,10 @@ wipe: $(VENV)/.runtime ## stop a node and delete its data: NODE=2 | KILL=1 (SIGK
 	$(NEED_NODE)@$(CLUSTER) wipe $(NAMED) $(call option,NODE,--node) $(call flag,KILL,--kill) $(call flag,FORCE,--force)
 
 .PHONY: chaos
-chaos: $(VENV)/.dev ## inject faults under client load and check consistency | TIME=120 FAULTS=kill,pause SEED=1 NODES=3 BREAK=rule | CONSUMERS=classic (or consumer, share) SUT=kafka | NAME=dev (use a running cluster) PLAN=file
+chaos: $(VENV)/.dev ## inject faults under client load and check consistency | TIME=120 FAULTS=kill,pause SEED=1 NODES=3 BREAK=rule | CONSUMERS=classic (or consumer, share) SUT=kafka | NAME=dev (use a running cluster) PLAN=file | LIKE_KAFKA=1 SET="key=value ..." MAX_OUTAGE=seconds
 	@$(RUN) chaos $(call option,TIME,--time) $(call option,FAULTS,--faults) $(call option,SUT,--system) \
 		$(call option,BREAK,--break) $(call option,NODES,--nodes) $(SIM_SEED) \
+		$(call flag,LIKE_KAFKA,--like-kafka) $(set_options) $(call option,MAX_OUTAGE,--max-outage) \
 		$(call option,CONSUMERS,--consumers) $(if $(filter command,$(origin NAME)),--name $(NAME)) $(call option,PLAN,--plan)
 
 ##@ Change a running cluster

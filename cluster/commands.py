@@ -10,7 +10,7 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from importlib import metadata
 
 import attrs
@@ -55,6 +55,7 @@ from raftkafka.cluster.processes import (
 )
 from raftkafka.cluster.registry import clusters_json, clusters_table, forget, known_clusters, remember
 from raftkafka.cluster.securing import allow_user, is_secured, secure
+from raftkafka.cluster.stored_settings import with_settings
 
 START_TIMEOUT_S = 60.0
 KILL_TIMEOUT_S = 5.0
@@ -68,15 +69,17 @@ def up(
     with_console: bool = False,
     advertised_host: str | None = None,
     secured: bool = False,
+    like_kafka: bool | None = None,
+    settings: Mapping[str, str] | None = None,
 ) -> None:
     """Starts every stopped node, waits until all brokers are unfenced, and prints the cluster. Optionally starts the console.
 
     `advertised_host` is the name by which remote clients reach this host. None keeps the current value. `secured` enables TLS, SASL and
-    ACLs in a new cluster. An existing cluster keeps its security config.
+    ACLs in a new cluster. An existing cluster keeps its security config. It also keeps `like_kafka` and `settings` for later starts.
     """
     if advertised_host:
         advertised_host = checked_host(advertised_host)
-    layout = _layout_for_start(name, node_count, first_port)
+    layout = with_settings(_layout_for_start(name, node_count, first_port), settings or {}, like_kafka=like_kafka)
     if advertised_host is not None and advertised_host != layout.advertised_host:
         layout = attrs.evolve(layout, advertised_host=advertised_host)
     if secured and not is_secured(layout.directory):

@@ -146,6 +146,8 @@ class ClusterLayout:
     """The directory ids of the initial voters, by node id. It is empty in older clusters that have a static voter set."""
     advertised_host: str = ""
     """The name by which remote clients reach this host. It is empty if the cluster serves only local clients."""
+    settings: Mapping[str, str] = attrs.field(factory=dict)
+    """The broker configs from `--set` and `--like-kafka`, which every new node gets."""
 
     @property
     def node_count(self) -> int:
@@ -246,6 +248,7 @@ def _layout_from(stored: dict[str, Any], name: str, directory: Path) -> ClusterL
         formed=bool(stored.get("formed", True)),
         first_voters={int(node_id): str(text) for node_id, text in stored.get("first_voters", {}).items()},
         advertised_host=str(stored.get("advertised_host", "")),
+        settings={str(key): str(value) for key, value in stored.get("settings", {}).items()},
     )
 
 
@@ -333,6 +336,7 @@ def save_layout(layout: ClusterLayout) -> None:
         "first_voters": layout.first_voters,
         "next_id": layout.next_id,
         "advertised_host": layout.advertised_host,
+        "settings": layout.settings,
         "nodes": [
             {
                 "id": node.node_id,

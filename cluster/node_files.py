@@ -25,9 +25,10 @@ from raftkafka.base.ids import DirectoryId, NodeId, id_from_text, random_id
 from raftkafka.base.java_properties import read_properties_text
 from raftkafka.base.text_files import UnreadableText, without_bom
 from raftkafka.broker.config.properties import PropertiesError, parse_properties, path_value, split_paths
-from raftkafka.cluster.layout import HOST, ClusterLayout, NodeLayout
+from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.securing import LISTENER as SECURED_LISTENER
 from raftkafka.cluster.securing import is_secured, node_settings, write_certificate
+from raftkafka.cluster.settings import escaped
 from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY, MetaProperties, encode_meta_properties
 
 if TYPE_CHECKING:  # imported at run time only to format a new node
@@ -92,7 +93,8 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
     if not (node.data_dir / META_PROPERTIES_FILE).exists():
         _format(layout, node)
     if not node.properties_path.exists():
-        write_atomically(node.properties_path, server_properties(layout, node))
+        text = server_properties(layout, node).encode(errors="surrogateescape")
+        write_atomically(node.properties_path, _with_settings(text, layout.settings))
         return
     try:  # The file is edited as bytes, which preserves the user's comments in any encoding.
         before = without_bom(node.properties_path.read_bytes())
@@ -107,6 +109,27 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
         followed = with_value(followed, "ssl.truststore.location", lambda value: _in_this_folder(value, layout.directory))
     if followed != before:
         write_atomically(node.properties_path, followed)
+
+
+def write_settings(node: NodeLayout, settings: Mapping[str, str]) -> None:
+    """Sets these configs in a node's existing `server.properties`, and keeps the rest of the file."""
+    try:
+        before = without_bom(node.properties_path.read_bytes())
+    except UnreadableText as error:
+        raise ClusterError(f"{node.properties_path}: {error}.") from None
+    write_atomically(node.properties_path, _with_settings(before, settings))
+
+
+def _with_settings(properties: bytes, settings: Mapping[str, str]) -> bytes:
+    for key, value in settings.items():
+        properties = _with_entry(properties, key, escaped(value))
+    return properties
+
+
+def _with_entry(properties: bytes, key: str, value: str) -> bytes:
+    if _entry_pattern(key).search(properties):
+        return with_value(properties, key, lambda _: value)
+    return properties + (b"" if properties.endswith(b"\n") else b"\n") + f"{key}={value}\n".encode()
 
 
 def log_directories(node: NodeLayout) -> tuple[Path, ...]:
@@ -135,8 +158,13 @@ def with_value(properties: bytes, key: str, change: Callable[[str], str]) -> byt
     def changed(match: re.Match[bytes]) -> bytes:
         return match[1] + change(os.fsdecode(match[2])).encode(errors="surrogateescape")
 
+    return _entry_pattern(key).sub(changed, properties)
+
+
+def _entry_pattern(key: str) -> re.Pattern[bytes]:
+    """Returns a pattern for the entries of a key. The second group is the value."""
     name, value = re.escape(key.encode()), rb"(?:\\(?:\r\n|[\s\S])|[^\\\r\n])*"
-    return re.sub(rb"(?m)^([ \t\f]*%s(?:[ \t\f]*[=:]|[ \t\f])[ \t\f]*)(%s)" % (name, value), changed, properties)
+    return re.compile(rb"(?m)^([ \t\f]*%s(?:[ \t\f]*[=:]|[ \t\f])[ \t\f]*)(%s)" % (name, value))
 
 
 def _paths_of(value: str) -> tuple[Path, ...]:

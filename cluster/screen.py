@@ -11,8 +11,11 @@ from raftkafka.cluster.layout import ClusterLayout, NodeLayout, NodeState
 from raftkafka.cluster.node_files import http_address, settings_of
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.cluster.securing import how_to_connect, is_secured
+from raftkafka.cluster.settings import is_like_kafka
 from raftkafka.cluster.snapshot import ClusterView, best_view
 from raftkafka.cluster.table import table
+
+LIKE_KAFKA = "mode       like Apache Kafka: replacing a crashed leader takes about 9 s"
 
 
 def nodes_table(
@@ -55,6 +58,7 @@ def welcome(layout: ClusterLayout, *, nodes: str, version: str, ready_s: float |
             *([f"console    {console}"] if console else []),
             f"bootstrap  {layout.bootstrap}",
             *_advertised(layout),
+            *([LIKE_KAFKA] if is_like_kafka(settings_of(layout.nodes[0])) else []),
             *(how_to_connect(layout) if is_secured(layout.directory) else ()),
             *([f"metrics    {metrics}"] if metrics else []),
             f"data       {_short(layout.directory)}/node*/data   (kept by `{down}`, deleted by `{clean}`)",

@@ -18,8 +18,10 @@ import attrs
 from jepsen_like.chaos.systems import Cluster, NodeFaultFiles
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout
+from raftkafka.cluster.node_files import settings_of
 from raftkafka.cluster.processes import pid_of, send_signal, start_node
 from raftkafka.cluster.securing import admin_properties_file
+from raftkafka.cluster.settings import is_like_kafka
 from raftkafka.cluster.systems import Node, System
 from raftkafka.tools.properties_file import librdkafka_settings, read_properties
 
@@ -89,4 +91,5 @@ def adopted(name: str) -> Cluster:
         settings={},
         log_name="broker.log",
         is_adopted=True,
+        like_kafka=is_like_kafka(settings_of(layout.nodes[0])),
     )

@@ -48,6 +48,7 @@ from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.settings import node_settings
 from raftkafka.launcher import fault_signal_ignored
 from raftkafka.operating_system import raise_open_file_limit
 
@@ -77,6 +78,11 @@ class Options:
     """The number of processes that compete for CPU time during `time_s`."""
     system: str = "raftkafka"
     broken_rules: str = ""
+    like_kafka: bool = False
+    settings: Mapping[str, str] = attrs.field(factory=dict)
+    """Broker or topic configs for all nodes."""
+    max_outage_s: float | None = None
+    """The run fails if an outage is longer. By default, outages are only reported."""
     seed: int = 1
     node_count: int = 3
     cluster: str = ""
@@ -109,6 +115,7 @@ def run_chaos(options: Options) -> RunResult:
     """Executes a run. Raises `ChaosError` if the options are invalid or the cluster does not start."""
     raise_open_file_limit()  # the clients and proxies need more than the 256 descriptors that macOS allows by default
     running = _running(options)
+    _check_settings(options)
     nemesis = _nemesis(options, running.node_ids if running is not None else range(1, options.node_count + 1))
     directory = _report_directory(options)
     scratch = Path(tempfile.mkdtemp(prefix="raftkafka-chaos-"))
@@ -148,10 +155,19 @@ def _running(options: Options) -> Cluster | None:
         return None
     if options.system != "raftkafka" or options.broken_rules:
         raise InvalidOptions("--name uses a running raftkafka cluster, so it cannot be combined with --system or --break.")
+    if options.like_kafka or options.settings:
+        raise InvalidOptions("--name changes no config of the running cluster. Give --like-kafka and --set to `raftkafka cluster up`.")
     from jepsen_like.chaos.adopted import adopted
 
     try:
         return adopted(options.cluster)
+    except ClusterError as error:
+        raise InvalidOptions(str(error)) from None
+
+
+def _check_settings(options: Options) -> None:
+    try:
+        node_settings(options.settings, like_kafka=options.like_kafka)
     except ClusterError as error:
         raise InvalidOptions(str(error)) from None
 
@@ -194,7 +210,13 @@ def _report_directory(options: Options) -> Path:
 def _make(options: Options, scratch: Path) -> Cluster:
     try:
         return make_cluster(
-            options.system, scratch, options.node_count, broken_rules=options.broken_rules, default_settings=options.workload.is_steady
+            options.system,
+            scratch,
+            options.node_count,
+            broken_rules=options.broken_rules,
+            default_settings=options.workload.is_steady,
+            like_kafka=options.like_kafka,
+            settings=options.settings,
         )
     except KafkaUnavailable as error:
         raise InvalidOptions(str(error)) from None
@@ -375,7 +397,7 @@ def _read_back(
 def _create_topic(cluster: Cluster, options: Options, name: str) -> None:
     admin = AdminClient({**cluster.client, "log_level": 0})
     replicas = min(3, len(cluster.node_ids))
-    config = {"min.insync.replicas": str(replicas // 2 + 1)}
+    config = {"min.insync.replicas": options.settings.get("min.insync.replicas", str(replicas // 2 + 1))}
     counts = {name: options.workload.partitions} | ({copies_of(name): len(COPY_KEYS)} if options.workload.transactional_workers else {})
     try:
         for made in admin.create_topics([NewTopic(each, count, replicas, config=config) for each, count in counts.items()]).values():
@@ -418,6 +440,8 @@ def _options_as_text(options: Options, node_count: int) -> dict[str, str]:
         "time": f"{options.time_s:.0f} s",
         "faults": "from a script" if options.script else options.faults,
         "broken rules": options.broken_rules or "none",
+        **({"like Kafka": "yes"} if options.like_kafka else {}),
+        **({"set": " ".join(f"{key}={value}" for key, value in options.settings.items())} if options.settings else {}),
         **({"fault every": f"{options.fault_interval_s:g} s"} if options.fault_interval_s else {}),
         **({"busy loops": str(options.busy_loops)} if options.busy_loops else {}),
         "seed": str(options.seed),

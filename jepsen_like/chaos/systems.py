@@ -21,16 +21,19 @@ import trio
 from jepsen_like.chaos.proxy import Pair, Proxies
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.rules import BROKEN_RULES_KEY
+from raftkafka.broker.config.like_kafka import LIKE_KAFKA_KEY
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.ports import unused_ports
+from raftkafka.cluster.settings import escaped, is_like_kafka, node_settings
 from raftkafka.cluster.snapshot import ClusterView, all_views, best_view
 from raftkafka.cluster.systems import Node, System
 
 STOP_TIMEOUT_S = 60.0
 _KAFKA_HEAP = ("-Xms256m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-Djava.net.preferIPv4Stack=true")
 """Small heaps and only the fast JIT tier, because three JVMs share a small host with the clients."""
+_SHORT_CONSUMER_SESSIONS = {"group.consumer.min.session.timeout.ms": "6000", "group.consumer.session.timeout.ms": "6000"}
 
 
 class Network(Protocol):
@@ -62,6 +65,8 @@ class Cluster:
     delays_ms: Mapping[Pair, int] = attrs.field(factory=dict)
     log_name: str = "log"
     is_adopted: bool = False
+    like_kafka: bool = False
+    """Whether failovers take as long as on Apache Kafka."""
 
     @property
     def node_ids(self) -> list[int]:
@@ -190,23 +195,22 @@ class NodeFaultFiles:
         pass
 
 
-def raftkafka(directory: Path, node_count: int, *, broken_rules: str = "", default_settings: bool = False) -> Cluster:
-    """Returns a raftkafka cluster. `broken_rules` is a comma-separated list of safety rules to disable."""
-    settings = ({} if default_settings else _settings(node_count)) | ({BROKEN_RULES_KEY: broken_rules} if broken_rules else {})
-    system = systems.raftkafka(directory, node_count, lambda *_: settings)
+def raftkafka(directory: Path, node_count: int, settings: Mapping[str, str]) -> Cluster:
+    """Returns a raftkafka cluster whose nodes have these broker configs."""
+    system = systems.raftkafka(directory, node_count, lambda *_: _escaped(settings))
     from importlib import metadata
 
-    return Cluster("raftkafka", f"raftkafka {metadata.version('raftkafka')}", system, NodeFaultFiles(system), settings)
+    version = f"raftkafka {metadata.version('raftkafka')}"
+    return Cluster("raftkafka", version, system, NodeFaultFiles(system), settings, like_kafka=is_like_kafka(settings))
 
 
-def apache_kafka(directory: Path, node_count: int, *, default_settings: bool = False) -> Cluster:
+def apache_kafka(directory: Path, node_count: int, settings: Mapping[str, str]) -> Cluster:
     """Returns an Apache Kafka cluster whose nodes reach each other through our proxies. Raises `KafkaUnavailable`."""
     kafka_home()
     cluster: list[Cluster] = []
     proxies = Proxies(pids=lambda: cluster[0].pids() if cluster else {})
     controller_proxies: dict[int, int] = {}
     internal_ports = unused_ports(node_count)
-    settings = {} if default_settings else _settings(node_count)
     wiring: dict[int, Mapping[str, object]] = {}
 
     def wired(node_id: int, port: int, controller_port: int) -> Mapping[str, object]:
@@ -220,25 +224,40 @@ def apache_kafka(directory: Path, node_count: int, *, default_settings: bool = F
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
             "inter.broker.listener.name": "INTERNAL",
         }
-        return {**settings, **wiring[node_id]}
+        return {**_escaped(settings), **wiring[node_id]}
 
     system = systems.apache_kafka(directory, node_count, wired, jvm_flags=_KAFKA_HEAP)
     voters = ",".join(f"{node_id}@127.0.0.1:{port}" for node_id, port in controller_proxies.items())
     for node in system.nodes:
         with (node.directory / "server.properties").open("a") as file:
             file.write(f"controller.quorum.voters={voters}\n")  # overrides the earlier line
-    cluster.append(Cluster("Apache Kafka", f"Apache Kafka {KAFKA_VERSION}", system, proxies, settings))
+    cluster.append(Cluster("Apache Kafka", f"Apache Kafka {KAFKA_VERSION}", system, proxies, settings, like_kafka=True))
     return cluster[0]
 
 
 SYSTEMS: Mapping[str, str] = {"raftkafka": "our own brokers", "kafka": f"Apache Kafka {KAFKA_VERSION}"}
 
 
-def make_cluster(name: str, directory: Path, node_count: int, *, broken_rules: str = "", default_settings: bool = False) -> Cluster:
-    """Formats a cluster of one of the `SYSTEMS`, and returns it without starting it."""
+def make_cluster(
+    name: str,
+    directory: Path,
+    node_count: int,
+    *,
+    broken_rules: str = "",
+    default_settings: bool = False,
+    like_kafka: bool = False,
+    settings: Mapping[str, str] | None = None,
+) -> Cluster:
+    """Formats a cluster of one of the `SYSTEMS`, and returns it without starting it. Raises `ClusterError` for invalid `settings`.
+
+    `broken_rules` is a comma-separated list of safety rules to disable. `settings` are broker or topic configs.
+    """
+    entries = {} if default_settings else _settings(node_count) | ({} if like_kafka else _SHORT_CONSUMER_SESSIONS)
+    entries |= node_settings(settings or {}, like_kafka=like_kafka)
     if name == "kafka":
-        return apache_kafka(directory, node_count, default_settings=default_settings)
-    return raftkafka(directory, node_count, broken_rules=broken_rules, default_settings=default_settings)
+        entries.pop(LIKE_KAFKA_KEY, None)
+        return apache_kafka(directory, node_count, entries)
+    return raftkafka(directory, node_count, entries | ({BROKEN_RULES_KEY: broken_rules} if broken_rules else {}))
 
 
 def wait_until(condition: Callable[[], bool], *, timeout_s: float) -> bool:
@@ -259,13 +278,15 @@ def _settings(node_count: int) -> dict[str, str]:
         "offsets.topic.num.partitions": "4",
         "transaction.state.log.num.partitions": "4",
         "auto.create.topics.enable": "false",
-        "group.consumer.min.session.timeout.ms": "6000",
-        "group.consumer.session.timeout.ms": "6000",
         "group.share.min.session.timeout.ms": "6000",
         "group.share.session.timeout.ms": "6000",
         "group.share.min.record.lock.duration.ms": "1000",
         "group.share.record.lock.duration.ms": "10000",
     }
+
+
+def _escaped(settings: Mapping[str, str]) -> dict[str, str]:
+    return {key: escaped(value) for key, value in settings.items()}
 
 
 def _runs(node: Node) -> bool:

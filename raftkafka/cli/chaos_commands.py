@@ -14,6 +14,7 @@ import click
 from click.core import ParameterSource
 
 from raftkafka.base.advice import own_name
+from raftkafka.cli.setting_options import like_kafka_option, set_option
 from raftkafka.cluster.output_files import writable_folder
 
 if TYPE_CHECKING:
@@ -38,6 +39,15 @@ STEADY_PRODUCERS = 2
 )
 @click.option("--system", default="raftkafka", show_default=True, help="raftkafka, or kafka for Apache Kafka.")
 @click.option("--break", "broken_rules", default="", help="Comma-separated safety rules to disable in the nodes.")
+@like_kafka_option
+@set_option
+@click.option(
+    "--max-outage",
+    "max_outage_s",
+    type=click.FloatRange(min=0, min_open=True),
+    metavar="SECONDS",
+    help="Fail the run if an outage lasts longer. By default, outages are only reported.",
+)
 @click.option("--seed", type=int, default=1, show_default=True, help="The random seed for faults and client operations.")
 @click.option("--nodes", "node_count", type=click.IntRange(1, 9), default=3, show_default=True, help="The number of nodes.")
 @click.option("--name", "cluster", default="", help="Test this running cluster (from `raftkafka cluster up`) under its own client load.")
@@ -76,6 +86,9 @@ def chaos(
     steady_rate: float | None,
     system: str,
     broken_rules: str,
+    like_kafka: bool,
+    settings: dict[str, str],
+    max_outage_s: float | None,
     seed: int,
     node_count: int,
     cluster: str,
@@ -126,6 +139,9 @@ def chaos(
         busy_loops=busy_loops,
         system=system,
         broken_rules=broken_rules,
+        like_kafka=like_kafka,
+        settings=settings,
+        max_outage_s=max_outage_s,
         seed=seed,
         node_count=node_count,
         workload=WorkloadSettings(
@@ -202,5 +218,8 @@ def _command_line(context: click.Context) -> str:
         value = context.params[name]
         if name != "seed" and context.get_parameter_source(name) is ParameterSource.DEFAULT:
             continue
-        words += [parameter.opts[0]] if isinstance(value, bool) else [parameter.opts[0], shlex.quote(str(value))]
+        if isinstance(value, dict):
+            words += [f"{parameter.opts[0]} {shlex.quote(f'{key}={each}')}" for key, each in value.items()]
+        else:
+            words += [parameter.opts[0]] if isinstance(value, bool) else [parameter.opts[0], shlex.quote(str(value))]
     return " ".join(words)

@@ -11,6 +11,7 @@ import click
 
 from raftkafka.base.advice import suggested_command
 from raftkafka.cli.help_sections import SectionedGroup
+from raftkafka.cli.setting_options import LIKE_KAFKA_HELP, set_option
 from raftkafka.cluster import commands as cluster
 from raftkafka.cluster.hints import unusable
 from raftkafka.cluster.layout import ClusterError
@@ -89,9 +90,23 @@ def cluster_group() -> None:
     help="Also serve clients in containers and on other machines, under this host name or address. Pass '' to undo this.",
 )
 @click.option("--secure", "secured", is_flag=True, help="Create a secured cluster, which requires TLS and SASL authentication.")
+@click.option("--like-kafka/--no-like-kafka", default=None, help=LIKE_KAFKA_HELP)
+@set_option
 @reports_errors
-def up(name: str, node_count: int | None, first_port: int | None, with_console: bool, advertised_host: str | None, secured: bool) -> None:
-    """Start a cluster and wait until every broker is unfenced."""
+def up(
+    name: str,
+    node_count: int | None,
+    first_port: int | None,
+    with_console: bool,
+    advertised_host: str | None,
+    secured: bool,
+    like_kafka: bool | None,
+    settings: dict[str, str],
+) -> None:
+    """Start a cluster and wait until every broker is unfenced.
+
+    The cluster keeps --like-kafka and --set for later starts. Stop it before you change them.
+    """
     cluster.up(
         name=name,
         node_count=node_count,
@@ -99,6 +114,8 @@ def up(name: str, node_count: int | None, first_port: int | None, with_console: 
         with_console=with_console,
         advertised_host=advertised_host,
         secured=secured,
+        like_kafka=like_kafka,
+        settings=settings,
     )
 
 

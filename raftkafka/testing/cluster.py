@@ -17,6 +17,7 @@ from types import TracebackType
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.settings import broker_settings
 from raftkafka.operating_system import WINDOWS_MESSAGE, is_windows
 from raftkafka.testing.client_settings import ClientSettings
 from raftkafka.testing.injected_fault import InjectedFault
@@ -34,11 +35,21 @@ _ATTEMPTS = 3
 class Cluster:
     """Use it as `with Cluster() as cluster`, or with `async with`. Every node is a broker and a controller.
 
-    `settings` are added to each node's `server.properties`. `secure` turns on TLS, SASL and ACLs. `record` keeps a trace for `write_trace`.
+    `settings` are broker configs, or topic configs that become the default for all topics. `secure` turns on TLS, SASL and ACLs. `record`
+    keeps a trace for `write_trace`. `like_kafka` gives the cluster Apache Kafka's timeouts and behaviour in failures.
     """
 
-    def __init__(self, *, nodes: int = 3, settings: Mapping[str, str] | None = None, secure: bool = False, record: bool = False) -> None:
-        self._options = {"node_count": nodes, "settings": _as_text(settings), "secure": secure, "record": record}
+    def __init__(
+        self,
+        *,
+        nodes: int = 3,
+        settings: Mapping[str, str] | None = None,
+        secure: bool = False,
+        record: bool = False,
+        like_kafka: bool = False,
+    ) -> None:
+        entries = broker_settings(_as_text(settings), like_kafka=like_kafka)
+        self._options = {"node_count": nodes, "settings": entries, "secure": secure, "record": record}
         self._supervisor: SupervisorClient | None = None
         self._log_paths: dict[int, Path] = {}
         self._clients: dict[str, ClientSettings] = {}

@@ -1,0 +1,47 @@
+"""Stores the `--set` and `--like-kafka` options of `cluster up`, so that restarted and added nodes keep them.
+
+Invariants
+- The options change only while all nodes are stopped. Nodes with different session timeouts would fence each other in a rolling restart.
+- Invalid options change no file.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import attrs
+
+from raftkafka.cluster.hints import advise
+from raftkafka.cluster.layout import ClusterError, ClusterLayout
+from raftkafka.cluster.node_files import settings_of, write_settings
+from raftkafka.cluster.processes import ProcessState, process_state
+from raftkafka.cluster.settings import broker_settings, check_settings, is_like_kafka, mode_settings
+
+_MIN_ISR_KEY = "min.insync.replicas"
+
+
+def with_settings(layout: ClusterLayout, given: Mapping[str, str], *, like_kafka: bool | None) -> ClusterLayout:
+    """Returns the layout with these options added, and updates the existing `server.properties`. None keeps the current mode."""
+    if not given and like_kafka is None:
+        return layout
+    written = {node: settings_of(node) for node in layout.nodes if node.properties_path.exists()}
+    current = list(written.values()) or [layout.settings]
+    wanted = broker_settings(given, like_kafka=False)
+    if like_kafka is not None and any(is_like_kafka(each) != like_kafka for each in current):
+        wanted = mode_settings(like_kafka=like_kafka) | wanted
+    check_settings({**layout.settings, **wanted})
+    changed = {key: value for key, value in wanted.items() if any(each.get(key) != value for each in current)}
+    if layout.formed and _MIN_ISR_KEY in changed:
+        raise ClusterError(
+            f"cluster {layout.name} stored {_MIN_ISR_KEY} in its metadata when it first started. Change it in the running cluster with "
+            f"`kafka-configs --bootstrap-server {layout.nodes[0].address} --alter --broker-defaults --add-config "
+            f"{_MIN_ISR_KEY}={changed[_MIN_ISR_KEY]}`."
+        )
+    if changed and any(process_state(node) is not ProcessState.STOPPED for node in layout.nodes):
+        raise ClusterError(
+            f"cluster {layout.name} is running with another value of {', '.join(changed)}. "
+            f"Stop it with `{advise(layout.name, 'cluster-down')}`, which keeps its data, and repeat this command."
+        )
+    for node in written if changed else ():
+        write_settings(node, changed)
+    return attrs.evolve(layout, settings={**layout.settings, **wanted})

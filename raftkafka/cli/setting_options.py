@@ -1,0 +1,31 @@
+"""The options `--like-kafka` and `--set`, for every command that starts a cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import click
+
+LIKE_KAFKA_HELP = "Use Apache Kafka's timeouts and behaviour in failures. For example, replacing a crashed leader takes about 9 s."
+
+
+def _pairs(_context: click.Context, _parameter: click.Parameter, texts: Sequence[str]) -> dict[str, str]:
+    """Parses `key=value` pairs. A later value of a key replaces an earlier one."""
+    pairs = {}
+    for text in texts:
+        key, equals, value = text.partition("=")
+        if not equals or not key.strip():
+            raise click.BadParameter(f"{text!r} is not a key=value pair, such as retention.ms=60000.")
+        pairs[key.strip()] = value.strip()
+    return pairs
+
+
+like_kafka_option = click.option("--like-kafka", is_flag=True, help=LIKE_KAFKA_HELP)
+set_option = click.option(
+    "--set",
+    "settings",
+    metavar="KEY=VALUE",
+    multiple=True,
+    callback=_pairs,
+    help="Set a broker config on all nodes, or the default of a topic config. Repeat the option for more keys.",
+)

@@ -103,6 +103,7 @@ _BROKER_ONLY_DOCS: Mapping[str, str] = {
     "broker.session.timeout.ms": (
         "The minimum time without heartbeats after which the controller fences a broker, which grows on a slow machine."
     ),
+    "client.capture.dir": "The directory in which the broker records its clients' requests, for `raftkafka chaos --run`.",
     "config.providers": "The names of the config providers that replace placeholders such as ${env:NAME} in config values.",
     "connection.failed.authentication.delay.ms": "How long the broker waits before it closes a connection that failed to authenticate.",
     "connections.max.idle.ms": "How long a connection may be idle before the broker closes it.",

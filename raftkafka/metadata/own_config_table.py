@@ -14,6 +14,7 @@ from raftkafka.metadata.config_table import BrokerRow
 
 # fmt: off
 OWN_ROWS: tuple[BrokerRow, ...] = (
+    ("client.capture.dir", None, "STRING", "read-only", ""),
     ("controller.listener.tls.optional", "false", "BOOLEAN", "read-only", ""),
     ("http.listener", "", "STRING", "read-only", ""),
     ("http.listener.password", None, "PASSWORD", "read-only", ""),

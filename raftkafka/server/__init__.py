@@ -9,5 +9,6 @@ Read in this order:
 The other modules are optional features:
 - Security: `tls.py`, `link_authentication.py` and `jwks.py`.
 - Monitoring: `http_server.py`, `metrics_page.py`, `trace_route.py`, `trace_recorder.py` and `sampling.py`.
+- Checking applications: `client_capture.py`.
 - Fault injection: `faults.py` (network and disk), `fault_injection.py` (responses to clients) and `control_socket.py`.
 """

@@ -30,6 +30,7 @@ from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.effects import LinkId
 from raftkafka.broker.network.peer_identity import identify_peer
 from raftkafka.broker.node import BrokerNode
+from raftkafka.broker.node_port import NodePort
 from raftkafka.broker.quorum.control_links import leads_to_controller_listener
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.operating_system import raise_open_file_limit
@@ -156,7 +157,7 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
 
         async def serve() -> None:
             await run_server(
-                node=node if control_socket is None else control_socket.node,
+                node=_captured(node if control_socket is None else control_socket.node, node),
                 disk=disk,
                 settings=server_settings(config, max_descriptors=max_descriptors),
                 log=log,
@@ -185,6 +186,16 @@ def _control_socket(descriptor: int | None, node: BrokerNode) -> ControlSocket |
     from raftkafka.server.control_socket import ControlSocket
 
     return ControlSocket(descriptor, node)
+
+
+def _captured(port: NodePort, node: BrokerNode) -> NodePort:
+    """Wraps the port in a capture of client traffic, if `client.capture.dir` is set."""
+    directory = node.config.client_capture_dir
+    if not directory:
+        return port
+    from raftkafka.server.client_capture import CapturingNode, ClientCapture
+
+    return CapturingNode(port, ClientCapture(node, directory))
 
 
 def _tls(config: BrokerConfig, node: BrokerNode, log: ServerLog, clock: NodeClock) -> ListenerTls | None:

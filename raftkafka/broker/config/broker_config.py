@@ -59,6 +59,7 @@ class BrokerConfig:
     """The functions that make the central decisions of replication. A disabled safety rule or a lab replaces some of them."""
 
     # Each of the following attributes holds the config key of the same name.
+    client_capture_dir: str | None
     controller_listener_tls_optional: bool
     """Whether connections between nodes may still be plaintext. It is set while TLS is being enabled on a running cluster."""
     http_listener_password: str | None = attrs.field(repr=False)

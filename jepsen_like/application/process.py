@@ -1,0 +1,122 @@
+"""Runs a user's shell command, and stops it together with everything that it has started.
+
+Invariants
+- The command runs in its own session, so Ctrl-C reaches only the run, which heals the cluster before it stops the application.
+- The command counts as running until its background processes have exited too.
+- Only its process group and its descendants are signalled.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import psutil
+
+BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
+_POLL_S = 0.1
+_SCAN_S = 1.0
+_KILL_WAIT_S = 5.0
+_TAIL_BYTES = 4096
+_LINE_LENGTH = 300
+
+
+class Command:
+    """A shell command whose output goes to `log`. `watch` gets the id of each process group that must not outlive the run."""
+
+    def __init__(self, command: str, *, bootstrap: str, log: Path, watch: Callable[[int], None] = lambda pid: None) -> None:
+        self._log = log
+        self._watch = watch
+        with log.open("wb") as output:
+            self._shell = subprocess.Popen(
+                command,
+                shell=True,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                env={**os.environ, BOOTSTRAP_VARIABLE: bootstrap},
+                start_new_session=True,
+            )
+        watch(self._shell.pid)
+        self._members: set[psutil.Process] = set()
+        self._scanned_s = 0.0
+
+    @property
+    def exit_code(self) -> int | None:
+        """The exit code of the shell, or None while it runs. It is negative for a signal."""
+        return self._shell.poll()
+
+    def is_running(self) -> bool:
+        """Whether any of the command's processes runs. Call it regularly, so that it finds those that leave the process group."""
+        has_exited = self.exit_code is not None
+        self._members = set(filter(_is_alive, self._members))
+        if time.monotonic() - self._scanned_s > _SCAN_S or (has_exited and not self._members):
+            self._scan()
+        return not has_exited or bool(self._members)
+
+    def wait(self, timeout_s: float) -> bool:
+        """Waits until all processes have exited. Returns false on timeout."""
+        deadline_s = time.monotonic() + timeout_s
+        while self.is_running():
+            if time.monotonic() >= deadline_s:
+                return False
+            time.sleep(_POLL_S)
+        return True
+
+    def stop(self, *, grace_s: float) -> bool:
+        """Sends SIGTERM, and SIGKILL after `grace_s`. Returns whether SIGTERM was enough."""
+        try:
+            self._signal(signal.SIGTERM)
+            return self.wait(grace_s)
+        finally:
+            self.kill()
+
+    def kill(self) -> None:
+        """Kills all processes."""
+        deadline_s = time.monotonic() + _KILL_WAIT_S
+        while self.is_running() and time.monotonic() < deadline_s:
+            self._signal(signal.SIGKILL)
+            self.wait(_POLL_S)
+
+    def last_output(self) -> str:
+        """Returns the last line of the output that is not empty."""
+        with self._log.open("rb") as log:
+            log.seek(max(0, self._log.stat().st_size - _TAIL_BYTES))
+            lines = log.read(_TAIL_BYTES).decode(errors="replace").strip().splitlines()
+        return lines[-1].strip()[:_LINE_LENGTH] if lines else ""
+
+    def _signal(self, number: signal.Signals) -> None:
+        self._scan()
+        for each in self._members:
+            with contextlib.suppress(psutil.Error):
+                each.send_signal(number)
+
+    def _scan(self) -> None:
+        """Finds the processes of the command's session, and all their descendants."""
+        self._scanned_s = time.monotonic()
+        children: dict[int, list[psutil.Process]] = {}
+        found = list(filter(_is_alive, self._members))
+        for each in psutil.process_iter():
+            with contextlib.suppress(psutil.Error, OSError):
+                children.setdefault(each.ppid(), []).append(each)
+                if os.getsid(each.pid) == self._shell.pid:
+                    found.append(each)
+        for each in found:
+            found += children.pop(each.pid, [])
+        for each in set(filter(_is_alive, found)) - self._members:
+            self._members.add(each)
+            with contextlib.suppress(OSError):
+                if os.getpgid(each.pid) == each.pid != self._shell.pid:
+                    self._watch(each.pid)
+
+
+def _is_alive(process: psutil.Process) -> bool:
+    try:
+        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
+    except psutil.Error:
+        return False

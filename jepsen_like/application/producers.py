@@ -1,0 +1,257 @@
+"""Finds records that were lost after an acknowledgement, and records that a retry stored again.
+
+A batch is lost if a later leader's log has another epoch at its offset (KIP-101). That test needs no final read, so compaction, retention
+and deleted topics cannot look like a loss.
+
+A record is duplicated if an attempt to send it was stored but may have looked like a failure, and an equal record was stored afterwards.
+Some libraries give a retry new timestamps and new batch boundaries, so records are compared one by one, by key, value and headers. If a
+client also sends equal records without any failure, the timestamps must match too.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
+
+import attrs
+
+from jepsen_like.application import findings
+from jepsen_like.application.findings import Incident, counted, fault_during
+from jepsen_like.application.observations import Connection, Leadership, Observations, Partition, Send, error_name, grouped
+from raftkafka.base.errors import CorruptRecord
+from raftkafka.storage.record_batch import Record, decode_records
+
+MAX_COMPARED_RECORDS = 300_000
+"""The limit per client id and topic, which bounds the time of the analysis. The records that follow a failure soonest are compared."""
+IN_FLIGHT_S = 1.0
+"""A client that gives up on a connection may have missed the responses to its requests of this last period."""
+_SHOWN_BYTES = 40
+
+
+@attrs.frozen(kw_only=True)
+class ProducerResult:
+    """The incidents of all producers, and for each client id what the check could not decide."""
+
+    incidents: list[Incident]
+    notes: Mapping[str, list[str]]
+
+
+def check_producers(seen: Observations) -> ProducerResult:
+    """Checks every batch that a client sent."""
+    leaderships = grouped(sorted(seen.leaderships, key=lambda each: each.epoch), lambda each: each.partition)
+    last_request_s = {each.connection: each.at_s for each in seen.requests}
+    incidents: list[Incident] = []
+    notes: dict[str, list[str]] = {}
+    # Transactional batches are not searched for retries, because the records of an aborted transaction are sent again by design.
+    for (client, topic), sends in grouped(seen.sends, lambda each: (each.client, each.partition.topic)).items():
+        truncated = {each: by for each in sends if (by := truncated_by(each, leaderships[each.partition])) is not None}
+        retries = _find_retries(seen, [each for each in sends if not each.header.is_transactional], truncated, last_request_s)
+        incidents += _lost(seen, sends, truncated, retries.copies)
+        incidents += (_duplicate(seen, first, copy) for first, copy in retries.copies.items() if first not in truncated)
+        if retries.undecided:
+            notes.setdefault(client, []).append(
+                f"It sends equal records to {topic}, so {counted(retries.undecided, 'record')} could not be checked for duplicates."
+            )
+        if retries.is_partial:
+            notes.setdefault(client, []).append(f"Only {MAX_COMPARED_RECORDS:,} of its records in {topic} were searched for duplicates.")
+    return ProducerResult(incidents=incidents, notes=notes)
+
+
+def truncated_by(send: Send, leaderships: Sequence[Leadership]) -> Leadership | None:
+    """Returns the first leader without a stored batch, unless the last leader has it. `leaderships` is in order of epoch."""
+    first_without = None
+    for each in leaderships if send.offset is not None else ():
+        epochs = [epoch for epoch, start_offset in each.epochs if start_offset <= (send.offset or 0)]
+        # Retention removes old epochs, and such a leader says nothing about the batch.
+        if each.epoch > send.leader_epoch and epochs:
+            first_without = None if epochs[-1] == send.leader_epoch else first_without or each
+    return first_without
+
+
+# Retries
+
+
+@attrs.frozen(kw_only=True)
+class _Copy:
+    """The later copies of a batch's records: how many there are, and the first of them."""
+
+    count: int
+    send: Send
+    record: Record
+    first_offset: int
+    """The offset of that record in the earlier batch."""
+    second_offset: int
+
+
+@attrs.define(kw_only=True)
+class _Retries:
+    copies: dict[Send, _Copy] = attrs.field(factory=dict)
+    undecided: int = 0
+    is_partial: bool = False
+
+
+def _find_retries(
+    seen: Observations, sends: Sequence[Send], truncated: Mapping[Send, Leadership], last_request_s: Mapping[Connection, float]
+) -> _Retries:
+    """Finds, for each stored attempt that the client may have seen fail, the surviving copies of its records."""
+    stored = [each for each in sends if each.offset is not None]
+    recognized = {_sequence(each) for each in sends if each.is_acknowledged and each.offset is None}
+    doubtful = {
+        each: None
+        for each in stored
+        if _may_have_failed(seen, each, last_request_s) and (each.header.producer_id < 0 or _sequence(each) not in recognized)
+    }
+    if not doubtful:
+        return _Retries()
+    compared = _closest(stored, list(doubtful))
+    records_of = cache(_records)
+    repeats = _has_equal_records([records_of(each) for each in compared if each not in doubtful], [records_of(each) for each in doubtful])
+    found = _Retries(is_partial=len(compared) < len(stored))
+    survivors: dict[object, list[tuple[Send, int]]] = {}
+    for send in compared:
+        for index, record in enumerate(records_of(send) if send not in truncated else ()):
+            survivors.setdefault(_fingerprint(send.partition, record, exact=repeats), []).append((send, index))
+    taken: set[tuple[Send, int]] = set()
+    for first in doubtful:
+        matches: list[tuple[int, Send, int]] = []
+        for index, record in enumerate(records_of(first)):
+            candidates = survivors.get(_fingerprint(first.partition, record, exact=repeats), ())
+            copy = next((each for each in candidates if each not in taken and _may_retry(first, each[0], last_request_s)), None)
+            if copy is not None:
+                taken.add(copy)
+                matches.append((index, *copy))
+        if repeats and not _is_certain(records_of(first), matches):
+            found.undecided += first.header.record_count if not first.is_acknowledged and first not in truncated else 0
+        elif matches:
+            index, second, second_index = matches[0]
+            found.copies[first] = _Copy(
+                count=len(matches),
+                send=second,
+                record=records_of(first)[index],
+                first_offset=(first.offset or 0) + index,
+                second_offset=(second.offset or 0) + second_index,
+            )
+    return found
+
+
+def _may_have_failed(seen: Observations, send: Send, last_request_s: Mapping[Connection, float]) -> bool:
+    """An acknowledgement may have come too late, or never have arrived, if the client stopped using the connection during a fault."""
+    if not send.acks:
+        return False
+    if send.responded_s is None or send.error:
+        return True
+    last_s = last_request_s.get(send.connection, send.at_s)
+    return last_s <= send.responded_s + IN_FLIGHT_S and fault_during(seen.faults, send.at_s, send.responded_s) is not None
+
+
+def _may_retry(first: Send, second: Send, last_request_s: Mapping[Connection, float]) -> bool:
+    """A client retries after an error response, or after it has given up on the connection."""
+    if second.at_s <= first.at_s:
+        return False
+    if first.error and first.responded_s is not None and second.at_s >= first.responded_s:
+        return True
+    return second.connection != first.connection and last_request_s.get(first.connection, first.at_s) <= second.at_s + IN_FLIGHT_S
+
+
+def _closest(stored: Sequence[Send], doubtful: Sequence[Send]) -> list[Send]:
+    """Returns the batches to compare, in order of time. Above the limit, they are those that follow a doubtful batch soonest."""
+    times = [each.at_s for each in doubtful]
+
+    def distance_s(send: Send) -> float:
+        return abs(send.at_s - times[max(0, bisect_right(times, send.at_s) - 1)])
+
+    chosen, count = [], 0
+    for send in sorted(stored, key=distance_s):
+        if count >= MAX_COMPARED_RECORDS:
+            break
+        chosen.append(send)
+        count += send.header.record_count
+    return sorted(chosen, key=lambda each: each.at_s)
+
+
+def _has_equal_records(certain: Sequence[Sequence[Record]], doubtful: Sequence[Sequence[Record]]) -> bool:
+    """Whether the client sends equal records on purpose: in batches that did not fail, or within one batch."""
+    return any(
+        max(Counter(map(_content, records)).values(), default=0) > 1
+        for records in ([each for batch in certain for each in batch], *doubtful)
+    )
+
+
+def _is_certain(records: Sequence[Record], matches: Sequence[object]) -> bool:
+    """Equal records of the same millisecond can be spread over two batches. A whole batch that spans several milliseconds cannot recur."""
+    return len(matches) == len(records) and len({each.timestamp for each in records}) > 1
+
+
+def _records(send: Send) -> list[Record]:
+    with contextlib.suppress(CorruptRecord):
+        return decode_records(send.batch)
+    return []
+
+
+def _content(record: Record) -> object:
+    return record.key, record.value, tuple(record.headers)
+
+
+def _fingerprint(partition: Partition, record: Record, *, exact: bool) -> object:
+    return (partition, record.timestamp, _content(record)) if exact else _content(record)
+
+
+def _sequence(send: Send) -> tuple[Partition, int, int, int]:
+    return send.partition, send.header.producer_id, send.header.producer_epoch, send.header.base_sequence
+
+
+# Incidents
+
+
+def _lost(
+    seen: Observations, sends: Sequence[Send], truncated: Mapping[Send, Leadership], copies: Mapping[Send, _Copy]
+) -> Iterator[Incident]:
+    for send in sends:
+        count = send.header.record_count - (copies[send].count if send in copies else 0)
+        leader = truncated.get(send)
+        node = f"node {send.connection.broker.node_id}"
+        if leader is not None and count and (send.is_acknowledged or not send.acks):
+            kinds = {0: findings.LOST_WITH_ACKS_0, 1: findings.LOST_WITH_ACKS_1}
+            yield Incident(
+                kind=kinds.get(send.acks, findings.LOST_WITH_ACKS_ALL),
+                client=send.client,
+                fault=fault_during(seen.faults, leader.at_s, leader.at_s),
+                count=count,
+                example=f"At {seen.when(send.responded_s or send.at_s)}, {node} {'acknowledged' if send.acks else 'appended'} offset "
+                f"{send.offset} of {send.partition}{_describe(_records(send)[:1])} in leader epoch {send.leader_epoch}. "
+                f"At {seen.when(leader.at_s)}, node {leader.broker.node_id} became the leader without it.",
+            )
+        elif not send.acks and send.offset is None:
+            yield Incident(
+                kind=findings.LOST_WITH_ACKS_0,
+                client=send.client,
+                fault=fault_during(seen.faults, send.at_s, send.at_s),
+                count=count,
+                example=f"At {seen.when(send.at_s)}, {node} rejected a batch for {send.partition}{_describe(_records(send)[:1])}.",
+            )
+
+
+def _duplicate(seen: Observations, first: Send, copy: _Copy) -> Incident:
+    if first.responded_s is None:
+        failure = "the response was lost"
+    else:
+        failure = f"responded with {error_name(first.error)}" if first.error else "the client did not wait for the response"
+    return Incident(
+        kind=findings.DUPLICATED if first.header.producer_id < 0 else findings.RESENT,
+        client=first.client,
+        fault=fault_during(seen.faults, first.at_s, copy.send.at_s),
+        count=copy.count,
+        example=f"At {seen.when(first.at_s)}, node {first.connection.broker.node_id} stored offset {copy.first_offset} of {first.partition}"
+        f"{_describe([copy.record])}, but {failure}. At {seen.when(copy.send.at_s)}, the same record was stored at offset "
+        f"{copy.second_offset} of {copy.send.partition}.",
+    )
+
+
+def _describe(records: Sequence[Record]) -> str:
+    """Returns the start of the first record's key and value, in parentheses."""
+    fields = [(name, data) for each in records for name, data in (("key", each.key), ("value", each.value)) if data is not None]
+    shown = [f"{name} {repr(bytes(data[:_SHOWN_BYTES]))[1:]}{'...' if len(data) > _SHOWN_BYTES else ''}" for name, data in fields]
+    return f" ({', '.join(shown)})" if shown else ""

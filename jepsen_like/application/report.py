@@ -1,0 +1,69 @@
+"""The content of the reports, and the wording that they share."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+import attrs
+
+from jepsen_like.application.analysis import ClientSection, Verdict
+from jepsen_like.application.findings import Finding, counted
+from jepsen_like.application.observations import FaultSpan
+
+MAX_FAULTS_SHOWN = 3
+STALL_COLUMNS = ("at", "partition", "leader", "stall", "no leader", "to notice", "other", "fault")
+
+
+@attrs.frozen(kw_only=True)
+class Report:
+    """A verdict with the facts of its run. `command` repeats the run, and `files` are the other files in the report directory."""
+
+    verdict: Verdict
+    version: str
+    facts: Mapping[str, str]
+    command: str
+    files: Sequence[str] = ()
+
+    def fault_text(self, fault: FaultSpan) -> str:
+        return f"{fault.kind} at {fault.at_s - self.verdict.start_s:.1f} s ({fault.text})"
+
+    def details(self, finding: Finding) -> list[tuple[str, str]]:
+        """Returns the labelled lines that explain a finding."""
+        kind, causes = finding.kind, []
+        for fault, count in finding.faults[:MAX_FAULTS_SHOWN]:
+            share = f": {counted(count, kind.unit)}" if len(finding.faults) > 1 else ""
+            causes.append(("Fault", (self.fault_text(fault) if fault else kind.without_fault) + share))
+        if len(finding.faults) > MAX_FAULTS_SHOWN:
+            causes.append(("Fault", f"and {len(finding.faults) - MAX_FAULTS_SHOWN} more, which report.json lists"))
+        lines = [*causes, ("Example", finding.example), ("Advice", kind.advice.text)]
+        return [*lines, *((label, text) for label, text in (("librdkafka", kind.advice.librdkafka), ("Java", kind.advice.java)) if text)]
+
+    def stall_rows(self, section: ClientSection) -> list[tuple[str, ...]]:
+        """Returns the cells under `STALL_COLUMNS`."""
+        return [
+            (
+                f"{each.changed_s - self.verdict.start_s:.1f} s",
+                str(each.partition),
+                f"{each.old_leader} to {each.new_leader}",
+                f"{'' if each.has_resumed else 'over '}{each.total_s:.2f} s",
+                *(f"{seconds:.2f} s" for seconds in (each.without_leader_s, each.to_notice_s, each.other_s)),
+                each.fault.kind if each.fault else "none",
+            )
+            for each in section.stalls
+        ]
+
+
+def client_facts(section: ClientSection) -> list[tuple[str, str]]:
+    """Returns the labelled lines that describe a client."""
+    lines = [
+        ("Settings", "; ".join(f"{name} {' and '.join(values)}" for name, values in section.settings.items())),
+        ("Activity", ", ".join(f"{count:,} {name}" for name, count in section.totals.items()) or "no records"),
+        ("Responses", ", ".join(f"{count:,} {name}" for name, count in section.errors.items())),
+        *(("Note", note) for note in section.notes),
+    ]
+    return [(label, text) for label, text in lines if text]
+
+
+def printable(text: str) -> str:
+    """Escapes control characters. Clients choose their ids, and these must not reach a terminal or an XML file."""
+    return text if text.isprintable() else "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)

@@ -1,0 +1,101 @@
+"""Tests the capture of a real node together with its reader."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+from typing import cast
+
+import pytest
+
+from jepsen_like.application.capture_reader import decode_captures, read_captures
+from jepsen_like.application.observations import Broker
+from raftkafka.base.errors import DiskError, ErrorCode
+from raftkafka.broker.node import BrokerNode
+from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.protocol.framing import encode_request
+from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
+from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
+from raftkafka.server import client_capture
+from raftkafka.server.client_capture import CapturingNode, ClientCapture
+from raftkafka.storage.record_batch import Record, build_batch
+from tests.broker.one_node import OneNode
+
+pytestmark = pytest.mark.slow
+
+
+def captured(directory: Path, **configs: str) -> tuple[OneNode, bytes]:
+    """Returns a node that has the topic `t`, and the topic's id."""
+    one = OneNode()
+    topic_id = one.create_topic("t", partitions=1, **configs)
+    one.node = cast(BrokerNode, CapturingNode(one.node, ClientCapture(one.node, str(directory))))
+    one.run(1)
+    return one, topic_id
+
+
+def produce_request(*, acks: int = 1, partition: int = 0, sequence: int = -1) -> ProduceRequest:
+    producer = {"producer_id": 5, "producer_epoch": 0, "base_sequence": sequence} if sequence >= 0 else {}
+    batch = build_batch([Record(0, 1_700_000_000_000, b"k", b"v")] * 3, **producer)  # type: ignore[arg-type]
+    data = TopicProduceData(name="t", partition_data=[PartitionProduceData(index=partition, records=batch)])
+    return ProduceRequest(acks=acks, timeout_ms=1_000, topic_data=[data])
+
+
+@pytest.mark.parametrize("configs", [{}, {"compression_type": "gzip"}, {"message_timestamp_type": "LogAppendTime"}])
+def test_capture_shows_where_each_attempt_was_stored(tmp_path: Path, configs: dict[str, str]) -> None:
+    one, _ = captured(tmp_path, **configs)
+    for request in (produce_request(sequence=0), produce_request(sequence=0), produce_request(partition=9)):
+        one.request(request, ProduceResponse, version=9)
+    one.send(one.connect(), encode_request(ApiKey.PRODUCE, 9, 1, "test", produce_request(acks=0))[4:])
+    seen = read_captures(tmp_path)
+    assert [(each.offset, each.is_acknowledged, each.error) for each in seen.sends] == [
+        (0, True, 0),
+        (None, True, 0),
+        (None, False, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION),
+        (3, False, 0),
+    ]
+    assert seen.traits["test"] == {"acks": {"0", "1"}, "idempotence": {"on", "off"}, "transactions": {"off"}}
+
+
+@pytest.mark.parametrize("version", [4, 12, 17])
+def test_delivery_begins_at_the_requested_offset(tmp_path: Path, version: int) -> None:
+    one, topic_id = captured(tmp_path)
+    one.request(produce_request(), ProduceResponse, version=9)
+    topic = FetchTopic(topic="t", topic_id=topic_id, partitions=[FetchPartition(partition=0, fetch_offset=1, partition_max_bytes=1_000)])
+    one.request(FetchRequest(topics=[topic]), FetchResponse, version=version)
+    seen = read_captures(tmp_path)
+    assert [(each.partition, each.start_offset, each.end_offset) for each in seen.deliveries] == [(seen.sends[0].partition, 1, 3)]
+
+
+def test_file_that_a_kill_cut_short_is_read_up_to_there(tmp_path: Path) -> None:
+    one, _ = captured(tmp_path)
+    one.request(produce_request(), ProduceResponse, version=9)
+    data = next(tmp_path.iterdir()).read_bytes()
+    states = {
+        tuple((each.offset, each.is_acknowledged) for each in decode_captures({Broker(1): data[:end]}).sends)
+        for end in range(len(data) + 1)
+    }
+    assert states == {(), ((None, False),), ((0, False),), ((0, True),)}
+
+
+def test_capture_that_reaches_its_limit_says_so_and_the_node_continues(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    one, _ = captured(tmp_path)
+    monkeypatch.setattr(client_capture, "MAX_FILE_BYTES", 0)
+    responses = [one.request(produce_request(), ProduceResponse, version=9) for _ in range(2)]
+    assert responses[1].responses[0].partition_responses[0].base_offset == 3
+    seen = read_captures(tmp_path)
+    assert len(seen.sends) == 1
+    assert "Node 1 stopped recording" in seen.gaps[0]
+
+
+def test_missing_directory_is_reported(tmp_path: Path) -> None:
+    with pytest.raises(DiskError, match=r"client\.capture\.dir"):
+        ClientCapture(OneNode(is_up=False).node, str(tmp_path / "missing"))
+
+
+def test_broker_without_the_config_neither_wraps_its_node_nor_imports_the_capture() -> None:
+    program = (
+        "import sys; from raftkafka.server import main; from tests.broker.one_node import OneNode; node = OneNode(is_up=False).node;"
+        "assert main._captured(node, node) is node; assert not [name for name in sys.modules if 'capture' in name]"
+    )
+    subprocess.run([sys.executable, "-c", program], check=True, cwd=Path(__file__).parents[2])

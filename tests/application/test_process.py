@@ -1,0 +1,50 @@
+"""Tests that a user's command is watched and stopped together with its children."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from pathlib import Path
+
+import psutil
+import pytest
+
+from jepsen_like.application.process import Command
+from raftkafka.cluster.systems import wait_until
+
+pytestmark = pytest.mark.slow
+
+
+def started(command: str, tmp_path: Path) -> tuple[Command, psutil.Process]:
+    """Starts a command that prints a pid, and returns that process too."""
+    running = Command(command, bootstrap="", log=tmp_path / "log")
+    wait_until(lambda: running.last_output().isdigit(), timeout_s=60, what="the output")
+    return running, psutil.Process(int(running.last_output()))
+
+
+def has_exited(process: psutil.Process) -> bool:
+    try:
+        return process.status() == psutil.STATUS_ZOMBIE
+    except psutil.NoSuchProcess:
+        return True
+
+
+def test_command_gets_the_address_and_reports_its_exit_code(tmp_path: Path) -> None:
+    command = Command("cat; echo $KAFKA_BOOTSTRAP_SERVERS; exit 7", bootstrap="127.0.0.1:1", log=tmp_path / "log")
+    assert command.wait(60)
+    assert (command.exit_code, command.last_output()) == (7, "127.0.0.1:1")
+
+
+def test_command_runs_until_its_background_processes_exit(tmp_path: Path) -> None:
+    command, child = started("sleep 600 & echo $!", tmp_path)
+    wait_until(lambda: command.exit_code == 0, timeout_s=60, what="the shell's exit")
+    assert command.is_running()
+    assert command.stop(grace_s=60)
+    assert has_exited(child)
+
+
+def test_child_that_ignores_sigterm_in_its_own_session_is_killed(tmp_path: Path) -> None:
+    program = "import os, signal, time; os.setsid(); signal.signal(15, signal.SIG_IGN); print(os.getpid(), flush=True); time.sleep(600)"
+    command, child = started(f"{shlex.join([sys.executable, '-c', program])} & wait", tmp_path)
+    assert not command.stop(grace_s=0.2)
+    assert has_exited(child)

@@ -13,7 +13,7 @@ import attrs
 
 from raftkafka.cluster.layout import CLUSTER_FILE, ClusterLayout, NodeLayout, clusters_home
 from raftkafka.cluster.port_numbers import HIGHEST_PORT
-from raftkafka.cluster.ports import is_free
+from raftkafka.cluster.ports import is_free, may_choose
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.operating_system import ephemeral_ports
 
@@ -53,7 +53,9 @@ def _advertised(host: str, node: NodeLayout, taken: set[int]) -> str:
 
 def _first_free(before: int, ports: Iterable[int], taken: set[int]) -> int:
     """Returns the previous port if it is free, or else the first free port, or 0."""
-    return next((port for port in (*([before] if before else []), *ports) if port not in taken and is_free(port)), 0)
+    if before and before not in taken and is_free(before):
+        return before
+    return next((port for port in ports if port not in taken and may_choose(port)), 0)
 
 
 def _ports_of_clusters(*, except_for: ClusterLayout) -> set[int]:

@@ -20,7 +20,7 @@ import attrs
 
 from raftkafka.cluster.fork_server import ForkServer
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, controller_port_of, new_layout, save_layout
-from raftkafka.cluster.ports import is_free
+from raftkafka.cluster.ports import is_free, may_choose
 from raftkafka.cluster.processes import (
     ProcessState,
     process_state,
@@ -174,6 +174,6 @@ def free_port_range(node_count: int) -> int:
     random.SystemRandom().shuffle(choices)
     for first in choices:
         ports = [each for port in range(first, first + node_count) for each in (port, controller_port_of(port))]
-        if all(is_free(port) and is_free(port + SECOND_PORT_OFFSET) for port in ports):
+        if may_choose(first) and all(is_free(port) and is_free(port + SECOND_PORT_OFFSET) for port in ports):
             return first
     raise ClusterError("there are no free ports for a cluster.")

@@ -26,7 +26,7 @@ from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.fork_server import start_together
 from raftkafka.cluster.layout import ClusterLayout, NodeLayout, controller_port_of, existing_layout, new_layout, save_layout
 from raftkafka.cluster.node_files import write_node_files
-from raftkafka.cluster.ports import is_free
+from raftkafka.cluster.ports import is_free, may_choose
 from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_exited
 from raftkafka.cluster.securing import secure, security_of
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, all_views, best_view, wait_until_ready
@@ -273,6 +273,6 @@ def free_first_port(node_count: int) -> int:
     random.SystemRandom().shuffle(choices)
     for first in choices:
         ports = range(first, first + node_count)
-        if all(is_free(port) and is_free(controller_port_of(port)) for port in ports):
+        if may_choose(first) and all(is_free(port) and is_free(controller_port_of(port)) for port in ports):
             return first
     raise AssertionError("no free ports for a cluster")

@@ -1,5 +1,5 @@
 # The entry point for everyday tasks. `make help` lists the targets, and README.md has examples.
-# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE PYTHON.
+# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS PYTHON.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
@@ -234,8 +234,8 @@ test-lowest: $(VENV)/.dev ## test with the lowest allowed dependency versions | 
 coverage: $(VENV)/.dev ## measure test coverage
 	@$(PY) -m coverage run -m pytest -m "not java" $(call setting,T) && $(PY) -m coverage report
 
-bench: $(VENV)/.dev ## benchmark raftkafka, and Apache Kafka if Java is found
-	@$(RUN) bench
+bench: $(VENV)/.dev ## benchmark raftkafka, and Apache Kafka if Java is found | AGAINST=9f1aef9 (an earlier commit) ROUNDS=3
+	@$(RUN) bench --against $(call setting,AGAINST,9f1aef9) $(call option,ROUNDS,--rounds)
 
 .PHONY: help
 help: ## show this help

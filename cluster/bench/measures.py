@@ -20,7 +20,6 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from raftkafka.base.program import program
 from raftkafka.cluster.apache_kafka import run_tool
 from raftkafka.cluster.systems import Node, System, wait_until
 
@@ -52,15 +51,6 @@ def start_and_wait(system: System) -> tuple[float, float]:
     system.start()
     wait_until(lambda: ready(system, len(system.nodes)), timeout_s=READY_TIMEOUT_S, what=f"{system.name} ready")
     return time.monotonic() - begin, system.cpu_s()
-
-
-def warm_up(system: System, *, partitions: int, count: int) -> None:
-    """Runs a short produce, consume and latency workload. This is too short for a JVM to finish compiling its hot paths."""
-    topic = new_topic(system, partitions=partitions)
-    produce_throughput(system, topic, size_bytes=100, count=count)
-    consume_throughput(system, topic, partitions=partitions, count=count)
-    latency_ms(system, topic, rate=2_000, seconds=count / 100_000)
-    delete_topic(system, topic)
 
 
 def new_topic(system: System, *, partitions: int, min_isr: int = 1, replicas: int | None = None) -> str:
@@ -184,10 +174,12 @@ def fault_gap_s(system: System, *, number: signal.Signals, controller_too: bool)
     """Sends a signal to a partition's leader, and returns the longest gap between that partition's acknowledgements. Restarts the node.
 
     The producer writes to a partition on every broker. If it knew only one broker, it would need up to a second to connect to another.
+    It limits its backoff, which would otherwise grow during a long outage and add seconds to it.
     """
     client = admin(system)
     node, topic, watched = partition_led_by(system, client, the_controller=controller_too)
-    producer = Producer({**system.client, "acks": "all", "linger.ms": 0, "log_level": 0})
+    backoff = {"retry.backoff.max.ms": 200, "reconnect.backoff.max.ms": 200}
+    producer = Producer({**system.client, "acks": "all", "linger.ms": 0, "log_level": 0, **backoff})
     acknowledged: list[float] = []
 
     def delivered(error: Any, message: Any) -> None:
@@ -275,10 +267,8 @@ def memory_mb(system: System) -> float:
     return statistics.mean(node.memory_mb() for node in system.nodes)
 
 
-def simulator_speeds(*, batches_per_second: int, count: int) -> list[float]:
-    """Returns, for each seed, the virtual seconds per CPU second of a fault-free three-node simulation under the `sim-speed` load."""
-    command = program("sim-speed")
-    options = ["--count", str(count), "--batches-per-second", str(batches_per_second)]
-    done = subprocess.run([*command, *options], capture_output=True, text=True, check=True, timeout=600)
+def simulator_speeds(command: list[str]) -> list[float]:
+    """Returns, for each seed, the virtual seconds per CPU second that a `raftkafka sim-speed` command reports."""
+    done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=600)
     speeds: list[float] = json.loads(done.stdout)["runs"]
     return speeds

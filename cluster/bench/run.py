@@ -1,8 +1,8 @@
-"""`make bench`: runs every measurement on both systems and prints a table of medians.
+"""`make bench`: schedules the measurements on all systems, and prints a table of medians.
 
-The systems take turns, so that they never compete for CPU, and each gets a short warm-up, which does not fully warm up a JVM.
-Without Java or Maven, only raftkafka is measured.
-A measurement that fails is reported and skipped, and the other results are still printed.
+Only one system runs at a time. In each round, every version of raftkafka gets a new cluster. Apache Kafka gets one cluster, in the middle
+round, because its warm-up takes minutes; it repeats the measurements on that cluster instead. A measurement that fails is reported and
+skipped.
 """
 
 from __future__ import annotations
@@ -11,357 +11,200 @@ import datetime
 import os
 import platform
 import shutil
-import signal
-import statistics
-import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
 import attrs
 import psutil
-from confluent_kafka import KafkaException
 
 from raftkafka.base.atomic_files import write_atomically
+from raftkafka.base.program import program
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
-from raftkafka.cluster.bench import balance, groups, measures, rebalance_storms, transactions
-from raftkafka.cluster.bench.tls import connections_per_second, encrypted
+from raftkafka.cluster.bench import groups, loads, measures, operations, rebalance_storms
+from raftkafka.cluster.bench.checkouts import Checkout, has_commit
+from raftkafka.cluster.bench.plan import QUICK, Plan
+from raftkafka.cluster.bench.table import Table, log
+from raftkafka.cluster.bench.tls import encrypted
 from raftkafka.cluster.systems import System
 from raftkafka.operating_system import cpu_model, raise_open_file_limit
 
-PARTITIONS = 6
-FAULTS = (
-    ("leader killed (-9), to the next ack", signal.SIGKILL, False),
-    ("leader and controller killed (-9), to the next ack", signal.SIGKILL, True),
-    ("leader stopped (SIGTERM), longest pause", signal.SIGTERM, False),
-)
-TRANSACTIONS = "transactions of 10 records for 3 partitions"
-COMMIT = "latency from commit to a read_committed consumer"
+IDLE_CPU = "CPU of an idle `make cluster`, with its console"
+FIRST_CLUSTER = "first `make cluster` in a fresh clone"
 SIMULATED_LOADS = (10, 50)
 """The simulated loads, in batches per virtual second."""
-
 
 Maker = Callable[[Path, int, systems.Settings], System]
 
 
-@attrs.frozen(kw_only=True)
-class Plan:
-    """The sizes and repetitions of the measurements. `QUICK` is a small plan for testing the benchmark itself."""
+@attrs.frozen
+class Subject:
+    """A system under test. Only versions of raftkafka have a `program`."""
 
-    rounds: int = 3
-    warm_up_records: int = 500_000
-    records_1k: int = 300_000
-    records_100: int = 2_000_000
-    records_java: int = 200_000
-    latency_s: float = 10.0
-    fault_rounds: int = 3
-    transactions_s: float = 5.0
-    commits: int = 200
-    partitions: int = 1_000
-    simulated_seeds: int = 5
-    group_rounds: int = 3
-    leader_moves: int = 5
-    """The number of moves in each round."""
-    skewed_s: float = 40.0
-    return_rounds: int = 3
-    """Apache Kafka always gets one round, because it waits for a five-minute timer."""
+    name: str
+    make: Maker
+    program: Callable[..., list[str]] | None = None
 
 
-QUICK = Plan(
-    rounds=1,
-    warm_up_records=50_000,
-    records_1k=50_000,
-    records_100=200_000,
-    records_java=20_000,
-    latency_s=2.0,
-    transactions_s=1.0,
-    commits=50,
-    fault_rounds=1,
-    group_rounds=1,
-    partitions=100,
-    simulated_seeds=1,
-    leader_moves=2,
-    skewed_s=15.0,
-    return_rounds=1,
+@attrs.frozen
+class Step:
+    measure: Callable[[Table, Plan, System], None]
+    parts: Collection[str] = ()
+    """The options, such as `tls` for `--tls`, that select this step."""
+    is_repeated: bool = attrs.field(default=True, kw_only=True)
+    """False if the step takes several samples itself, or if Apache Kafka cannot repeat it on one cluster in a reasonable time."""
+    needs_java: bool = attrs.field(default=False, kw_only=True)
+
+
+# Steps that restart a node come last, because a restarted JVM is cold again.
+_STEPS = (
+    Step(loads.cold, is_repeated=False),
+    Step(loads.lone_records, ("transactions", "leaders", "crowds"), is_repeated=False),
+    Step(loads.batches, is_repeated=False),
+    Step(loads.java_producer, needs_java=True),
+    Step(loads.librdkafka_transactions, ("transactions",), is_repeated=False),
+    Step(loads.java_transactions, ("transactions",), needs_java=True),
+    Step(operations.rebalances, ("groups",)),
+    Step(operations.leader_moves, ("leaders",)),
+    Step(operations.skewed_load, ("leaders",), is_repeated=False),
+    Step(operations.topics),
+    Step(operations.failover, needs_java=True),
+    Step(operations.rolling_restart, ("leaders",), is_repeated=False),
+    Step(operations.returning_broker, ("leaders",), is_repeated=False),
 )
 
 
-@attrs.define(eq=False)
-class Table:
-    """Measured values by row and system."""
-
-    rows: dict[str, dict[str, list[float]]] = attrs.field(factory=dict)
-    units: dict[str, str] = attrs.field(factory=dict)
-    notes: dict[tuple[str, str], str] = attrs.field(factory=dict)
-    """Texts that stand in for a missing value, by row and system."""
-    failures: int = 0
-
-    @contextmanager
-    def attempt(self, what: str) -> Iterator[None]:
-        """Reports a failure of the enclosed measurement, and lets the benchmark continue."""
-        try:
-            yield
-        except (KafkaException, TimeoutError, subprocess.SubprocessError, psutil.Error) as error:
-            self.failures += 1
-            _log(f"{what}: failed: {error}")
-
-    def note(self, row: str, system: System, text: str) -> None:
-        """Records a text instead of a value."""
-        self.rows.setdefault(row, {})
-        self.units.setdefault(row, "")
-        self.notes[row, system.name] = text
-        _log(f"{system.name:13} {row}: {text}")
-
-    def add(self, row: str, unit: str, system: System, value: float) -> None:
-        self.rows.setdefault(row, {}).setdefault(system.name, []).append(value)
-        self.units[row] = unit
-        _log(f"{system.name:13} {row}: {_number(value)} {unit}")
-
-    def markdown(self, names: list[str]) -> str:
-        """Returns a table of medians. A cell with several values also shows their range."""
-        lines = ["| | " + " | ".join(names) + " |", "| --- |" + " ---: |" * len(names)]
-        for row, by_system in self.rows.items():
-            cells = [self._cell(row, name, by_system.get(name, [])) for name in names]
-            lines.append(f"| {row} | " + " | ".join(cells) + " |")
-        return "\n".join(lines)
-
-    def _cell(self, row: str, name: str, values: list[float]) -> str:
-        note = self.notes.get((row, name))
-        if note is None:
-            return _cell(values, self.units[row])
-        return note if not values else f"{_cell(values, self.units[row])}; {note}"
-
-
-def main(*, quick: bool, output: Path | None, only: Collection[str] = ()) -> int:
+def main(*, quick: bool, output: Path | None, only: Collection[str] = (), against: str | None = None, rounds: int | None = None) -> int:
     """Runs the benchmark, or `only` some parts: leaders, transactions, groups, crowds, tls. Returns 1 if a measurement failed."""
     raise_open_file_limit()  # hundreds of clients need more than the 256 descriptors that macOS allows by default
-    whole = not only
     plan = QUICK if quick else Plan()
+    plan = attrs.evolve(plan, rounds=rounds or plan.rounds)
     table = Table()
-    makers: list[Maker] = [systems.raftkafka]
-    try:
-        kafka_home()
-        makers.append(systems.apache_kafka)
-    except KafkaUnavailable as error:
-        _log(f"measuring only raftkafka: {error}")
-    with tempfile.TemporaryDirectory(prefix="raftkafka-bench-") as scratch:
-        if whole:
-            _start_times(table, plan, makers, Path(scratch))
-        settings = {**groups.SETTINGS, **rebalance_storms.SETTINGS}
-        clusters = [make(Path(scratch) / f"three-{number}", 3, lambda *_: settings) for number, make in enumerate(makers)]
-        if whole:
-            _measure(table, plan, clusters)
-        if whole or "transactions" in only:
-            _transactions(table, plan, clusters)
-        if whole or "groups" in only:
-            _groups(table, plan, clusters)
-        if "crowds" in only:
-            _rebalance_storms(table, plan, clusters)
-        if whole or "tls" in only:
-            _encrypted(table, plan, [encrypted(make, Path(scratch) / f"tls-{number}", 3) for number, make in enumerate(makers)])
-        if whole or "leaders" in only:
-            _leaders(table, plan, clusters)
-    if whole:
-        _simulator(table, plan, clusters[0])
-    report = f"{_machine()}\n\n{table.markdown([cluster.name for cluster in clusters])}\n"
+    with tempfile.TemporaryDirectory(prefix="raftkafka-bench-") as directory:
+        scratch = Path(directory)
+        subjects = [Subject("raftkafka", systems.raftkafka, program)]
+        baseline = _baseline(against, scratch)
+        if not only:
+            _first_clusters(table, plan, scratch, baseline)
+        elif baseline is not None:
+            with baseline.first_cluster(installer="pip"):
+                log(f"installed {baseline.name}")
+        if baseline is not None:
+            subjects.append(Subject(baseline.name, baseline.system, baseline.program))
+        try:
+            kafka_home()
+            subjects.append(Subject("Apache Kafka", systems.apache_kafka))
+        except KafkaUnavailable as error:
+            log(f"Apache Kafka is not measured: {error}")
+        _measure(table, plan, subjects, scratch / "cluster", only)
+    first = (IDLE_CPU, FIRST_CLUSTER, loads.LONE_CPU, loads.BATCHED_CPU)
+    report = f"{_machine()}\n\n{table.markdown([subject.name for subject in subjects], first=first)}\n"
     sys.stdout.write(f"\n{report}")
     if output is not None:
         write_atomically(output, report)
     return 1 if table.failures else 0
 
 
-def _start_times(table: Table, plan: Plan, makers: list[Maker], scratch: Path) -> None:
-    for number in range(plan.rounds):
-        for index, make in enumerate(makers):
-            for count in (1, 3):
-                directory = scratch / f"start-{number}-{index}-{count}"
-                system = make(directory, count, systems.no_settings)
-                try:
-                    seconds, cpu_s = measures.start_and_wait(system)
-                finally:
-                    system.stop()
-                    shutil.rmtree(directory)
-                nodes = "1 node" if count == 1 else f"{count} nodes"
-                table.add(f"{nodes} ready, from launch", "s", system, seconds)
-                table.add(f"{nodes} ready, CPU time", "s", system, cpu_s)
+def _baseline(commit: str | None, scratch: Path) -> Checkout | None:
+    if commit is None:
+        return None
+    if not has_commit(commit):
+        log(f"commit {commit} is not measured: raftkafka does not run from a git clone that contains it")
+        return None
+    return Checkout(commit, commit, scratch / "baseline")
+
+
+def _first_clusters(table: Table, plan: Plan, scratch: Path, baseline: Checkout | None) -> None:
+    if not has_commit("HEAD"):
+        for row in (IDLE_CPU, FIRST_CLUSTER):
+            table.note(row, "raftkafka", "needs a git clone")
+        return
+    head = Checkout("raftkafka", "HEAD", scratch / "head")
+    for _ in range(plan.rounds):
+        for checkout in filter(None, (head, baseline)):
+            with table.attempt(checkout.name, FIRST_CLUSTER), checkout.first_cluster(installer="pip") as cluster:
+                table.add(FIRST_CLUSTER, "s", checkout.name, cluster.seconds)
+                table.add(f"{FIRST_CLUSTER}, CPU time", "s", checkout.name, cluster.cpu_s)
+                table.add(IDLE_CPU, "% of a core", checkout.name, cluster.idle_percent(plan.idle_s))
+        if shutil.which("uv"):
+            with table.attempt(head.name, FIRST_CLUSTER), head.first_cluster(installer="uv") as cluster:
+                table.add(f"{FIRST_CLUSTER}, with uv", "s", head.name, cluster.seconds)
+
+
+def _measure(table: Table, plan: Plan, subjects: Sequence[Subject], directory: Path, only: Collection[str]) -> None:
+    has_java = any(subject.program is None for subject in subjects)
+    defaults = {**groups.SETTINGS, **rebalance_storms.SETTINGS}
+
+    def run(steps: Sequence[Step], make: Callable[[Maker], System]) -> None:
+        chosen = [step for step in steps if (not only or set(step.parts) & set(only)) and (has_java or not step.needs_java)]
+        for subject, repetitions in _turns(subjects, plan.rounds) if chosen else ():
+            with table.attempt(subject.name, "start"), _stopped_afterwards(make(subject.make), directory) as cluster:
+                measures.start_and_wait(cluster)
+                for step in chosen:
+                    for _ in range(repetitions if step.is_repeated else 1):
+                        with table.attempt(cluster.name, step.measure.__name__.replace("_", " ")):
+                            step.measure(table, plan, cluster)
+
+    if not only:
+        _start_times(table, plan, subjects, directory)
+    storms = [Step(operations.rebalance_storm, ("crowds",), is_repeated=False)] if "crowds" in only else []
+    run([*_STEPS, *storms], lambda make: make(directory, 3, lambda *_: defaults))
+    run([Step(operations.failover_with_equal_timeouts, needs_java=True)], lambda make: make(directory, 3, _equal_timeouts))
+    run([Step(loads.over_tls, ("tls",), is_repeated=False)], lambda make: encrypted(make, directory, 3))
+    if not only:
+        _simulator(table, plan, subjects)
+
+
+def _equal_timeouts(_node_id: int, _port: int, _controller_port: int) -> dict[str, int]:
+    return operations.EQUAL_TIMEOUTS
+
+
+def _turns(subjects: Sequence[Subject], rounds: int) -> Iterator[tuple[Subject, int]]:
+    """Yields the subject for each new cluster, and how often that cluster repeats a measurement."""
+    for number in range(rounds):
+        for subject in subjects:
+            if subject.program is not None:
+                yield subject, 1
+            elif number == rounds // 2:
+                yield subject, rounds
 
 
 @contextmanager
-def _running(cluster: System, plan: Plan) -> Iterator[None]:
-    """Starts the cluster, runs the short warm-up, and stops the cluster at the end of the block. Its data is kept."""
+def _stopped_afterwards(cluster: System, directory: Path) -> Iterator[System]:
+    """Kills the nodes and deletes their data. The last nodes of a quorum would wait in vain for a graceful shutdown."""
     try:
-        measures.start_and_wait(cluster)
-        measures.warm_up(cluster, partitions=PARTITIONS, count=plan.warm_up_records)
-        yield
+        yield cluster
     finally:
-        cluster.stop()
+        for node in cluster.nodes:
+            if node.process is not None:
+                node.process.kill()
+                node.process.wait()
+        shutil.rmtree(directory)
 
 
-def _turns(clusters: list[System], plan: Plan, rounds: int) -> Iterator[System]:
-    """Yields each cluster once per round, while it is the only one running."""
-    for _ in range(rounds):
-        for cluster in clusters:
-            with _running(cluster, plan):
-                yield cluster
+def _start_times(table: Table, plan: Plan, subjects: Sequence[Subject], directory: Path) -> None:
+    for _ in range(plan.rounds):
+        for subject in subjects:
+            for count, nodes in ((1, "1 node"), (3, "3 nodes")):
+                cluster = subject.make(directory, count, systems.no_settings)
+                with table.attempt(subject.name, "start"), _stopped_afterwards(cluster, directory):
+                    seconds, cpu_s = measures.start_and_wait(cluster)
+                    table.add(f"{nodes} ready, from launch", "s", subject.name, seconds)
+                    table.add(f"{nodes} ready, CPU time", "s", subject.name, cpu_s)
 
 
-def _measure(table: Table, plan: Plan, clusters: list[System]) -> None:
-    for cluster in clusters:
-        measures.start_and_wait(cluster)
-        table.add("memory per broker, idle", "MB", cluster, measures.memory_mb(cluster))
-        cluster.stop()
-    for cluster in _turns(clusters, plan, plan.rounds):
-        with table.attempt(f"{cluster.name:13} throughput"):
-            table.add("CreateTopics, 1 partition", "ms", cluster, measures.create_topic_ms(cluster, count=20))
-            _throughputs(table, plan, cluster, with_java=len(clusters) > 1)
-        with table.attempt(f"{cluster.name:13} single requests"):
-            _single_requests(table, plan, cluster)
-        table.add("memory per broker, after load", "MB", cluster, measures.memory_mb(cluster))
-        row = f"CreateTopics, {plan.partitions:,} partitions, until each has a record"
-        with table.attempt(f"{cluster.name:13} {row}"):
-            table.add(row, "s", cluster, measures.create_many_partitions_s(cluster, partitions=plan.partitions))
-    if len(clusters) > 1:
-        for cluster in _turns(clusters, plan, plan.fault_rounds):
-            for row, number, controller_too in FAULTS:
-                with table.attempt(f"{cluster.name:13} {row}"):
-                    table.add(row, "s", cluster, measures.fault_gap_s(cluster, number=number, controller_too=controller_too))
-
-
-def _throughputs(table: Table, plan: Plan, cluster: System, *, with_java: bool) -> None:
-    topic = measures.new_topic(cluster, partitions=PARTITIONS)
-    with _cpu(table, "produce 1 KiB", cluster, plan.records_1k):
-        rate = measures.produce_throughput(cluster, topic, size_bytes=1024, count=plan.records_1k)
-    table.add("produce 1 KiB, librdkafka", "MB/s", cluster, rate * 1024 / 1e6)
-    with _cpu(table, "consume 1 KiB", cluster, plan.records_1k):
-        rate = measures.consume_throughput(cluster, topic, partitions=PARTITIONS, count=plan.records_1k)
-    table.add("consume 1 KiB, librdkafka", "MB/s", cluster, rate * 1024 / 1e6)
-    measures.delete_topic(cluster, topic)
-    topic = measures.new_topic(cluster, partitions=PARTITIONS)
-    with _cpu(table, "produce 100 B", cluster, plan.records_100):
-        rate = measures.produce_throughput(cluster, topic, size_bytes=100, count=plan.records_100)
-    table.add("produce 100 B, librdkafka", "k rec/s", cluster, rate / 1000)
-    measures.delete_topic(cluster, topic)
-    if with_java:
-        topic = measures.new_topic(cluster, partitions=PARTITIONS)
-        rate = measures.java_produce_throughput(cluster, topic, count=plan.records_java)
-        table.add("produce 1 KiB, kafka-producer-perf-test", "MB/s", cluster, rate)
-        measures.delete_topic(cluster, topic)
-
-
-def _single_requests(table: Table, plan: Plan, cluster: System) -> None:
-    topic = measures.new_topic(cluster, partitions=PARTITIONS)
-    row = "2,000 rec/s, acks=all, linger 0"
-    with _cpu(table, row, cluster, int(2_000 * plan.latency_s)):
-        p50, p99 = measures.latency_ms(cluster, topic, rate=2_000, seconds=plan.latency_s)
-    table.add(f"{row}: p50", "ms", cluster, p50)
-    table.add(f"{row}: p99", "ms", cluster, p99)
-
-
-def _transactions(table: Table, plan: Plan, clusters: list[System]) -> None:
-    for cluster in _turns(clusters, plan, plan.rounds):
-        with table.attempt(f"{cluster.name:13} {TRANSACTIONS}, librdkafka"):
-            a_second = transactions.transactions_per_second(cluster, seconds=plan.transactions_s)
-            table.add(f"{TRANSACTIONS}, librdkafka", "per second", cluster, a_second)
-        with table.attempt(f"{cluster.name:13} {COMMIT}, librdkafka"):
-            table.add(f"{COMMIT}, librdkafka", "ms", cluster, transactions.commit_to_reader_ms(cluster, count=plan.commits))
-        if len(clusters) > 1:  # Java is available
-            with table.attempt(f"{cluster.name:13} {TRANSACTIONS}, Java"):
-                a_second, to_reader_ms = transactions.with_java(cluster, seconds=plan.transactions_s, count=plan.commits)
-                table.add(f"{TRANSACTIONS}, Java", "per second", cluster, a_second)
-                table.add(f"{COMMIT}, Java", "ms", cluster, to_reader_ms)
-
-
-def _groups(table: Table, plan: Plan, clusters: list[System]) -> None:
-    session = f"{groups.SESSION_MS // 1000} s"
-    for cluster in _turns(clusters, plan, plan.group_rounds):
-        for protocol in groups.PROTOCOLS:
-            with table.attempt(f"{cluster.name:13} {protocol} group"):
-                measured = groups.measure_rebalance(cluster, protocol)
-                table.add(f"{protocol} group: second consumer started, until both consume", "s", cluster, measured.joined_s)
-                row = f"{protocol} group: consumer killed, until the other has its partitions (session of {session})"
-                table.add(row, "s", cluster, measured.taken_over_s)
-
-
-def _rebalance_storms(table: Table, plan: Plan, clusters: list[System]) -> None:
-    """Runs only with `--crowds`, because these clients need more CPU than the brokers."""
-    for cluster in clusters:
-        with _running(cluster, plan):
-            topic = measures.new_topic(cluster, partitions=3)
-            p50, p99 = measures.latency_ms(cluster, topic, rate=rebalance_storms.RATE, seconds=rebalance_storms.SECONDS / 3)
-            table.add("no rebalance: produce p50", "ms", cluster, p50)
-            table.add("no rebalance: produce p99", "ms", cluster, p99)
-        for name in rebalance_storms.STORMS:
-            with _running(cluster, plan), table.attempt(f"{cluster.name:13} {name}"):
-                latency = rebalance_storms.measure_storm(cluster, name)
-                table.add(f"{name} start together: produce p50 meanwhile", "ms", cluster, latency.p50_ms)
-                table.add(f"{name} start together: produce p99 meanwhile", "ms", cluster, latency.p99_ms)
-                if latency.settled_s is not None:
-                    table.add(f"{name} start together, until each has its partitions", "s", cluster, latency.settled_s)
-
-
-def _encrypted(table: Table, plan: Plan, clusters: list[System]) -> None:
-    for cluster in _turns(clusters, plan, plan.rounds):
-        with table.attempt(f"{cluster.name:13} TLS"):
-            topic = measures.new_topic(cluster, partitions=PARTITIONS)
-            with _cpu(table, "over TLS: produce 1 KiB", cluster, plan.records_1k):
-                rate = measures.produce_throughput(cluster, topic, size_bytes=1024, count=plan.records_1k)
-            table.add("over TLS: produce 1 KiB, librdkafka", "MB/s", cluster, rate * 1024 / 1e6)
-            with _cpu(table, "over TLS: consume 1 KiB", cluster, plan.records_1k):
-                rate = measures.consume_throughput(cluster, topic, partitions=PARTITIONS, count=plan.records_1k)
-            table.add("over TLS: consume 1 KiB, librdkafka", "MB/s", cluster, rate * 1024 / 1e6)
-            measures.delete_topic(cluster, topic)
-            table.add("over TLS: new connections", "per second", cluster, connections_per_second(cluster, seconds=plan.transactions_s))
-
-
-@contextmanager
-def _cpu(table: Table, what: str, cluster: System, records: int) -> Iterator[None]:
-    """Adds a row with the brokers' CPU time per record during the block."""
-    before = cluster.cpu_s()
-    yield
-    table.add(f"{what}: CPU time of all brokers per record", "µs", cluster, 1e6 * (cluster.cpu_s() - before) / records)
-
-
-def _leaders(table: Table, plan: Plan, clusters: list[System]) -> None:
-    """Measures leadership moves, a rolling restart, a skewed load, and the return of leadership to a restarted broker."""
-    for cluster in _turns(clusters, plan, plan.rounds):
-        row = "leadership moved (preferred election), longest pause of its producer"
-        with table.attempt(f"{cluster.name:13} {row}"):
-            for pause_s in balance.leader_move_pauses_s(cluster, count=plan.leader_moves):
-                table.add(row, "ms", cluster, 1000 * pause_s)
-    for cluster in _turns(clusters, plan, plan.fault_rounds):
-        with table.attempt(f"{cluster.name:13} rolling restart"):
-            pause_s, errors = balance.rolling_restart_pause_s(cluster)
-            table.add("rolling restart of 3 nodes, longest pause of any partition", "s", cluster, pause_s)
-            table.add("rolling restart of 3 nodes, records that failed", "", cluster, errors)
-        with table.attempt(f"{cluster.name:13} skewed load"):
-            _skewed(table, plan, cluster)
-    row = "broker restarted after 5 s, from its launch until the preferred leaders are restored"
-    for index, cluster in enumerate(clusters):
-        for running in _turns([cluster], plan, plan.return_rounds if index == 0 else 1):
-            with table.attempt(f"{running.name:13} {row}"):
-                table.add(row, "s", running, balance.return_to_balance_s(running))
-
-
-def _skewed(table: Table, plan: Plan, cluster: System) -> None:
-    row = f"skewed load, 24 partitions on one leader, until every broker is within {balance.BALANCED} times the mean"
-    run = balance.skewed_load(cluster, seconds=plan.skewed_s)
-    if run.balanced_after_s is None:
-        table.note(row, cluster, f"not within {plan.skewed_s:.0f} s")
-    else:
-        table.add(row, "s", cluster, run.balanced_after_s)
-    table.add("skewed load, 24 partitions on one leader, final ratio of the highest load to the mean", "", cluster, run.ratio)
-
-
-def _simulator(table: Table, plan: Plan, ours: System) -> None:
-    """Measures the simulator, which uses one core. The clusters are stopped by then."""
-    for batches_per_second in SIMULATED_LOADS:
-        row = f"simulator, invariants on, 3 nodes and {batches_per_second} batches/s: virtual seconds per second of one core"
-        with table.attempt(f"{ours.name:13} {row}"):
-            for speed in measures.simulator_speeds(batches_per_second=batches_per_second, count=plan.simulated_seeds):
-                table.add(row, "s", ours, speed)
+def _simulator(table: Table, plan: Plan, subjects: Sequence[Subject]) -> None:
+    for subject, _ in _turns(subjects, plan.rounds):
+        for batches_per_second in SIMULATED_LOADS if subject.program is not None else ():
+            assert subject.program is not None
+            row = f"simulator, 3 nodes and {batches_per_second} batches/s: virtual seconds per CPU second"
+            command = subject.program("sim-speed", "--count", str(plan.simulated_seeds), "--batches-per-second", str(batches_per_second))
+            with table.attempt(subject.name, row):
+                for speed in measures.simulator_speeds(command):
+                    table.add(row, "", subject.name, speed)
 
 
 def _machine() -> str:
@@ -372,19 +215,3 @@ def _machine() -> str:
         f"{platform.system()} {platform.release()}, Python {platform.python_version()}; "
         f"Apache Kafka {KAFKA_VERSION} with a 1 GiB heap. Three brokers, replication factor 3; medians, with the range in brackets."
     )
-
-
-def _cell(values: list[float], unit: str) -> str:
-    if not values:
-        return "–"
-    text = f"{_number(statistics.median(values))} {unit}".rstrip()
-    return f"{text} ({_number(min(values))} to {_number(max(values))})" if len(values) > 1 else text
-
-
-def _number(value: float) -> str:
-    return f"{value:.0f}" if value >= 100 else f"{value:.1f}" if value >= 10 else f"{value:.2f}"
-
-
-def _log(text: str) -> None:
-    sys.stderr.write(f"{text}\n")
-    sys.stderr.flush()

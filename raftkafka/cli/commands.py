@@ -78,7 +78,9 @@ def broker(arguments: tuple[str, ...]) -> None:
 @click.option("--groups", "only_groups", is_flag=True, help="Measure only rebalance times when a consumer joins or crashes.")
 @click.option("--crowds", "only_crowds", is_flag=True, help="Measure only producer latency while hundreds of group members start at once.")
 @click.option("--tls", "only_tls", is_flag=True, help="Measure only the overhead of TLS.")
-def bench(quick: bool, output: Path | None, **only: bool) -> None:
+@click.option("--against", metavar="COMMIT", help="Also measure this commit of raftkafka. This needs a git clone.")
+@click.option("--rounds", type=click.IntRange(1, 100), help="How often each measurement is repeated. [default: 3]")
+def bench(quick: bool, output: Path | None, against: str | None, rounds: int | None, **only: bool) -> None:
     """Benchmark raftkafka against Apache Kafka.
 
     The full benchmark runs on this machine and takes an hour. The comparison needs Java and Maven.
@@ -86,7 +88,8 @@ def bench(quick: bool, output: Path | None, **only: bool) -> None:
     from raftkafka.cluster.bench.run import main
 
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # SIGTERM acts like Ctrl-C, so that no broker is left running.
-    sys.exit(main(quick=quick, output=output, only=[part.removeprefix("only_") for part, wanted in only.items() if wanted]))
+    parts = [part.removeprefix("only_") for part, wanted in only.items() if wanted]
+    sys.exit(main(quick=quick, output=output, only=parts, against=against, rounds=rounds))
 
 
 @commands.command("apis")

@@ -175,19 +175,30 @@ setup: $(VENV)/.dev ## install everything into .venv (also done on demand)
 lock: ## update requirements.lock from pyproject.toml (needs uv)
 	@bash scripts/lock
 
-.PHONY: test computing-tests waiting-tests check format lint types linux-types layers fast-tests fast-tests-of-the-rest coverage bench
-test: $(VENV)/.dev lint types layers ## run all checks and tests, or some tests: T=tests/raft
-	@$(if $(filter tests,$(T)),$(MAKE) -j2 -k computing-tests waiting-tests,$(PY) -m pytest $(call setting,T))
+.PHONY: test test-rest test-all computing-tests waiting-tests
+.PHONY: check format lint types linux-types layers fast-tests fast-tests-of-the-rest coverage bench
+
+# These markers divide the tests between `make test` and `make test-rest`, so that each test runs in exactly one of them.
+REST := long or java or go or node or browser
+
+test: $(VENV)/.dev lint types layers ## run all checks, and the tests that need only Python | T=tests/raft (all tests of one part)
+	@$(if $(filter tests,$(T)),$(MAKE) -j2 -k computing-tests waiting-tests MARKERS='not ($(REST))',$(PY) -m pytest $(call setting,T))
+
+test-rest: $(VENV)/.dev ## run the long tests, and those that need Java, Go, Node.js or a browser
+	@$(MAKE) -j2 -k computing-tests waiting-tests MARKERS='$(REST)'
+
+test-all: ## make test, and then make test-rest
+	@$(MAKE) -j1 -k test test-rest T=tests
 
 # Tests of real processes mostly wait, and tests in virtual time are CPU-bound, so the two sets run in parallel. The CPU-bound set runs at
 # the lowest priority, and prints its output only at the end.
-COMPUTING := tests/simulation tests/broker tests/raft
+COMPUTING := tests/simulation tests/broker tests/raft tests/controller tests/group tests/replication tests/protocol
 
 computing-tests: $(VENV)/.dev
-	@output=$$(nice -n 19 $(PY) -m pytest $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
+	@output=$$(nice -n 19 $(PY) -m pytest -n 2 --dist worksteal -m '$(MARKERS)' $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
 
 waiting-tests: $(VENV)/.dev
-	@$(PY) -m pytest tests $(addprefix --ignore ,$(COMPUTING))
+	@$(PY) -m pytest -n 3 --dist loadgroup -m '$(MARKERS)' tests $(addprefix --ignore ,$(COMPUTING))
 
 check: $(VENV)/.dev ## check format, lint, types and layers; run the fast tests
 	@$(MAKE) -j2 lint layers linux-types fast-tests fast-tests-of-the-rest
@@ -210,7 +221,7 @@ layers: $(VENV)/.dev
 	@output=$$($(VENV)/bin/lint-imports 2>&1) || { echo "$$output"; exit 1; }
 
 # The fast tests are split into two halves of similar duration, which run in parallel on two cores.
-FAST := HYPOTHESIS_PROFILE=fast $(PY) -m pytest -m "not slow and not cluster and not java"
+FAST := HYPOTHESIS_PROFILE=fast $(PY) -m pytest -m 'not (slow or cluster or $(REST))'
 
 HALF := tests/protocol tests/project tests/broker tests/controller tests/raft tests/replication
 

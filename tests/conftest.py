@@ -1,14 +1,16 @@
-"""Setup for all tests: deterministic Hypothesis profiles, free ports, SIGINT handling for child processes, and the `linux` marker."""
+"""Setup for all tests: deterministic Hypothesis profiles, free ports, SIGINT handling for child processes, and the markers that skip."""
 
 from __future__ import annotations
 
 import os
+import shutil
 import signal
 from collections.abc import Callable, Iterator
 
 import pytest
 from hypothesis import HealthCheck, settings
 
+from raftkafka.cluster.apache_kafka import missing_reason
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.operating_system import is_linux, raise_open_file_limit
 
@@ -24,7 +26,21 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "default"))
 raise_open_file_limit()  # some tests open more than the 256 descriptors that macOS allows by default
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Groups the tests for `--dist loadgroup`. A file's tests share clusters, and two cores cannot run the JVMs of two workers."""
+    for item in items:
+        if "apache_cluster" in getattr(item, "fixturenames", ()):
+            item.add_marker(pytest.mark.java)
+        item.add_marker(pytest.mark.xdist_group("java" if item.get_closest_marker("java") else item.nodeid.partition("::")[0]))
+
+
 def pytest_runtest_setup(item: pytest.Item) -> None:
+    if item.get_closest_marker("java") and (reason := missing_reason()):
+        pytest.skip(reason)
+    for program in ("go", "node"):
+        if item.get_closest_marker(program) and shutil.which(program) is None:
+            pytest.skip(f"{program} is not installed")
     marker = item.get_closest_marker("linux")
     if marker is not None and not is_linux():
         pytest.skip(f"needs Linux: {marker.args[0]}")

@@ -21,10 +21,10 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - { os: ubuntu-latest, python: "3.11", target: test }
-          - { os: ubuntu-latest, python: "3.15", target: test }
+          - { os: ubuntu-latest, python: "3.11", target: test-all }
+          - { os: ubuntu-latest, python: "3.15", target: test-all }
           - { os: ubuntu-latest, python: "3.11", target: test-lowest }
-          - { os: macos-latest, python: "3.13", target: test }
+          - { os: macos-latest, python: "3.13", target: test-all }
     steps:
       - uses: actions/checkout@v5
         with:

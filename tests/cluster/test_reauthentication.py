@@ -117,7 +117,7 @@ def test_aiokafka_reconnects_instead_of_reauthenticating_and_loses_nothing(syste
         try:
             consumer.assign([aiokafka.TopicPartition(COUNTED, 0)])
             end, sent, read = time.monotonic() + 3 * SESSION_MS / 1000, [], []
-            while time.monotonic() < end:
+            while time.monotonic() < end or len(sent) <= 50:
                 sent.append(str(len(sent)).encode())
                 await producer.send_and_wait(COUNTED, sent[-1])
                 await asyncio.sleep(0.01)
@@ -129,7 +129,7 @@ def test_aiokafka_reconnects_instead_of_reauthenticating_and_loses_nothing(syste
             await producer.stop()
 
     sent, read = asyncio.run(write_and_read())
-    assert len(sent) > 50 and read == sent
+    assert read == sent
 
 
 @requires_java

@@ -13,9 +13,9 @@ import pytest
 
 from raftkafka.cluster import apache_kafka
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION as KAFKA_VERSION
-from raftkafka.cluster.apache_kafka import TOOL_TIMEOUT_S, KafkaUnavailable, ToolResult, missing_reason
+from raftkafka.cluster.apache_kafka import TOOL_TIMEOUT_S, KafkaUnavailable, ToolResult
 
-requires_java = pytest.mark.skipif(missing_reason() is not None, reason=missing_reason() or "")
+requires_java = pytest.mark.java
 
 
 def kafka_home() -> Path:

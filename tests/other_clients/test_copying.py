@@ -77,7 +77,13 @@ def password_in(path: Path) -> str:
 
 @pytest.mark.parametrize(
     ("command", "variant"),
-    [("sarama", "usual"), ("sarama", "oldest-handshake"), ("franz-go", "usual"), ("franz-go", "consumer-protocol"), ("kafkajs", "usual")],
+    [
+        pytest.param("sarama", "usual", marks=pytest.mark.go),
+        pytest.param("sarama", "oldest-handshake", marks=pytest.mark.go),
+        pytest.param("franz-go", "usual", marks=pytest.mark.go),
+        pytest.param("franz-go", "consumer-protocol", marks=pytest.mark.go),
+        pytest.param("kafkajs", "usual", marks=pytest.mark.node),
+    ],
     indirect=["command"],
 )
 def test_a_topic_is_copied_exactly_once_while_each_broker_is_killed(command: list[str], variant: str, cluster: RealCluster) -> None:

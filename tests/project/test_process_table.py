@@ -46,3 +46,22 @@ def test_port_of_a_server_on_all_addresses_is_taken_even_if_the_bind_would_succe
     assert (ports.is_free(taken), ports.is_free(free)) == (False, True)
     with console_process.listen("127.0.0.1", [taken, free]) as listener:
         assert listener.getsockname()[1] == free
+
+
+def test_parallel_test_workers_choose_different_ports(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ports, "is_free", lambda _port: True)
+    monkeypatch.setenv("PYTEST_XDIST_WORKER_COUNT", "3")
+    chosen = []
+    for worker in ("gw0", "gw1", "gw2"):
+        monkeypatch.setenv("PYTEST_XDIST_WORKER", worker)
+        chosen.append({port for port in range(9404, 10_000) if ports.may_choose(port)})
+    assert all(chosen)
+    assert sum(map(len, chosen)) == len(set.union(*chosen))
+
+
+@pytest.mark.linux("other systems may allow a bind beside a connection in TIME_WAIT")
+def test_an_unused_port_stays_reserved_until_a_server_binds_it() -> None:
+    (port,) = ports.unused_ports(1)
+    with socket.socket() as other, pytest.raises(OSError, match="in use"):
+        other.bind(("127.0.0.1", port))
+    socket.create_server(("127.0.0.1", port)).close()

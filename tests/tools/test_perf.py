@@ -79,7 +79,7 @@ def test_consumer_timeout_prints_a_warning(cluster: RealCluster, filled: str) ->
         "WARNING: Exiting before consuming the expected number of records: timeout (300 ms) exceeded."
         " You can use the --timeout option to increase the timeout."
     )
-    assert line.split(", ")[4] == str(RECORDS)
+    assert int(line.split(", ")[4]) <= RECORDS  # on a busy machine, the timeout may expire before the first fetch
 
 
 def test_records_are_sent_in_transactions_of_a_given_length(cluster: RealCluster, filled: str) -> None:

@@ -36,6 +36,7 @@ from raftkafka.broker.components import Components, Ports, build_components
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.coordinators.transaction_bridge import TransactionBridge
 from raftkafka.broker.effects import CloseConnection, Flush, Halt, LinkId, NodeEffect
+from raftkafka.broker.membership.idle_mode import IdleMode
 from raftkafka.broker.membership.session import SessionState
 from raftkafka.broker.membership.shutdown import Shutdown, Step
 from raftkafka.broker.metrics.request_counts import rounded
@@ -137,6 +138,13 @@ class BrokerNode:
         self._session_state = SessionState.VALID
         """The session state of which the other components were last notified."""
         self._stalls = self._components.stalls
+        self.idle_mode = IdleMode(
+            raft=self._components.raft,
+            lifecycle=self._components.lifecycle,
+            replicas=self._components.replicas,
+            timeout=self._components.timeout,
+            heartbeat_interval_ms=config.broker_heartbeat_interval_ms,
+        )
         self._replication = ReplicaBridge(self._components, emit=self._effects.append)
         self._shutdown = Shutdown(self._components, self._effects.append)
         self._log_queue: OrderedEffectQueue[ObservedEvent] = OrderedEffectQueue()
@@ -175,6 +183,7 @@ class BrokerNode:
             Component(timers_of(controller), drain=None if controller is None else controller.drain, stage=Stage.MEMBERSHIP),
             Component(timers_of(None if host is None else host.voter_changes)),
             Component(timers_of(components.voter_auto_join)),
+            Component(process_pending=self.idle_mode.process_pending, stage=Stage.MEMBERSHIP),
             Component(timers_of(lifecycle), None if lifecycle is None else self._process_lifecycle, stage=Stage.MEMBERSHIP),
             Component(timers_of(directories), None if directories is None else directories.process_pending),
             # The lifecycle's deadline includes the session's.
@@ -638,6 +647,8 @@ class BrokerNode:
         if received is not None and isinstance(received.message, RaftFrame):
             self._raft_dirty, self._others_deadline_ms = True, None
             self._components.raft.receive(received.source, received.message.message, now_ms)
+            if self.idle_mode.raft_message_received(now_ms):
+                self.mark_dirty()
             return
         self.mark_dirty()
         if received is None:

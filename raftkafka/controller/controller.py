@@ -290,7 +290,7 @@ class QuorumController:
                 return decision
             case BrokerHeartbeat():
                 current_registration(image, request.node_id, request.broker_epoch)
-                self._sessions.record_heartbeat(request.node_id, now_ms, request.applied_offset)
+                self._sessions.record_heartbeat(request.node_id, now_ms, request.applied_offset, idle_delay_ms=request.idle_delay_ms)
                 self._adapt_session(request, now_ms)
                 self._load_reports.record_heartbeat(
                     request.node_id, interval_ms=request.interval_ms, traffic=request.traffic, rest=request.rest, now_ms=now_ms

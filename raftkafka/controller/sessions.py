@@ -32,6 +32,8 @@ class Session:
     last_contact_ms: int
     timeout_ms: int
     """The session timeout that the pending metadata records."""
+    idle_delay_ms: int = 0
+    """The delay of the next heartbeat that the last one announced. The controller waits that much longer, but grants no longer lease."""
     shorter_since_ms: int | None = None
     """The time since which the broker has been requesting less than `timeout_ms`."""
     shorter_timeout_ms: int = 0
@@ -141,10 +143,11 @@ class BrokerSessions:
     def forget(self, node_id: NodeId) -> None:
         self._sessions.pop(node_id, None)
 
-    def record_heartbeat(self, node_id: NodeId, now_ms: int, applied_offset: int) -> None:
+    def record_heartbeat(self, node_id: NodeId, now_ms: int, applied_offset: int, *, idle_delay_ms: int = 0) -> None:
         """Renews a session. The caller has checked the broker epoch."""
         session = self._sessions[node_id]
         session.last_contact_ms = now_ms
+        session.idle_delay_ms = max(0, min(idle_delay_ms, self._timeout_ms))
         session.suspected, session.was_heard = False, True
         session.applied_offset = max(session.applied_offset, applied_offset)
 
@@ -221,4 +224,4 @@ class BrokerSessions:
         session = self._sessions.get(node_id)
         if session is None or session.awaited_offset is not None:
             return NEVER_MS
-        return session.last_contact_ms + session.timeout_ms
+        return session.last_contact_ms + session.idle_delay_ms + session.timeout_ms

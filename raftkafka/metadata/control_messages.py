@@ -86,6 +86,8 @@ class BrokerHeartbeat:
     """The Raft epoch, if the broker's node is a voter that follows the leader. Otherwise -1."""
     wanted_timeout_ms: int = 0
     """The longer session timeout that the broker needs on a slow host or network, or 0 if the configured one is enough."""
+    idle_delay_ms: int = 0
+    """How much later than usual the next heartbeat may follow, because the cluster is idle."""
 
 
 @attrs.frozen(kw_only=True)

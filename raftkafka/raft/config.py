@@ -18,6 +18,8 @@ class RaftConfig:
     """The configuration of a Raft node. Times are in milliseconds and sizes are in bytes."""
 
     heartbeat_interval_ms: int = 100
+    idle_heartbeat_interval_ms: int = 300
+    """The heartbeat interval while all nodes are quiet (`RaftState.is_quiet`). The timeouts then grow by the difference."""
     election_timeout_min_ms: int = 600
     """A follower that has heard from its leader within this time rejects all vote requests (leader stickiness, thesis 4.2.3)."""
     election_timeout_max_ms: int = 1200

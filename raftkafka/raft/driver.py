@@ -127,6 +127,10 @@ class RaftDriver:
         """Extends the election and check-quorum timeouts by `slack_ms`, starting the next time that each is computed."""
         self._node.state.slack_ms = slack_ms
 
+    def set_quiet(self, is_quiet: bool) -> None:
+        """Reports whether the application agrees to longer heartbeat rounds."""
+        self._node.set_quiet(is_quiet)
+
     def tick(self, now_ms: int) -> None:
         """Handles expired timeouts. Must be called at `next_deadline_ms`, and is harmless at any other time."""
         self._node.tick(now_ms)

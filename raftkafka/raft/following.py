@@ -37,6 +37,7 @@ def accept_leader(state: RaftState, source: NodeId, epoch: int, now_ms: int) -> 
     role.contact_ms = now_ms
     role.deadline_ms = now_ms + state.election_timeout_ms()
     role.leader_lost = False
+    role.idle_delay_ms = 0
     return role
 
 
@@ -47,6 +48,8 @@ def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, 
     if role is None:
         _reject(state, source, request)
         return
+    if request.idle_delay_ms:
+        _expect_later_heartbeat(state, role, request.idle_delay_ms)
     role.leader_high_watermark = max(role.leader_high_watermark, request.high_watermark)
     kept_end_offset = _check_append(state, request)
     if kept_end_offset is None:
@@ -66,9 +69,17 @@ def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, 
         diverging_end_offset=-1,
         directory_id=state.directory_id,
         round_ms=request.round_ms,
+        is_quiet=state.is_quiet,
     )
     send(source, response)
     state.advance_high_watermark(min(request.high_watermark, match_offset))
+
+
+def _expect_later_heartbeat(state: RaftState, role: Follower, delay_ms: int) -> None:
+    """Does not count an announced delay as silence of the leader. A later contact time is always safe for leases (see `lease`)."""
+    role.idle_delay_ms = delay_ms
+    role.deadline_ms += delay_ms
+    state.last_leader = LeaderContact(role.leader_id, role.contact_ms + delay_ms)
 
 
 def on_snapshot_from_leader(state: RaftState, source: NodeId, request: SnapshotRequest, now_ms: int) -> None:

@@ -41,7 +41,7 @@ def followed_epoch(state: RaftState) -> int:
 
 def leader_silence_ms(state: RaftState, now_ms: int) -> int:
     """Returns a lower bound on the time since this node last confirmed any leader."""
-    return 0 if state.last_leader is None else now_ms - state.last_leader.heard_ms
+    return 0 if state.last_leader is None else max(0, now_ms - state.last_leader.heard_ms)
 
 
 def leader_is_unreachable(state: RaftState) -> bool:

@@ -93,6 +93,8 @@ class AppendRequest:
     high_watermark: int
     round_ms: int = ABSENT
     """The start of the current heartbeat round, on the leader's clock. The response echoes it. See `lease`."""
+    idle_delay_ms: int = 0
+    """How much later than usual the next heartbeat round may start, because all nodes are quiet."""
 
 
 @attrs.frozen(kw_only=True)
@@ -113,6 +115,8 @@ class AppendResponse:
     diverging_end_offset: int
     directory_id: bytes
     round_ms: int = ABSENT
+    is_quiet: bool = False
+    """Whether the follower agrees to longer heartbeat rounds."""
 
 
 @attrs.frozen(kw_only=True)

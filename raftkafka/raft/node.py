@@ -162,6 +162,12 @@ class RaftNode:
             limit_ms = now_ms + state.election_timeout_ms()
             role.deadline_ms = _postponed(role.deadline_ms, by_ms=duration_ms, limit_ms=limit_ms)
 
+    def set_quiet(self, is_quiet: bool) -> None:
+        """Records whether the application agrees to longer heartbeat rounds. The leader uses them while all nodes agree."""
+        self.state.is_quiet = is_quiet
+        if not is_quiet:
+            replication.end_idle_round(self.state)
+
     def tick(self, now_ms: int) -> None:
         """Handles expired timeouts: a leader sends heartbeats, and any other node starts looking for a new leader."""
         role = self.state.role

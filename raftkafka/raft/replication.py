@@ -122,6 +122,7 @@ def _send_append(state: RaftState, role: Leader, replica: Replica, *, without_en
         entries=entries,
         high_watermark=state.high_watermark,
         round_ms=role.round_ms,
+        idle_delay_ms=role.idle_delay_ms,
     )
     state.send(replica.node_id, request)
     replica.sent_high_watermark = state.high_watermark
@@ -138,6 +139,9 @@ def on_append_response(state: RaftState, source: NodeId, response: AppendRespons
     replica = record_response(state, source, response, now_ms)
     if replica is None:
         return
+    replica.is_quiet = response.is_quiet
+    if not response.is_quiet:
+        end_idle_round(state)
     if response.accepted:
         _on_accepted(state, replica, response.end_offset, now_ms)
     elif replica.snapshot is None and (response.base_offset > replica.match_offset or response.end_offset < replica.match_offset):
@@ -241,15 +245,33 @@ def leader_tick(state: RaftState, role: Leader, now_ms: int) -> None:
         role.transfer = None
     if now_ms < role.heartbeat_ms:
         return
-    role.round_ms, role.heartbeat_ms = now_ms, now_ms + state.config.heartbeat_interval_ms
+    _start_round(state, role, now_ms)
     for replica in list(role.replicas.values()):
-        replica.heartbeat_due = True
         if not replica.is_voter and now_ms - replica.contact_ms > state.config.observer_timeout_ms:
             forget_observer(state, role, replica.node_id, now_ms)
     if not state.is_voter and state.history.last_change < state.high_watermark:
         _resign_after_removal(state, role, now_ms)
     else:
         check_quorum(state, role, now_ms)
+
+
+def _start_round(state: RaftState, role: Leader, now_ms: int) -> None:
+    """Starts a heartbeat round. It is a long one if this node is quiet and every replica said so in the previous round."""
+    config, is_idle = state.config, state.is_quiet
+    for replica in role.replicas.values():
+        is_idle = is_idle and replica.is_quiet
+        if role.idle_delay_ms and replica.node_id not in state.lost_peers:  # The leader's own delay is not silence of the replica.
+            replica.contact_ms = min(replica.contact_ms + role.idle_delay_ms, now_ms)
+        replica.heartbeat_due, replica.is_quiet = True, False
+    role.idle_delay_ms = config.idle_heartbeat_interval_ms - config.heartbeat_interval_ms if is_idle else 0
+    role.round_ms, role.heartbeat_ms = now_ms, now_ms + config.heartbeat_interval_ms + role.idle_delay_ms
+
+
+def end_idle_round(state: RaftState) -> None:
+    """Shortens a long heartbeat round to the usual interval, because a node is no longer quiet."""
+    role = state.role
+    if isinstance(role, Leader) and role.idle_delay_ms:
+        role.heartbeat_ms = role.round_ms + state.config.heartbeat_interval_ms
 
 
 def _resign_after_removal(state: RaftState, role: Leader, now_ms: int) -> None:

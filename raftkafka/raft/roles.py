@@ -39,6 +39,8 @@ class Follower:
     leader_lost: bool = False
     leader_high_watermark: int = 0
     """The highest high watermark that the leader has reported."""
+    idle_delay_ms: int = 0
+    """The delay of the next heartbeat that the leader announced in its last message."""
     receiving: ReceivedSnapshot | None = None
 
 
@@ -103,6 +105,8 @@ class Replica:
     in_flight: deque[int] = attrs.Factory(deque)
     sent_high_watermark: int = 0
     heartbeat_due: bool = False
+    is_quiet: bool = False
+    """Whether the replica has said during the current heartbeat round that it is quiet."""
     snapshot: SentSnapshot | None = None
     chunk_sent: bool = False
     directory_id: bytes | None = None
@@ -129,6 +133,8 @@ class Leader:
     replicas: dict[NodeId, Replica]
     round_ms: int = 0
     """The time at which the latest heartbeat round started."""
+    idle_delay_ms: int = 0
+    """How much longer than usual that round may last."""
     transfer: Transfer | None = None
 
 

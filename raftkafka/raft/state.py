@@ -68,6 +68,8 @@ class RaftState:
     """The number of epochs in which this node has voted since it last knew a leader."""
     slack_ms: int = 0
     """Extra time that the application adds to the timeouts while the host or the network is slow."""
+    is_quiet: bool = False
+    """Whether the application has nothing to do, and agrees to longer heartbeat rounds."""
     lost_peers: dict[NodeId, None] = attrs.Factory(dict)
     contacts: dict[NodeId, None] = attrs.Factory(dict)
     """Nodes that an observer can ask for the leader, in addition to the known voters."""
@@ -233,6 +235,12 @@ class RaftState:
         """How long a leader waits for responses from a majority before it resigns."""
         return self.config.check_quorum_timeout_ms + self.slack_ms
 
+    @property
+    def idle_delay_ms(self) -> int:
+        """How much longer than usual the current heartbeat round may last. It is 0 unless all nodes are quiet."""
+        role = self.role
+        return role.idle_delay_ms if isinstance(role, (Follower, Leader)) else 0
+
     def short_timeout_ms(self) -> int:
         """Returns a random delay before the first or the next election attempt. It doubles after each failed round."""
         base = self.rng.randint(self.config.first_election_min_ms, self.config.first_election_max_ms)
@@ -262,6 +270,6 @@ class RaftState:
             case Leader():
                 return True
             case Follower(leader_lost=False, contact_ms=contact_ms) if not self.config.unsafe_skips(Rule.LEADER_STICKINESS):
-                return now_ms - contact_ms < self.config.election_timeout_min_ms + self.slack_ms
+                return now_ms - contact_ms < self.config.election_timeout_min_ms + self.slack_ms + self.idle_delay_ms
             case _:
                 return False

@@ -4,6 +4,7 @@ Invariants
 - A fetch completes when it has `min_bytes`, an error, a diverging epoch, a preferred read replica or (for a follower) a new log start
   offset to return, or when `max_wait_ms` has passed. If only the high watermark has changed, a follower's fetch completes after a short
   linger, so that the new high watermark usually travels together with data (KIP-1166).
+- While the cluster is idle, a follower's fetch with nothing to return is held past `max_wait_ms`. The follower is not silent meanwhile.
 - The leader records a follower's progress before it reads for that follower, so the response carries the newest high watermark.
 - The cost of a request in a session depends only on the partitions that the request changes or that have changed, never on idle ones.
 - A partition that cannot be read, for any reason, fails only its own result.
@@ -32,6 +33,11 @@ MIN_BYTES_RECHECK_MS = 5
 MAX_EXPIRED_PER_STEP = 50
 """The most expired fetches to complete in one step, because hundreds may expire together."""
 
+IDLE_HOLD_MS = 5_000
+"""How much longer an idle leader holds a follower's empty fetch."""
+HOLDS_PER_TIMEOUT = 6
+"""The hold is shortened so that it fits this many times into `replica.lag.time.max.ms` and `replica.socket.timeout.ms`."""
+
 Collected = list[tuple[FetchedPartition, FetchPartitionResult]]
 
 
@@ -50,6 +56,10 @@ class FetchService:
         self._settings = settings
         self._acknowledged = acknowledged
         self._ready: dict[FetchContext, None] = {}
+        self._is_idle = False
+        self._held: dict[FetchContext, None] = {}
+        """The fetches that wait past their deadline because the cluster is idle."""
+        self._hold_ms = min(IDLE_HOLD_MS, min(settings.replica_lag_time_max_ms, settings.fetch_timeout_ms) // HOLDS_PER_TIMEOUT)
         self._collected_bytes = 0
         """The number of record bytes that the last `_collect` call read."""
         self.sessions = FetchSessions(slots=settings.fetch_session_slots, rng=rng)
@@ -177,6 +187,9 @@ class FetchService:
         context.done = None
         self.deadlines.discard(context)
         self._ready.pop(context, None)
+        if context in self._held:
+            del self._held[context]
+            context.last_used_ms = self._replicas.throttle.now_ms
         if context.replica_id < 0:
             self._replicas.traffic.sent(collected)
         else:
@@ -288,10 +301,31 @@ class FetchService:
         """
         for context in self.deadlines.expire(now_ms, at_most=MAX_EXPIRED_PER_STEP):
             collected, is_enough = self._collect(context)
-            if is_enough or context.replica_id >= 0 or now_ms >= context.deadline_ms:
+            if self._is_idle and not is_enough and self._may_hold(context, collected, now_ms):
+                self._held[context] = None
+                self.deadlines.set(context, now_ms + self._hold_ms)
+            elif is_enough or context.replica_id >= 0 or now_ms >= context.deadline_ms:
                 self._respond(context, collected)
             else:
                 self.deadlines.set(context, context.deadline_ms)
+
+    def _may_hold(self, context: FetchContext, collected: Collected, now_ms: int) -> bool:
+        """Returns whether this is a follower's fetch that has just expired, has nothing to return, and would return any new record."""
+        return (
+            context.replica_id >= 0
+            and now_ms >= context.deadline_ms
+            and context not in self._held
+            and context.min_bytes == 1
+            and not context.full
+            and all(has_whole_log(fetched) and not fetched.must_include(result) for fetched, result in collected)
+        )
+
+    def set_idle(self, is_idle: bool, now_ms: int) -> None:
+        """Records whether the cluster is idle. When it no longer is, the held fetches expire."""
+        self._is_idle = is_idle
+        if not is_idle:
+            for context in self._held:
+                self.deadlines.set(context, now_ms)
 
 
 def _authorization_error(fetched: FetchedPartition) -> FetchPartitionResult:

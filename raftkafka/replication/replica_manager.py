@@ -461,6 +461,10 @@ class ReplicaManager:
             self.checkpoint_high_watermarks()
             self._fetches.sessions.expire(now_ms)
 
+    def set_idle(self, is_idle: bool, now_ms: int) -> None:
+        """Records whether the cluster is idle, in which case the empty fetches of followers wait for longer."""
+        self._fetches.set_idle(is_idle, now_ms)
+
     def check_session(self, now_ms: int) -> None:
         """Detects that the broker's session has expired or has become valid again."""
         is_lost = self.session_expired(now_ms)

@@ -49,6 +49,7 @@ class TrafficMeter:
         "_unreported",
         "busy",
         "joining",
+        "last_busy_ms",
         "moved_in_bytes",
         "moved_out_bytes",
         "rejected_bytes",
@@ -62,6 +63,8 @@ class TrafficMeter:
         self._unreported: dict[Partition, tuple[int, int, int]] = {}
         self._since_ms: int | None = None
         self._taken_ms = 0
+        self.last_busy_ms = 0
+        """The time of the last `take` that found traffic."""
         self.replicated_in_bytes = self.replicated_out_bytes = 0
         """The bytes that this broker has fetched from leaders and sent to followers since it started."""
         self.moved_in_bytes = self.moved_out_bytes = 0
@@ -130,6 +133,8 @@ class TrafficMeter:
             bytes_in, bytes_out, requests = self._unreported.get(partition, (0, 0, 0))
             self._unreported[partition] = (bytes_in + partition.bytes_in, bytes_out + partition.bytes_out, requests + partition.requests)
             partition.bytes_in = partition.bytes_out = partition.requests = partition.reads = 0
+        if self.busy:
+            self.last_busy_ms = now_ms
         self.busy.clear()
         self._taken_ms = now_ms
         if self._since_ms is None:

@@ -19,6 +19,9 @@ WINDOW_S = 20
 RECENT_S, SUSTAINED_S = 10, 5
 """Delays count as sustained when at least `SUSTAINED_S` of the last `RECENT_S` seconds had one."""
 
+CALM_S = 5
+"""The machine counts as calm after this many seconds without a delay."""
+
 NEGLIGIBLE_FRACTION = 20
 """A delay is ignored if it is shorter than the minimum timeout divided by this number."""
 
@@ -53,6 +56,10 @@ class AdaptiveTimeout:
             needed_ms = delays_ms[2] * 3 // 2 if len(delays_ms) > 2 else 0
         step_ms = max(1, self.minimum_ms // STEPS_PER_MINIMUM)
         return max(self.minimum_ms, min(-(-needed_ms // step_ms) * step_ms, MAX_SESSION_TIMEOUT_MS))
+
+    def is_calm(self, now_ms: int) -> bool:
+        """Returns whether there has been no recent delay, and the timeout is at its minimum."""
+        return not self._longest_ms or (max(self._longest_ms) < now_ms // 1_000 - CALM_S and not self.extra_ms(now_ms))
 
     def extra_ms(self, now_ms: int) -> int:
         """Returns the amount by which the timeout exceeds its minimum."""

@@ -11,6 +11,7 @@ Invariants
 - A process that is not registered within `initial.broker.registration.timeout.ms` exits, so that the operator notices.
 - `session` tells whether a controller may have moved this broker's leaderships. The node is woken whenever the session state changes.
 - Each heartbeat requests a session timeout that allows for recent delays (`broker.membership.adaptive_timeout`).
+- An idle broker sends one heartbeat per round of the metadata quorum (`broker.membership.idle_mode`), or soon after a round is missed.
 
 Sources: KIP-631 (registration, heartbeats), KIP-966 (previous broker epoch), KIP-841 (brokers that are shutting down stay out of the ISR).
 """
@@ -50,8 +51,10 @@ LATE_SESSIONS = 3
 because the nodes are busy with leader changes, and more leader changes would keep them busy."""
 MAX_RENEWALS = 8
 """The maximum number of extra heartbeats that may be in flight in addition to the regular one."""
+MISSED_ROUND_MS = 50
+"""How long an idle broker waits for an overdue round of the metadata quorum before it sends its heartbeat anyway."""
 
-_QUORUM_HEARTBEAT_MS = RaftConfig().heartbeat_interval_ms
+_QUORUM_HEARTBEAT_MS, _IDLE_ROUND_MS = RaftConfig().heartbeat_interval_ms, RaftConfig().idle_heartbeat_interval_ms
 
 _SESSION_EVENTS = {SessionState.VALID: "session-regained", SessionState.LAPSED: "session-lost", SessionState.EXPIRED: "session-expired"}
 
@@ -141,7 +144,16 @@ class BrokerLifecycle:
         self._next_renewal_ms = NEVER_MS
         self._next_action_ms = NEVER_MS
         self._shutdown_deadline_ms = NEVER_MS
+        self._idle_delay_ms = 0
+        """The delay of the next heartbeat that the last one announced."""
+        self._idle_until_ms = 0
+        """The time at which the cluster stopped being idle, or `NEVER_MS` while it is idle."""
         self._now_ms = 0
+
+    @property
+    def is_in_service(self) -> bool:
+        """Whether the broker is running, unfenced and has a valid session."""
+        return self.state is BrokerState.RUNNING and not self.fenced and self.session.state is SessionState.VALID
 
     @property
     def shutting_down(self) -> bool:
@@ -170,6 +182,21 @@ class BrokerLifecycle:
         """Sends the next heartbeat at once, for example to report a failed log directory."""
         if self.broker_epoch >= 0 and not self._heartbeat_in_flight:
             self._next_action_ms = min(self._next_action_ms, now_ms)
+
+    def set_idle(self, is_idle: bool, now_ms: int) -> None:
+        """Switches between one heartbeat per round of the metadata quorum and the configured interval."""
+        self._idle_until_ms = NEVER_MS if is_idle else now_ms
+        if not is_idle and self._idle_delay_ms:
+            self._idle_delay_ms = 0
+            self.heartbeat_now(max(now_ms, self._sent_ms + self._settings.heartbeat_interval_ms))
+
+    def join_round(self, now_ms: int, *, delay_ms: int) -> bool:
+        """Sends the next heartbeat after `delay_ms`, unless the current round has had one. Returns whether it will be sent."""
+        if self._heartbeat_in_flight or now_ms < self._sent_ms + _IDLE_ROUND_MS // 2:
+            return False
+        self.heartbeat_now(now_ms + delay_ms)
+        self.tick(now_ms)
+        return True
 
     def revoke_session(self, now_ms: int) -> None:
         """Revokes the session, because a controller may be about to fence this broker without waiting for the session to time out."""
@@ -290,6 +317,7 @@ class BrokerLifecycle:
         self._heartbeat_in_flight = True
         self._sent_ms = now_ms
         self._next_renewal_ms = now_ms + self._settings.heartbeat_interval_ms
+        self._idle_delay_ms = _IDLE_ROUND_MS - self._settings.heartbeat_interval_ms if self._idle_until_ms == NEVER_MS else 0
         counted = self._traffic.take(now_ms)
         timeout_ms = self._requested_timeout_ms = self._timeout.timeout_ms(now_ms)
         request = BrokerHeartbeat(
@@ -304,6 +332,7 @@ class BrokerLifecycle:
             traffic=counted.traffic,
             rest=counted.rest,
             wanted_timeout_ms=timeout_ms if timeout_ms > self._timeout.minimum_ms else 0,
+            idle_delay_ms=self._idle_delay_ms,
         )
         self._channel.request(request, self._on_heartbeat_reply, deadline_ms=now_ms + timeout_ms, is_timed=not request.want_shutdown)
 
@@ -342,7 +371,9 @@ class BrokerLifecycle:
         """
         self._last_reply_said_fenced = reply.is_fenced
         # A quorum that is slow to confirm the controller uses up the lease just as a slow response does.
-        self._timeout.observe(reply.quorum_silence_ms - _QUORUM_HEARTBEAT_MS, self._now_ms)
+        # The quorum's rounds stay long until its leader learns that this broker is no longer idle.
+        was_idle = self._idle_until_ms and self._now_ms - 2 * _IDLE_ROUND_MS < self._idle_until_ms
+        self._timeout.observe(reply.quorum_silence_ms - (_IDLE_ROUND_MS if was_idle else _QUORUM_HEARTBEAT_MS), self._now_ms)
         timeout_ms = min(reply.session_timeout_ms or self._timeout.minimum_ms, requested_ms)
         self.session.renew(sent_ms - reply.quorum_silence_ms, timeout_ms=timeout_ms, fencing_offset=reply.fencing_offset)
         if self.session.is_lost(self._now_ms):
@@ -368,6 +399,8 @@ class BrokerLifecycle:
             return
         self._renewed(reply, sent_ms=self._sent_ms, requested_ms=self._requested_timeout_ms)
         self._traffic.acknowledged()
+        if self._idle_delay_ms:
+            self._next_action_ms = self._sent_ms + _IDLE_ROUND_MS + MISSED_ROUND_MS
         if self._unreported_failures():
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
         self._update_fenced(reply.is_fenced)

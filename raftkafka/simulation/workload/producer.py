@@ -19,6 +19,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.simulation.client import RequestLost, SimClient
+from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.batch import Batch, Delivery, build_payload
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.partition_queue import Identity, PartitionQueue
@@ -26,6 +27,7 @@ from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import ProducerStyle, WorkloadSettings
 from raftkafka.simulation.workload.skew import Skew
 
+BURST_SHARE = 0.05
 LAST_EPOCH = 2**15 - 1
 
 
@@ -100,10 +102,17 @@ class Producer:
             if not await self._write_batch(process):
                 process = self._recording.next_process()
             await heap.sleep(1 + rng.randrange(2 * self._interval_ms))
+            if self._settings.burst_interval_ms:
+                await self._wait_for_burst(self._settings.burst_interval_ms)
         self._unfinished -= 1
         if self.finished:
             for queue in self._queues.values():
                 queue.close()
+
+    async def _wait_for_burst(self, interval_ms: int) -> None:
+        elapsed_ms = self._client.heap.now_us // US_PER_MS % interval_ms
+        if elapsed_ms >= interval_ms * BURST_SHARE:
+            await self._client.heap.sleep(interval_ms - elapsed_ms)
 
     async def _write_batch(self, process: int) -> bool:
         """Sends a batch and waits for the result. Returns False if the outcome is unknown, in which case the loop needs a new process

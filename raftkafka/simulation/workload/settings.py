@@ -25,6 +25,8 @@ class WorkloadSettings:
     """The number of producers. Each one writes to every partition."""
     batches_per_second: int = 50
     """The combined rate of all producers, when nothing delays them."""
+    burst_interval_ms: int = 0
+    """If not 0, the producers write only during the first twentieth of each such interval, so that the cluster becomes idle in between."""
     skew: float = 0.0
     """The load skew: the n-th hottest partition gets a share of the batches proportional to 1 / n ** skew."""
     skew_shift_ms: int = 3_000

@@ -21,7 +21,10 @@ import itertools
 import os
 import shutil
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
+
+import attrs
 
 from raftkafka.base.disk import Buffer, FileWrite, Persist
 from raftkafka.base.errors import DiskError
@@ -33,6 +36,15 @@ REPLACING_SUFFIX = ".replacing"
 """The suffix of the temporary file of an atomic replacement. A crash may leave such a file behind, and `list_dir` hides it."""
 
 _CLOSED = -1
+
+
+@attrs.frozen(kw_only=True)
+class DiskFaults:
+    """An injected slow or full disk (`server.faults`). `free_bytes` is how much more can be written, or None for no limit."""
+
+    append_delay_ms: int = 0
+    fsync_delay_ms: int = 0
+    free_bytes: int | None = None
 
 
 class PosixFile:
@@ -63,6 +75,8 @@ class PosixFile:
         if self._has_partial_append:
             self.truncate(self._size_bytes)
         try:
+            if self._disk.is_impaired:
+                self._disk.impair_append(sum(map(len, buffers)))
             if len(buffers) == 1:
                 wanted = len(buffers[0])
                 written = os.pwrite(descriptor, buffers[0], self._size_bytes)
@@ -140,6 +154,9 @@ class PosixDisk:
         self._open: dict[PosixFile, None] = {}
         self._unsynced_directories: set[str] = set()
         self._failing: tuple[str, ...] = ()
+        self.is_impaired = False
+        self._faults = DiskFaults()
+        self._free_bytes: int | None = None
         self._directory_lock = threading.Lock()
         self._temporary: set[str] = set()
         self._temporary_lock = threading.Lock()
@@ -154,6 +171,25 @@ class PosixDisk:
         for file in [file for file in self._open if self._fails(file.path)]:
             file.release_descriptor()
             del self._open[file]
+
+    def impair(self, faults: DiskFaults) -> None:
+        """Injects a slow or a full disk. Each call replaces the previous one."""
+        if faults.free_bytes != self._faults.free_bytes:
+            self._free_bytes = faults.free_bytes
+        self._faults = faults
+        self.is_impaired = faults != DiskFaults()
+
+    def impair_append(self, size_bytes: int) -> None:
+        """Applies the injected faults to an append. The delay blocks the node's thread, as a write to a slow disk does."""
+        self._use_space(size_bytes)
+        time.sleep(self._faults.append_delay_ms / 1000)
+
+    def _use_space(self, size_bytes: int) -> None:
+        free_bytes = self._free_bytes
+        if free_bytes is not None:
+            if size_bytes > free_bytes:
+                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+            self._free_bytes = free_bytes - size_bytes
 
     def raise_if_failed(self, path: str) -> None:
         """Raises `DiskError` if the path is in a directory with an injected failure."""
@@ -247,10 +283,12 @@ class PosixDisk:
             found = os.statvfs(self.absolute(path))
         except OSError as error:
             raise _disk_error(path, error) from error
-        return found.f_blocks * found.f_frsize, found.f_bavail * found.f_frsize
+        return found.f_blocks * found.f_frsize, found.f_bavail * found.f_frsize if self._free_bytes is None else self._free_bytes
 
     def persist(self, persist: Persist) -> None:
         path = ""
+        if self.is_impaired:
+            time.sleep(self._faults.fsync_delay_ms / 1000)
         try:
             with sync_batch() as sync:
                 for write in persist.writes:
@@ -267,6 +305,7 @@ class PosixDisk:
     def _write(self, write: FileWrite, sync: Callable[[str], None]) -> None:
         self.raise_if_failed(write.path)
         try:
+            self._use_space(len(write.data))
             self._replace(write.path, write.data)
             self._sync_directories(write.path, sync)
         except OSError:

@@ -28,7 +28,7 @@ from raftkafka.broker.network.peer_identity import NotAPeer
 from raftkafka.broker.quota.connection_limits import ADMITTED, Admission
 from raftkafka.operating_system import port_owner_command
 from raftkafka.server.driver import NodeDriver
-from raftkafka.server.faults import Faults
+from raftkafka.server.faults import CLIENTS, Faults
 from raftkafka.server.log import ServerLog
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.stream import BufferPool, FrameStream, SlowStreamQueue, Unsent
@@ -73,6 +73,7 @@ class InboundConnection:
         "_pause_above_bytes",
         "_unsent_now",
         "connection",
+        "is_client",
         "now_ms",
         "remote_host",
         "screen",
@@ -85,6 +86,7 @@ class InboundConnection:
         self.connection = connection
         self.stream = stream
         self.remote_host = remote_host
+        self.is_client = False
         self.screen: Callable[[InboundConnection, memoryview], bool] | None = None
         """Inspects each request before the node does, until the peer is identified. It returns False to drop the request."""
         self.now_ms = driver.now_ms
@@ -196,9 +198,9 @@ class Listeners:
             sock.close()
 
     def streams(self) -> Iterator[tuple[FrameStream, int]]:
-        """Yields each open stream with the id of the node at its other end, or -1 for a client."""
+        """Yields each open stream with the id of the node at its other end, `CLIENTS` for a client, or -1 if that is not known yet."""
         for inbound in self.connections:
-            yield inbound.stream, inbound.connection.node_id
+            yield inbound.stream, CLIENTS if inbound.is_client else inbound.connection.node_id
 
     async def flush(self) -> None:
         """Waits until every connection has sent its queued bytes."""
@@ -274,6 +276,10 @@ class Listeners:
             self._nursery.start_soon(self._close_provisional_later, inbound, provisional)
             return False
         elif identity is NotAPeer.CLIENT:
+            inbound.is_client = True
+            self._faults.apply_to(inbound.stream, CLIENTS)
+            if inbound.stream.drop_inbound:
+                return False
             inbound.screen = None
         return True
 

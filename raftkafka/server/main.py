@@ -173,6 +173,7 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
                 make_http_server=_http_server(config, node, log),
                 faults_path=os.path.join(config.metadata_log_dir, FAULTS_FILE),
                 fail_directories=lambda paths: disk.fail([*refused, *paths]),
+                impair_disk=disk.impair,
                 listening=lambda addresses: log.info("listening", addresses=",".join(map(str, addresses))),
                 serve_commands=None if control_socket is None else control_socket.serve_commands,
             )

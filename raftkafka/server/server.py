@@ -29,6 +29,7 @@ from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.network.peer_identity import NotAPeer
 from raftkafka.broker.node_port import NodePort
 from raftkafka.server.clock import NodeClock
+from raftkafka.server.disk import DiskFaults
 from raftkafka.server.driver import NodeDriver
 from raftkafka.server.faults import Faults
 from raftkafka.server.links import Links
@@ -67,6 +68,7 @@ async def run_server(
     observe: Callable[[ObservedEvent], None] | None = None,
     faults_path: str | None = None,
     fail_directories: Callable[[Sequence[str]], None] = lambda directories: None,
+    impair_disk: Callable[[DiskFaults], None] = lambda faults: None,
     signals: bool = True,
     admission_control: AdmissionControl | None = None,
     identify: Identify = lambda connection, frame: NotAPeer.CLIENT,
@@ -87,7 +89,7 @@ async def run_server(
     async with trio.open_nursery() as nursery:
         driver = NodeDriver(node=node, disk=disk, clock=clock or NodeClock(), nursery=nursery, observe=observe or log.observed)
         pool = BufferPool(limit_bytes=settings.in_flight_bytes)
-        faults = Faults(path=faults_path, log=log, fail_directories=fail_directories)
+        faults = Faults(path=faults_path, log=log, fail_directories=fail_directories, impair_disk=impair_disk)
         listeners = Listeners(
             driver=driver,
             settings=settings,
@@ -114,10 +116,12 @@ async def run_server(
         def reload_faults() -> None:
             faults.load()
             faults.apply(itertools.chain(listeners.streams(), links.streams()))
+            driver.clock.injected_offset_ms = faults.injected.clock_offset_ms
+            node.wall_offset_ms = driver.clock.wall_offset_ms()
 
         try:
             addresses = listeners.bind()
-            faults.load()
+            reload_faults()
             driver.start()
             nursery.start_soon(_tune_garbage_collector, driver)
             nursery.start_soon(driver.run_timer)

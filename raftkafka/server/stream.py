@@ -21,6 +21,7 @@ Invariants
 from __future__ import annotations
 
 import contextlib
+import socket
 import struct
 import time
 from collections import deque
@@ -332,6 +333,13 @@ class FrameStream:
         self._socket.close()
         self._pool.wake()
         self.resume()
+
+    def reset(self, reason: str) -> None:
+        """Closes the socket with a TCP reset."""
+        if not self.closed:
+            with contextlib.suppress(OSError), socket.fromfd(self._socket.fileno(), socket.AF_INET, socket.SOCK_STREAM) as duplicate:
+                duplicate.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+        self.close(reason)
 
     def resume(self) -> None:
         """Wakes a paused stream after output was sent or requests completed. It continues reading unless `must_pause` is still true."""

@@ -8,7 +8,7 @@ Read in this order:
 - `processes` and `fork_server`: starting, finding and signalling node processes.
 - `snapshot`: the brokers, quorum and partitions as the cluster reports them.
 - `commands`: the `raftkafka cluster` commands. `status`, `screen` and `topics_screen` format their output.
-- `network_faults` and `securing`: network partitions and delays; TLS, SASL and ACLs.
+- `faults`: fault injection. `securing`: TLS, SASL and ACLs.
 - `elastic`: scaling, rolling restarts and disk loss.
 - `systems`: temporary clusters of raftkafka or Apache Kafka, which `bench`, `balance_demo` and chaos runs use.
 """

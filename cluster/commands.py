@@ -15,12 +15,12 @@ from importlib import metadata
 
 import attrs
 
-from raftkafka.cluster import network_faults
 from raftkafka.cluster.advertising import checked_host
 from raftkafka.cluster.console_process import start_console, stop_console
 from raftkafka.cluster.deletion import delete_cluster
 from raftkafka.cluster.environment import environment_notices
 from raftkafka.cluster.extra_ports import with_extra_ports
+from raftkafka.cluster.faults.nodes import KILL_TIMEOUT_S, LocalNodes
 from raftkafka.cluster.fork_server import start_together
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
@@ -58,7 +58,6 @@ from raftkafka.cluster.securing import allow_user, is_secured, secure
 from raftkafka.cluster.stored_settings import with_settings
 
 START_TIMEOUT_S = 60.0
-KILL_TIMEOUT_S = 5.0
 
 
 def up(
@@ -232,15 +231,22 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
 
     With `one_way`, only the traffic from the first set to the second is affected.
     """
-    targets = network_faults.shape(existing_layout(name), from_ids=from_ids, to_ids=to_ids, one_way=one_way, delay_ms=delay_ms)
+    from raftkafka.cluster.faults.injector import Injector
+    from raftkafka.cluster.faults.network_faults import link_faults
+
+    nodes = LocalNodes(existing_layout(name))
+    injector = Injector(nodes)
+    for fault in link_faults(nodes.layout, from_ids, to_ids, one_way=one_way, delay_ms=delay_ms):
+        injector.inject(fault)
+    targets = to_ids or [node_id for node_id in nodes.node_ids if node_id not in from_ids]
     arrow = "->" if one_way else "<->"
     what = f"{delay_ms} ms delay" if delay_ms else "network partition"
     print(f"{what}: {_joined(from_ids)} {arrow} {_joined(targets)}. `{advise(name, 'heal')}` removes it.")
 
 
 def heal(*, name: str) -> None:
-    """Removes all network partitions and delays."""
-    network_faults.heal(existing_layout(name))
+    """Removes all network partitions and delays, and the other faults that the nodes inject themselves."""
+    LocalNodes(existing_layout(name)).remove_fault_files()
     print("all network partitions and delays were removed.")
 
 

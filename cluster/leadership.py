@@ -1,6 +1,8 @@
-"""Moves the leadership of a partition to a chosen node."""
+"""The admin requests that move the leadership of partitions."""
 
 from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
@@ -11,9 +13,16 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
+from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
+from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
+from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 from raftkafka.tools.java_errors import raise_for_error
 
 CHANGE_TIMEOUT_MS = 10_000
+_UNCLEAN = 1
+_TOPIC = 2
+_DYNAMIC_TOPIC_CONFIG = 1
+_SET, _DELETE = 0, 1
 
 
 async def make_leader(cluster: ClusterClient, where: TopicPartition, node_id: int) -> None:
@@ -23,10 +32,39 @@ async def make_leader(cluster: ClusterClient, where: TopicPartition, node_id: in
     partition = next((each for each in metadata.topics[0].partitions if each.partition_index == where.partition), None)
     if partition is None or node_id not in partition.isr_nodes:
         raise ClusterError(f"Node {node_id} has no replica of {where} that is in sync.")
-    order = sorted(partition.replica_nodes, key=lambda each: each != node_id)
-    wanted = ReassignableTopic(name=where.topic, partitions=[ReassignablePartition(partition_index=where.partition, replicas=order)])
-    moved = await cluster.send_to_controller(AlterPartitionReassignmentsRequest(timeout_ms=CHANGE_TIMEOUT_MS, topics=[wanted]))
+    await assign_and_elect(cluster, {where: sorted(partition.replica_nodes, key=lambda each: each != node_id)})
+
+
+async def assign_and_elect(cluster: ClusterClient, replicas: Mapping[TopicPartition, Sequence[int]]) -> None:
+    """Starts to reassign partitions to these replicas, and elects the first replica of each if it is in sync."""
+    topics: dict[str, list[ReassignablePartition]] = {}
+    for (topic, number), node_ids in replicas.items():
+        topics.setdefault(topic, []).append(ReassignablePartition(partition_index=number, replicas=list(node_ids)))
+    wanted = [ReassignableTopic(name=name, partitions=partitions) for name, partitions in topics.items()]
+    moved = await cluster.send_to_controller(AlterPartitionReassignmentsRequest(timeout_ms=CHANGE_TIMEOUT_MS, topics=wanted))
     raise_for_error(moved.error_code, moved.error_message)
     for each in (part for topic_result in moved.responses for part in topic_result.partitions):
         raise_for_error(each.error_code, each.error_message)
-    await elect_preferred(cluster, [where])
+    await elect_preferred(cluster, list(replicas))
+
+
+async def elect_unclean(cluster: ClusterClient, where: TopicPartition) -> None:
+    """Requests an unclean election. It has an effect only if the partition has no leader and some replica is alive."""
+    partitions = [TopicPartitions(topic=where.topic, partitions=[where.partition])]
+    await cluster.send_to_controller(ElectLeadersRequest(election_type=_UNCLEAN, topic_partitions=partitions, timeout_ms=CHANGE_TIMEOUT_MS))
+
+
+async def own_topic_config(cluster: ClusterClient, topic: str, key: str) -> str | None:
+    """Returns the value that a topic has set for a config, or None if it uses the default."""
+    resource = DescribeConfigsResource(resource_type=_TOPIC, resource_name=topic, configuration_keys=[key])
+    (result,) = (await cluster.send(DescribeConfigsRequest(resources=[resource]))).results
+    raise_for_error(result.error_code, result.error_message)
+    return next((str(each.value) for each in result.configs if each.config_source == _DYNAMIC_TOPIC_CONFIG), None)
+
+
+async def set_topic_config(cluster: ClusterClient, topic: str, key: str, value: str | None) -> None:
+    """Sets a topic's config, or deletes it if `value` is None."""
+    change = AlterableConfig(name=key, config_operation=_DELETE if value is None else _SET, value=value)
+    resource = AlterConfigsResource(resource_type=_TOPIC, resource_name=topic, configs=[change])
+    (result,) = (await cluster.send_to_controller(IncrementalAlterConfigsRequest(resources=[resource]))).responses
+    raise_for_error(result.error_code, result.error_message)

@@ -21,6 +21,7 @@ import psutil
 from raftkafka.base.ids import DirectoryId, NodeId, id_to_text, random_id
 from raftkafka.base.program import program
 from raftkafka.cluster.apache_kafka import java_command
+from raftkafka.cluster.control_sockets import ControlSockets
 from raftkafka.cluster.environment import isolated_environment
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.launcher import launch
@@ -95,6 +96,8 @@ class System:
     command: Command = broker_from_properties
     security: Mapping[str, str] = attrs.field(factory=dict)
     """The librdkafka configs for TLS and SASL."""
+    control_sockets: ControlSockets | None = None
+    """If this is set, each node gets a control socket. It then accepts injected errors, and exits when this process does."""
 
     @property
     def bootstrap(self) -> str:
@@ -111,8 +114,12 @@ class System:
             node.process = self._launch(node)
 
     def _launch(self, node: Node) -> Process:
+        command = self.command(node.directory / "server.properties")
         with (node.directory / "log").open("ab") as log:
-            return launch(self.command(node.directory / "server.properties"), output=log.fileno(), env=isolated_environment())
+            if self.control_sockets is None:
+                return launch(command, output=log.fileno(), env=isolated_environment())
+            with self.control_sockets.opened(node.node_id) as descriptor:
+                return launch([*command, f"--leash={descriptor}"], output=log.fileno(), env=isolated_environment(), pass_fds=(descriptor,))
 
     def cpu_s(self) -> float:
         """Returns the total CPU time of all nodes so far."""

@@ -2,7 +2,7 @@
 
 Read in this order:
 - `run`: one run, from starting the cluster to writing the report.
-- `faults` defines the faults. `nemesis` injects them at random, and `scripted` injects them from a plan file.
+- `nemesis` executes and records a fault plan. `faults` connects it to `raftkafka.cluster.faults`, which has the faults themselves.
 - `workload` and `session`: the basic clients. `transactional_worker`, `share_worker` and `steady` add other kinds.
 - `systems`: the clusters under test. `proxy` injects network faults between Apache Kafka's nodes.
 - `report`: the HTML and text reports.

@@ -8,7 +8,7 @@ and reports how long partitions were offline or under-replicated (`availability_
 Invariants
 - Whether the run ends normally, by Ctrl-C or with an error, it stops the processes that it started and saves their logs. Unless it ends
   with an error, it also writes a report.
-- Invalid options, such as an unknown fault or system, raise `InvalidOptions` or `UnknownFault` before anything is started.
+- Invalid options, such as an unknown fault or system, raise `InvalidOptions` before anything is started.
 - A run in which nothing succeeded, or whose final reads are missing, is never reported as valid.
 """
 
@@ -30,13 +30,12 @@ from confluent_kafka.cimpl import NewTopic
 
 from jepsen_like.chaos.availability_monitor import AvailabilityMonitor
 from jepsen_like.chaos.busy_loops import busy_loops
-from jepsen_like.chaos.faults import DEFAULT_FAULTS, faults_named
-from jepsen_like.chaos.nemesis import Nemesis, PlannedFault, plan_faults
+from jepsen_like.chaos.faults import require_supported
+from jepsen_like.chaos.nemesis import Nemesis
 from jepsen_like.chaos.node_events import event_counts, late_fencings, node_events
 from jepsen_like.chaos.progress import ProgressLine
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.report import Report, write_report
-from jepsen_like.chaos.scripted import ScriptedNemesis, Step, UnsupportedFault, steps_of
 from jepsen_like.chaos.session import TOPIC, copies_of
 from jepsen_like.chaos.share_worker import MEMBERS, RECORD_LOCK_MS, ShareWorker, drain_share_group, reset_share_group_to_earliest
 from jepsen_like.chaos.steady import SteadyLoad, history_options, record_counts
@@ -47,6 +46,8 @@ from jepsen_like.chaos.workload import PlainWorker, final_reads
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.base.atomic_files import write_atomically
+from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, KAFKA_FAILOVER_S, Step, faults_named, random_plan
+from raftkafka.cluster.faults.vocabulary import InvalidFault
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.settings import node_settings
 from raftkafka.launcher import fault_signal_ignored
@@ -74,6 +75,8 @@ class Options:
     faults: str = DEFAULT_FAULTS
     fault_interval_s: float | None = None
     """The time from the start of one fault to the start of the next. By default, faults follow each other after a few seconds."""
+    overlap: int = 1
+    """The number of random faults that may be active at once."""
     busy_loops: int = 0
     """The number of processes that compete for CPU time during `time_s`."""
     system: str = "raftkafka"
@@ -172,29 +175,34 @@ def _check_settings(options: Options) -> None:
         raise InvalidOptions(str(error)) from None
 
 
-MakeNemesis = Callable[[Cluster, Recording, threading.Event], Nemesis | ScriptedNemesis]
+MakeNemesis = Callable[[Cluster, Recording, threading.Event], Nemesis]
 
 
 def _nemesis(options: Options, node_ids: Sequence[int]) -> MakeNemesis:
     """Returns a factory for the fault injector, which follows the script or else a random plan from the seed."""
-    if not options.script:
-        plan = _plan(options)
-        return lambda cluster, recording, stop: Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
     try:
-        steps = steps_of(options.script, node_ids=node_ids)
-    except UnsupportedFault as error:
+        plan = _plan(options)
+        require_supported(plan, system=options.system, node_ids=node_ids, is_adopted=bool(options.cluster))
+    except InvalidFault as error:
         raise InvalidOptions(str(error)) from None
-    return lambda cluster, recording, stop: ScriptedNemesis(cluster=cluster, steps=steps, recording=recording, stop=stop)
+    return lambda cluster, recording, stop: Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
 
 
-def _plan(options: Options) -> tuple[PlannedFault, ...]:
+def _plan(options: Options) -> tuple[Step, ...]:
     if options.system not in SYSTEMS:
         raise InvalidOptions(f"there is no system {options.system!r}. The systems are: {', '.join(SYSTEMS)}.")
     if options.broken_rules and options.system != "raftkafka":
         raise InvalidOptions("safety rules can be disabled only in raftkafka.")
     if options.node_count < 1 or options.time_s <= 0:
         raise InvalidOptions("a run needs at least one node and a positive duration.")
-    return plan_faults(seed=options.seed, faults=faults_named(options.faults), time_s=options.time_s, interval_s=options.fault_interval_s)
+    return options.script or random_plan(
+        seed=options.seed,
+        faults=faults_named(options.faults),
+        time_s=options.time_s,
+        interval_s=options.fault_interval_s,
+        overlap=options.overlap,
+        failover_s=KAFKA_FAILOVER_S if options.system == "kafka" or options.like_kafka else 0.0,
+    )
 
 
 def _report_directory(options: Options) -> Path:
@@ -319,7 +327,7 @@ def _require_network_control(cluster: Cluster) -> None:
 
 def _watch(
     options: Options,
-    nemesis: Nemesis | ScriptedNemesis,
+    nemesis: Nemesis,
     workers: Sequence[Worker],
     recording: Recording,
     line: ProgressLine,
@@ -358,7 +366,7 @@ def _note_events(options: Options, cluster: Cluster, directory: Path, recording:
         report.unprovoked_fencings.extend(late_fencings(events))
 
 
-def _heal(cluster: Cluster, nemesis: Nemesis | ScriptedNemesis, report: Report, line: ProgressLine) -> None:
+def _heal(cluster: Cluster, nemesis: Nemesis, report: Report, line: ProgressLine) -> None:
     """Ends every fault, and waits until the cluster is healthy."""
     nemesis.join()
     nemesis.heal()
@@ -443,6 +451,7 @@ def _options_as_text(options: Options, node_count: int) -> dict[str, str]:
         **({"like Kafka": "yes"} if options.like_kafka else {}),
         **({"set": " ".join(f"{key}={value}" for key, value in options.settings.items())} if options.settings else {}),
         **({"fault every": f"{options.fault_interval_s:g} s"} if options.fault_interval_s else {}),
+        **({"faults at once": str(options.overlap)} if options.overlap > 1 else {}),
         **({"busy loops": str(options.busy_loops)} if options.busy_loops else {}),
         "seed": str(options.seed),
         "nodes": str(node_count),

@@ -8,7 +8,6 @@ Invariants
 
 from __future__ import annotations
 
-import json
 import signal
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -19,11 +18,13 @@ import attrs
 import trio
 
 from jepsen_like.chaos.proxy import Pair, Proxies
-from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.rules import BROKEN_RULES_KEY
 from raftkafka.broker.config.like_kafka import LIKE_KAFKA_KEY
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
+from raftkafka.cluster.control_sockets import ControlSockets
+from raftkafka.cluster.faults.conditions import Conditions
+from raftkafka.cluster.faults.fault_files import update_fault_file
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.settings import escaped, is_like_kafka, node_settings
@@ -137,6 +138,8 @@ class Cluster:
         self.resume(self.node_ids)
         self.stop(self.node_ids)
         self.network.close()
+        if self.system.control_sockets is not None:
+            self.system.control_sockets.close()
 
     # --- the network
 
@@ -170,21 +173,17 @@ class Cluster:
 
 
 class NodeFaultFiles:
-    """Network faults for raftkafka, whose nodes drop and delay frames themselves. Each node reloads its faults.json on SIGUSR1."""
+    """The network of raftkafka, whose nodes drop and delay frames themselves. Each node reloads its faults.json on SIGUSR1."""
 
     def __init__(self, system: System) -> None:
         self._system = system
 
     def shape(self, *, cuts: Iterable[Pair], delays_ms: Mapping[Pair, int]) -> None:
-        cuts = sorted(cuts)
+        """Replaces the whole files, so this also removes the disk, clock and client faults."""
+        wanted = Conditions(cuts=frozenset(cuts), delays_ms=delays_ms)
         for node in self._system.nodes:
-            mine = node.node_id
-            faults = {
-                "cut_to": [there for here, there in cuts if here == mine],
-                "cut_from": [here for here, there in cuts if there == mine],
-                "delay_to_ms": {str(there): delay for (here, there), delay in sorted(delays_ms.items()) if here == mine},
-            }
-            write_atomically(node.directory / "data" / "faults.json", json.dumps(faults))
+            _layout(node).faults_path.unlink(missing_ok=True)
+            update_fault_file(_layout(node), Conditions(), wanted)
             if _runs(node):
                 self._system.signal(node, signal.SIGUSR1)
 
@@ -198,6 +197,7 @@ class NodeFaultFiles:
 def raftkafka(directory: Path, node_count: int, settings: Mapping[str, str]) -> Cluster:
     """Returns a raftkafka cluster whose nodes have these broker configs."""
     system = systems.raftkafka(directory, node_count, lambda *_: _escaped(settings))
+    system.control_sockets = ControlSockets()
     from importlib import metadata
 
     version = f"raftkafka {metadata.version('raftkafka')}"

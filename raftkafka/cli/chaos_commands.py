@@ -4,32 +4,35 @@ from __future__ import annotations
 
 import importlib.util
 import os
-import re
 import shlex
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import click
 from click.core import ParameterSource
 
 from raftkafka.base.advice import own_name
+from raftkafka.cli.fault_options import fault_list, fixed_plan, overlap_option, scenario_option
 from raftkafka.cli.setting_options import like_kafka_option, set_option
 from raftkafka.cluster.output_files import writable_folder
-
-if TYPE_CHECKING:
-    from jepsen_like.chaos.scripted import Step
 
 BAD_INPUT = 2
 UNKNOWN = 3
 STEADY_PRODUCERS = 2
+AFTER_THE_LAST_FAULT_S = 5.0
 
 
 @click.command("chaos")
 @click.option(
     "--time", "time_s", type=click.FloatRange(min=1), help="The duration of the test in seconds. Default: 120, or the length of --plan."
 )
-@click.option("--faults", help="Comma-separated faults to inject, or none; see --list. Default: all but the special network partitions.")
+@click.option(
+    "--faults",
+    help='Comma-separated faults to inject at random, such as "pause,kill leader", or none; see --list. '
+    "Default: crashes, pauses, restarts and network faults.",
+)
+@scenario_option
+@overlap_option
 @click.option("--fault-interval", "fault_interval_s", type=click.FloatRange(min=1), help="Start a fault at this interval in seconds.")
 @click.option("--busy-loops", type=click.IntRange(0, 200), default=0, help="Run this many processes that compete for CPU time.")
 @click.option(
@@ -77,10 +80,12 @@ STEADY_PRODUCERS = 2
     show_default=True,
     help="The directory for reports.",
 )
-@click.option("--list", "list_faults", is_flag=True, help="List the faults and exit.")
+@click.option("--list", "list_faults", is_flag=True, help="List the faults, their targets and the scenarios, and exit.")
 def chaos(
     time_s: float | None,
     faults: str | None,
+    scenario: str | None,
+    overlap: int,
     fault_interval_s: float | None,
     busy_loops: int,
     steady_rate: float | None,
@@ -111,31 +116,28 @@ def chaos(
             err=True,
         )
         sys.exit(BAD_INPUT)
-    from jepsen_like.chaos.faults import DEFAULT_FAULTS, FAULTS, UnknownFault
     from jepsen_like.chaos.run import ChaosError, InvalidOptions, Options, run_chaos
-    from jepsen_like.chaos.scripted import AFTER_THE_LAST_S
     from jepsen_like.chaos.worker import Consumers, WorkloadSettings
     from raftkafka.base.rules import UnknownRule, rules_named
+    from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, plan_length_s
 
     if list_faults:
-        for name, fault in FAULTS.items():
-            click.echo(f"{name:<16}{fault.sentence}")
+        click.echo(fault_list())
         return
-    script = _script(plan_file)
-    if script and fault_interval_s:
-        raise click.UsageError("--fault-interval cannot be combined with --plan, which gives the time of each fault.")
+    script = fixed_plan(click.get_current_context())
     if steady_rate:
         _reject_with_steady_rate(click.get_current_context())
         workers = STEADY_PRODUCERS if workers is None else workers
     workers = (0 if cluster else 5) if workers is None else workers
     transactional_workers = (0 if cluster else 2) if transactional_workers is None else transactional_workers
     options = Options(
-        time_s=time_s or (max(step.at_s + step.duration_s for step in script) + AFTER_THE_LAST_S if script else 120.0),
+        time_s=time_s or (plan_length_s(script) + AFTER_THE_LAST_FAULT_S if script else 120.0),
         cluster=cluster,
         script=script,
         command=_command_line(click.get_current_context()),
         faults=faults if faults is not None else DEFAULT_FAULTS,
         fault_interval_s=fault_interval_s,
+        overlap=overlap,
         busy_loops=busy_loops,
         system=system,
         broken_rules=broken_rules,
@@ -156,7 +158,7 @@ def chaos(
     try:
         rules_named(broken_rules)
         done = run_chaos(options)
-    except (UnknownFault, UnknownRule, InvalidOptions) as error:
+    except (UnknownRule, InvalidOptions) as error:
         click.echo(str(error), err=True)
         sys.exit(BAD_INPUT)
     except ChaosError as error:
@@ -177,36 +179,6 @@ def _reject_with_steady_rate(context: click.Context) -> None:
             raise click.UsageError(f"--{name} cannot be combined with --steady-rate, which sets the rate and runs all kinds of group.")
     if context.params["workers"] == 0:
         raise click.UsageError("--steady-rate needs at least one producer, but --workers is 0.")
-
-
-def _script(path: str | None) -> tuple[Step, ...]:
-    """Reads a fault plan in the simulator's format and converts it to steps for a real cluster."""
-    from jepsen_like.chaos.scripted import Step
-    from raftkafka.cli.sim_input import script_of
-
-    if path is None:
-        return ()
-    faults = script_of(path).plan.faults
-    if not faults:
-        raise click.UsageError(f"{path}: the plan contains no fault")
-    return tuple(
-        Step(
-            at_s=fault.at_ms / 1000,
-            duration_s=fault.duration_ms / 1000,
-            fault=fault.kind.value,
-            nodes=tuple(_node_id(name, fault) for name in fault.machines),
-            amount=fault.amount,
-            text=str(fault),
-        )
-        for fault in faults
-    )
-
-
-def _node_id(name: str, fault: object) -> int:
-    """Returns the id in a node name, for example 2 for `n2`."""
-    if not re.fullmatch(r"n[0-9]+", name):
-        raise click.UsageError(f"{str(fault)!r}: {name} is not a node name. Write n2 for node 2")
-    return int(name[1:])
 
 
 def _command_line(context: click.Context) -> str:

@@ -237,6 +237,18 @@ class Cluster:
         """Removes all faults and waits until the cluster is healthy. Returns at once if no fault was injected."""
         self._call("restore")
 
+    def inject(self, fault: str, *, seed: int | None = None) -> InjectedFault:
+        """Starts any fault of docs/chaos/faults.md, such as `"stall leader:orders:0 300 ms"`. `seed` fixes its random choices."""
+        return self._begin("inject", fault=fault, seed=seed)
+
+    def run_scenario(self, name: str, *, seed: int = 1) -> list[dict[str, Any]]:
+        """Runs a named scenario, such as `"leader-crash"`, until the cluster has recovered. Returns a record of each fault."""
+        return list(self._call("run_scenario", name=name, seed=seed))
+
+    def run_plan(self, plan: str, *, seed: int = 1) -> list[dict[str, Any]]:
+        """Like `run_scenario`, for the text of a fault plan, such as `"500 ms +2000 kill leader"`."""
+        return list(self._call("run_plan", plan=plan, seed=seed))
+
     # --- error injection
 
     def inject_error(
@@ -247,17 +259,17 @@ class Cluster:
         Example: `inject_error("Produce", "NOT_LEADER_OR_FOLLOWER", client="billing", times=3)`. Without `times`, the fault lasts
         until it is removed. With `execute`, the broker executes the request and then responds with the error.
         """
-        return self._inject(api, client, times, skip, error=error, carried_out=execute)
+        return self._alter_responses("inject-error", api, client, times, skip, error=error, execute=execute)
 
     def delay_responses(self, api: str, *, ms: int, client: str | None = None, times: int | None = None, skip: int = 0) -> InjectedFault:
         """Delays the responses to these requests."""
-        return self._inject(api, client, times, skip, late_ms=ms)
+        return self._alter_responses("delay-responses", api, client, times, skip, ms=ms)
 
     def drop_response(
         self, api: str, *, client: str | None = None, times: int | None = 1, skip: int = 0, execute: bool = True
     ) -> InjectedFault:
         """Closes the connection instead of responding: after the request was executed, or before it with `execute=False`."""
-        return self._inject(api, client, times, skip, lost=True, carried_out=execute)
+        return self._alter_responses("drop-response", api, client, times, skip, execute=execute)
 
     # --- recording
 
@@ -310,15 +322,21 @@ class Cluster:
     def _shape_network(self, node_ids: Sequence[int], to: Iterable[int], *, one_way: bool, delay_ms: int) -> None:
         self._call("shape_network", node_ids=node_ids, to=list(to), one_way=one_way, delay_ms=delay_ms)
 
-    def _inject(self, api: str, client: str | None, times: int | None, skip: int, **effect: object) -> InjectedFault:
+    def _alter_responses(self, kind: str, api: str, client: str | None, times: int | None, skip: int, **effect: object) -> InjectedFault:
+        return self._begin(
+            "alter_responses", kind=kind, api=api, client=client, times=times, skip=skip, **{"ms": None, "error": None, **effect}
+        )
+
+    def _begin(self, method: str, /, **arguments: object) -> InjectedFault:
         supervisor = self._require_open()
-        injected = supervisor.call("inject", api=api, client_id=client, times=times, skip=skip, **effect)
+        begun = supervisor.call(method, **arguments)
+        number = begun.pop("number")
 
         def remove() -> None:
             if self._supervisor is supervisor:
-                supervisor.call("remove_fault", number=injected["number"])
+                supervisor.call("remove_fault", number=number)
 
-        return InjectedFault(counter_file=Path(injected["tally"]), skip=skip, times=times, remove=remove)
+        return InjectedFault(**begun, remove=remove)
 
 
 def _awaited(method: Callable[Concatenate[Cluster, P], T]) -> Callable[Concatenate[AsyncCluster, P], Awaitable[T]]:
@@ -361,6 +379,10 @@ class AsyncCluster:
     heal = _awaited(Cluster.heal)
     elect_leader = _awaited(Cluster.elect_leader)
     restore = _awaited(Cluster.restore)
+
+    inject = _awaited(Cluster.inject)
+    run_scenario = _awaited(Cluster.run_scenario)
+    run_plan = _awaited(Cluster.run_plan)
 
     inject_error = _awaited(Cluster.inject_error)
     delay_responses = _awaited(Cluster.delay_responses)

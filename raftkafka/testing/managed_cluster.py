@@ -9,20 +9,20 @@ Invariants
 
 from __future__ import annotations
 
-import itertools
-import signal
 import threading
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from raftkafka.base.errors import ErrorCode
-from raftkafka.cluster import network_faults
+from raftkafka.cluster.faults.network_faults import link_faults
+from raftkafka.cluster.faults.plans import parse_plan, scenario_plan
+from raftkafka.cluster.faults.vocabulary import Fault, Requests, api_key_of, error_code_of, parse_fault, target_of
 from raftkafka.cluster.fork_server import preload_client
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.processes import ProcessState, process_state, startup_failure
 from raftkafka.cluster.securing import allow_user, is_secured
+from raftkafka.testing.managed_faults import ManagedFaults
 from raftkafka.testing.nodes import Nodes
 from raftkafka.testing.scratch import sweep
 
@@ -43,10 +43,9 @@ class ManagedCluster:
     def __init__(self) -> None:
         self._nodes: Nodes | None = None
         self._recording: Recording | None = None
-        self._fault_numbers = itertools.count(1)
-        self._needs_restore = False
+        self._open_faults: ManagedFaults | None = None
         self._lock = threading.Lock()
-        """Held while processes or files are created, so that `close` misses none, and while a broker's control socket is in use."""
+        """Held while the cluster is created, so that `close` misses no process or file."""
 
     # --- lifecycle
 
@@ -62,10 +61,12 @@ class ManagedCluster:
             _run(allow_user, nodes.layout)
         with self._lock:
             nodes.mark_formed()
+        faults = self._open_faults = ManagedFaults(nodes)
         if record:
             from raftkafka.testing.recording import Recording
 
-            self._recording = Recording(nodes.layout)
+            self._recording = Recording(nodes.layout, faults.records)
+            nodes.on_state = self._recording.node_states
             threading.Thread(target=_run, args=(self._recording.follow,), daemon=True).start()
         return {"log_paths": [str(node.log_path) for node in nodes.layout.nodes], "clients": nodes.clients}
 
@@ -106,47 +107,30 @@ class ManagedCluster:
     # --- faults
 
     def kill(self, *, node_ids: Sequence[int]) -> None:
-        self._note_fault("down", node_ids)
-        self._open_nodes.kill(node_ids)
+        self._faults.begin(Fault(kind="kill", target=self._target(node_ids)))
 
     def stop(self, *, node_ids: Sequence[int]) -> None:
-        self._note_fault("down", node_ids)
-        for node_id in node_ids:
-            self._open_nodes.stop(node_id)
+        self._faults.begin(Fault(kind="stop", target=self._target(node_ids, running=True)))
 
     def start(self, *, node_ids: Sequence[int]) -> None:
-        with self._lock:
-            self._open_nodes.start(node_ids)
-        self._record_state("up", node_ids)
+        self._target(node_ids)
+        self._faults.injector.start(node_ids)
         self._wait_until_ready()
 
     def pause(self, *, node_ids: Sequence[int]) -> None:
-        self._note_fault("paused", node_ids)
-        for node_id in node_ids:
-            self._open_nodes.signal(node_id, signal.SIGSTOP)
+        self._faults.begin(Fault(kind="pause", target=self._target(node_ids, running=True)))
 
     def resume(self, *, node_ids: Sequence[int]) -> None:
-        for node_id in node_ids:
-            self._open_nodes.signal(node_id, signal.SIGCONT)
-        self._record_state("up", node_ids)
+        self._target(node_ids, running=True)
+        self._faults.injector.resume(node_ids)
 
     def shape_network(self, *, node_ids: Sequence[int], to: Sequence[int], one_way: bool, delay_ms: int) -> None:
         """Delays the traffic between two sets of nodes, or drops it if `delay_ms` is 0."""
-        self._needs_restore = True
-        with self._lock:
-            network_faults.shape(self._open_nodes.layout, from_ids=node_ids, to_ids=to, one_way=one_way, delay_ms=delay_ms)
-            self._open_nodes.reread_faults()
-        if self._recording is not None:
-            what = f"{delay_ms} ms delay" if delay_ms else "network partition"
-            text = f"{what}: {_listed(node_ids)} {'->' if one_way else '<->'} {_listed(to) if to else 'all others'}"
-            self._recording.network_fault(node_ids, text)
+        for fault in link_faults(self._open_nodes.layout, node_ids, to, one_way=one_way, delay_ms=delay_ms):
+            self._faults.begin(fault)
 
     def heal(self) -> None:
-        with self._lock:
-            network_faults.heal(self._open_nodes.layout)
-            self._open_nodes.reread_faults()
-        if self._recording is not None:
-            self._recording.healed()
+        self._faults.remove_network_faults()
 
     def elect_leader(self, *, node_id: int, topic: str, partition: int) -> None:
         from raftkafka.testing import topics
@@ -155,31 +139,29 @@ class ManagedCluster:
         _eventually(lambda: self.leader_of(topic=topic, partition=partition) == node_id, what=f"node {node_id} to lead {topic}-{partition}")
 
     def restore(self) -> None:
-        with self._lock:
-            self._open_nodes.remove_all_rules()
-        nodes = self._open_nodes.layout.nodes
-        if not self._needs_restore and len(self._open_nodes.running()) == len(nodes):
-            return
-        self.resume(node_ids=[node.node_id for node in nodes if process_state(node) is ProcessState.PAUSED])
-        self.heal()
-        self.start(node_ids=[node.node_id for node in nodes if process_state(node) is ProcessState.STOPPED])
-        self.wait_until_healthy(timeout_s=WAIT_TIMEOUT_S)
-        self._needs_restore = False
+        if self._faults.remove_all():
+            self._wait_until_ready()
+            self.wait_until_healthy(timeout_s=WAIT_TIMEOUT_S)
 
-    # --- error injection
+    def inject(self, *, fault: str, seed: int | None) -> dict[str, Any]:
+        return self._faults.begin(parse_fault(fault), seed=seed)
 
-    def inject(self, *, api: str, error: str | int | None = None, **rule: Any) -> dict[str, Any]:
-        """Installs a fault rule on all brokers. Returns its number and the file that counts the matching requests."""
-        number = next(self._fault_numbers)
-        tally = str(self._open_nodes.layout.directory / f"order-{number}")
-        rule |= {"api_key": _api_key(api), "error": None if error is None else _error_code(error), "tally": tally}
-        with self._lock:
-            self._open_nodes.install_rule(number, rule)
-        return {"number": number, "tally": tally}
+    def alter_responses(self, *, kind: str, ms: int | None, error: str | int | None, **requests: Any) -> dict[str, Any]:
+        """Starts one of the faults that alter responses. Unlike in the text of a fault, the client id may contain any character."""
+        api_key_of(requests["api"])
+        if any(number is not None and number < 0 for number in (ms, requests["times"], requests["skip"])):
+            raise ClusterError("ms, times and skip must not be negative.")
+        name = None if error is None else error_code_of(error).name
+        return self._faults.begin(Fault(kind=kind, target="all", amount=ms, requests=Requests(error=name, **requests)))
 
     def remove_fault(self, *, number: int) -> None:
-        with self._lock:
-            self._open_nodes.remove_rule(number)
+        self._faults.end(number)
+
+    def run_plan(self, *, plan: str, seed: int) -> list[dict[str, Any]]:
+        return self._faults.run(parse_plan(plan, seed=seed))
+
+    def run_scenario(self, *, name: str, seed: int) -> list[dict[str, Any]]:
+        return self._faults.run(scenario_plan(name, seed=seed))
 
     # --- recording
 
@@ -200,10 +182,20 @@ class ManagedCluster:
         assert self._nodes is not None
         return self._nodes
 
+    @property
+    def _faults(self) -> ManagedFaults:
+        assert self._open_faults is not None
+        return self._open_faults
+
+    def _reachable(self) -> list[NodeLayout]:
+        """Returns the nodes that are running, are not paused, and are not isolated from clients."""
+        silent = () if self._open_faults is None else self._faults.injector.conditions.silent
+        return [node for node in self._open_nodes.running() if node.node_id not in silent]
+
     def _view(self) -> ClusterView | None:
         from raftkafka.cluster.snapshot import all_views, best_view
 
-        return best_view(_run(all_views, self._open_nodes.running()))
+        return best_view(_run(all_views, self._reachable()))
 
     def _partition(self, topic: str, partition: int) -> PartitionView:
         view = self._view()
@@ -216,7 +208,7 @@ class ManagedCluster:
         """Waits until the running nodes see each other unfenced. If one of them exits, the error shows the end of its log."""
         from raftkafka.cluster.snapshot import wait_until_ready
 
-        layout, nodes = self._open_nodes.layout, self._open_nodes.running()
+        layout, nodes = self._open_nodes.layout, self._reachable()
         if not layout.formed:
             nodes = list(layout.nodes)  # At the first start, a node that has exited already is a failure too.
         if len(nodes) <= len(layout.nodes) // 2:
@@ -229,15 +221,12 @@ class ManagedCluster:
                 raise ClusterError(f"the cluster is not ready after {READY_TIMEOUT_S:.0f} s. Node {nodes[0].node_id} logged:\n{end_of_log}")
         _require_alive(nodes)  # If a node found its port in use and exited, the response came from another process.
 
-    def _note_fault(self, state: str, node_ids: Sequence[int]) -> None:
+    def _target(self, node_ids: Sequence[int], *, running: bool = False) -> str:
+        """Returns the target that names these nodes. Rejects an unknown id, and with `running` a node that is down."""
         for node_id in node_ids:
-            self._open_nodes.layout.node(node_id)  # rejects an unknown id
-        self._needs_restore = True
-        self._record_state(state, node_ids)
-
-    def _record_state(self, state: str, node_ids: Sequence[int]) -> None:
-        if self._recording is not None:
-            self._recording.node_states(node_ids, state)
+            if not self._open_nodes.is_running(node_id) and running:
+                raise ClusterError(f"node {node_id} is not running. Start it with `start({node_id})`.")
+        return target_of(node_ids)
 
 
 def _run(work: Callable[..., Awaitable[T]], *arguments: object) -> T:
@@ -259,23 +248,3 @@ def _require_alive(nodes: Sequence[NodeLayout]) -> None:
     for node in nodes:
         if process_state(node) is ProcessState.STOPPED:
             raise startup_failure(node)
-
-
-def _api_key(name: str) -> int:
-    from raftkafka.protocol.registry import APIS
-
-    for api in APIS.values():
-        if api.name.lower() == name.lower():
-            return api.key
-    raise ClusterError(f"there is no API {name!r}. The APIs are: {', '.join(api.name for api in APIS.values())}.")
-
-
-def _error_code(name: str | int) -> int:
-    try:
-        return int(ErrorCode[name] if isinstance(name, str) else ErrorCode(name))
-    except (KeyError, ValueError):
-        raise ClusterError(f"there is no error {name!r}. Pass the name of a Kafka error code, such as NOT_LEADER_OR_FOLLOWER.") from None
-
-
-def _listed(node_ids: Sequence[int]) -> str:
-    return ",".join(map(str, node_ids))

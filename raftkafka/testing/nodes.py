@@ -8,43 +8,41 @@ Invariant: only processes that were started here are signalled, and `close` stop
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import random
 import signal
-import socket
-from collections.abc import Iterable, Mapping
-from typing import Any
+import threading
+from collections.abc import Callable, Mapping, Sequence
 
 import attrs
 
+from raftkafka.cluster.control_sockets import ControlSockets
+from raftkafka.cluster.faults.conditions import Conditions
+from raftkafka.cluster.faults.nodes import LocalNodes, apply_in_nodes
+from raftkafka.cluster.faults.vocabulary import Needs
 from raftkafka.cluster.fork_server import ForkServer
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, controller_port_of, new_layout, save_layout
 from raftkafka.cluster.ports import is_free, may_choose
-from raftkafka.cluster.processes import (
-    ProcessState,
-    process_state,
-    send_signal,
-    start_node,
-    wait_until_exited,
-    wait_until_stopped,
-)
+from raftkafka.cluster.processes import ProcessState, process_state, start_node
 from raftkafka.testing.node_settings import SECOND_PORT_OFFSET, write_cluster_files
 from raftkafka.testing.scratch import NAME, Scratch
 
-KILL_TIMEOUT_S = 5.0
-RESPONSE_TIMEOUT_S = 5.0
 _FIRST_PORTS = range(13_000, 22_000, 50)
 
 
 class Nodes:
-    """The nodes of one cluster, in their own temporary directory."""
+    """The nodes of one cluster, in their own temporary directory. It implements `cluster.faults.nodes.Nodes`."""
+
+    supports = tuple(Needs)
 
     def __init__(self, *, node_count: int, settings: Mapping[str, str], secure: bool) -> None:
         self._server = ForkServer()  # started first, so that it imports the broker while the files are written
         self._scratch = Scratch()
-        self._control_sockets: dict[int, socket.socket] = {}
-        self._fault_rules: dict[int, dict[str, Any]] = {}
+        self._control_sockets = ControlSockets()
+        self._lock = threading.Lock()
+        """Held while a process is created, so that `close` misses none."""
+        self.on_state: Callable[[Sequence[int], str], None] = lambda node_ids, state: None
+        """Called when nodes are now `up`, `paused` or `down`."""
         home = self._scratch.path
         try:
             layout = new_layout(name=NAME, node_count=node_count, first_port=free_port_range(node_count), home=home)
@@ -65,102 +63,49 @@ class Nodes:
         """Returns the nodes that are running and not paused."""
         return [node for node in self.layout.nodes if process_state(node) is ProcessState.RUNNING]
 
-    def start(self, node_ids: Iterable[int]) -> None:
-        """Starts those of these nodes that are stopped, without waiting for them."""
-        for node in map(self.layout.node, node_ids):
-            if process_state(node) is ProcessState.STOPPED:
-                ours, theirs = socket.socketpair()
-                with theirs:
-                    start_node(self.layout, node, control_socket=theirs.fileno(), launch=self._server.launch)
-                ours.settimeout(RESPONSE_TIMEOUT_S)
-                self._close_control_socket(node.node_id)
-                self._control_sockets[node.node_id] = ours
-                for number, rule in self._fault_rules.items():
-                    self._send_command(node.node_id, {"order": number, **rule})
+    def node(self, node_id: int) -> NodeLayout:
+        return self.layout.node(node_id)
 
-    def signal(self, node_id: int, number: signal.Signals) -> None:
-        send_signal(self.layout.node(node_id), number)
+    def is_running(self, node_id: int) -> bool:
+        return LocalNodes(self.layout).is_running(node_id)
 
-    def kill(self, node_ids: Iterable[int]) -> None:
-        """Sends SIGKILL to all these nodes, and then waits for them to exit."""
-        nodes = [node for node in map(self.layout.node, node_ids) if process_state(node) is not ProcessState.STOPPED]
-        for node in nodes:
-            send_signal(node, signal.SIGKILL)
-        for node in nodes:
-            wait_until_exited(node, timeout_s=KILL_TIMEOUT_S)
-            self._close_control_socket(node.node_id)
+    def start(self, node_ids: Sequence[int]) -> None:
+        with self._lock:
+            stopped = [node_id for node_id in node_ids if not self.is_running(node_id)]
+            for node_id in dict.fromkeys(stopped):
+                with self._control_sockets.opened(node_id) as descriptor:
+                    start_node(self.layout, self.node(node_id), control_socket=descriptor, launch=self._server.launch)
+        self.on_state(stopped, "up")
 
-    def stop(self, node_id: int) -> None:
-        """Shuts a node down gracefully with SIGTERM, and waits for it to exit."""
-        node = self.layout.node(node_id)
-        send_signal(node, signal.SIGTERM)
-        with contextlib.suppress(ClusterError):
-            send_signal(node, signal.SIGCONT)  # a paused process must be resumed to handle SIGTERM
-        if not wait_until_stopped(node):
-            raise ClusterError(
-                f"node {node_id} did not shut down. The end of its log:\n{node.log_path.read_text(errors='replace')[-2000:]}"
-            )
-        self._close_control_socket(node_id)
+    def kill(self, node_ids: Sequence[int]) -> None:
+        self.on_state(node_ids, "down")
+        LocalNodes(self.layout).kill(node_ids)
+
+    def stop(self, node_ids: Sequence[int]) -> None:
+        self.on_state(node_ids, "down")
+        LocalNodes(self.layout).stop(node_ids)
+
+    def signal(self, node_ids: Sequence[int], number: signal.Signals) -> None:
+        LocalNodes(self.layout).signal(node_ids, number)
+        if number in (signal.SIGSTOP, signal.SIGCONT):
+            self.on_state(list(filter(self.is_running, node_ids)), "paused" if number == signal.SIGSTOP else "up")
+
+    def apply(self, before: Conditions, after: Conditions) -> None:
+        apply_in_nodes(self, before, after, control_sockets=self._control_sockets)
 
     def mark_formed(self) -> None:
         """Records that the cluster has started once. After that, only the quorum changes the voter set."""
         self.layout = attrs.evolve(self.layout, formed=True)
         save_layout(self.layout)
 
-    # --- commands over the control sockets
-
-    def reread_faults(self) -> None:
-        """Makes every running node reload its network faults, and waits until it has. A paused node reloads them when it resumes."""
-        for node in self.running():
-            self._send_command(node.node_id, {"reload": True})
-
-    def install_rule(self, number: int, rule: dict[str, Any]) -> None:
-        """Installs a fault rule on every node, including nodes that start later."""
-        self._fault_rules[number] = rule
-        for node in self.running():
-            self._send_command(node.node_id, {"order": number, **rule})
-
-    def remove_rule(self, number: int) -> None:
-        """Removes a fault rule from every node."""
-        if self._fault_rules.pop(number, None) is not None:
-            for node in self.running():
-                self._send_command(node.node_id, {"withdraw": number})
-
-    def remove_all_rules(self) -> None:
-        for number in list(self._fault_rules):
-            self.remove_rule(number)
-
-    def _send_command(self, node_id: int, command: dict[str, Any]) -> None:
-        control_socket = self._control_sockets[node_id]
-        try:
-            control_socket.sendall(json.dumps(command).encode() + b"\n")
-            response = b""
-            while not response.endswith(b"\n"):
-                piece = control_socket.recv(4096)
-                if not piece:
-                    return  # the node has exited in the meantime
-                response += piece
-        except TimeoutError:
-            raise ClusterError(f"node {node_id} does not respond on its control socket.") from None
-        except OSError:
-            return
-        rejected = json.loads(response).get("refused")
-        if rejected:
-            raise ClusterError(f"node {node_id}: {rejected}")
-
-    def _close_control_socket(self, node_id: int) -> None:
-        control_socket = self._control_sockets.pop(node_id, None)
-        if control_socket is not None:
-            control_socket.close()
-
     def close(self) -> None:
-        """Kills every process and deletes the directory."""
+        """Kills every process and deletes the directory. The lock is never released, so no fault can start another process."""
+        self._lock.acquire()
         pids = [int(node.pid_path.read_text()) for node in self.layout.nodes if node.pid_path.exists()]
         try:
             self.kill(self.node_ids)
         finally:
-            for node_id in self.node_ids:
-                self._close_control_socket(node_id)
+            self._control_sockets.close()
             self._server.close()
             for pid in pids:
                 with contextlib.suppress(OSError):

@@ -11,10 +11,10 @@ from collections import deque
 from collections.abc import Sequence
 from pathlib import Path
 
-import attrs
 import trio
 
 from raftkafka.base.atomic_files import write_atomically
+from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.node_files import http_address, settings_of
 from raftkafka.security.basic import authorization
@@ -24,6 +24,7 @@ from raftkafka.trace.page import page
 KEPT_S = 300.0
 KEPT_BYTES = 64 << 20
 RECONNECT_S = 0.1
+_SHOWN_AS_NODE_STATES = ("kill", "stop", "pause")
 
 
 class Recording:
@@ -32,13 +33,14 @@ class Recording:
     trace_delay_s = 0.25
     """The delay with which an event appears in the nodes' trace streams."""
 
-    def __init__(self, layout: ClusterLayout) -> None:
+    def __init__(self, layout: ClusterLayout, faults: Sequence[FaultRecord]) -> None:
+        """`faults` is a list that grows while the cluster runs."""
         self._layout = layout
         self._lines: deque[tuple[float, bytes]] = deque()
         self._bytes = 0
         now_us = _now_us()
         self._machines = [(now_us, _name(node.node_id), "up") for node in layout.nodes]
-        self._faults: list[Fault] = []
+        self._faults = faults
 
     async def follow(self) -> None:
         """Reads the nodes' trace streams until it is cancelled."""
@@ -51,13 +53,6 @@ class Recording:
         """Records that these nodes are now `up`, `paused` or `down`."""
         self._machines += [(_now_us(), _name(node_id), state) for node_id in node_ids]
 
-    def network_fault(self, node_ids: Sequence[int], text: str) -> None:
-        """Records a network partition or delay of these nodes, which lasts until `healed` is called."""
-        self._faults.append(Fault(from_us=_now_us(), to_us=None, machines=[_name(node_id) for node_id in node_ids], text=text))
-
-    def healed(self) -> None:
-        self._faults = [each if each.to_us is not None else attrs.evolve(each, to_us=_now_us()) for each in self._faults]
-
     def write(self, path: Path, *, title: str, since_s: float) -> Path:
         """Writes the page for the buffered trace since the Unix time `since_s`."""
         lines = list(self._lines)
@@ -65,8 +60,9 @@ class Recording:
         joined = MergedTrace([_name(node.node_id) for node in self._layout.nodes], since_us=since_us)
         for _, line in lines:
             joined.take(json.loads(line))
+        faults = [_span(record) for record in list(self._faults) if record.kind not in _SHOWN_AS_NODE_STATES]
         path.parent.mkdir(parents=True, exist_ok=True)
-        write_atomically(path, page(title, joined.content(title=title, faults=self._faults, machines=self._machines)))
+        write_atomically(path, page(title, joined.content(title=title, faults=faults, machines=self._machines)))
         return path
 
     async def _follow(self, address: str, password: str | None) -> None:
@@ -95,6 +91,11 @@ class Recording:
         self._bytes += len(line)
         while self._bytes > KEPT_BYTES or now_s - self._lines[0][0] > KEPT_S:
             self._bytes -= len(self._lines.popleft()[1])
+
+
+def _span(record: FaultRecord) -> Fault:
+    to_us = None if record.ended_s is None else int(record.ended_s * 1e6)
+    return Fault(from_us=int(record.began_s * 1e6), to_us=to_us, machines=[_name(node_id) for node_id in record.nodes], text=record.text)
 
 
 def _name(node_id: int) -> str:

@@ -12,14 +12,13 @@ import pytest
 from click.testing import CliRunner
 
 from jepsen_like.chaos.busy_loops import busy_loops
-from jepsen_like.chaos.faults import faults_named
-from jepsen_like.chaos.nemesis import plan_faults
 from jepsen_like.chaos.node_events import event_counts, late_fencings, node_events
 from jepsen_like.chaos.report import Report, overall_outcome
 from jepsen_like.chaos.run import Options, RunResult, run_chaos
 from jepsen_like.chaos.worker import WorkloadSettings
 from jepsen_like.checker import Outcome, check
 from raftkafka.cli.chaos_commands import chaos
+from raftkafka.cluster.faults.plans import faults_named, random_plan
 from raftkafka.cluster.process_table import command_line_of
 from tests.cluster.real_cluster import eventually
 from tests.jepsen_like.build import Script
@@ -54,11 +53,11 @@ def test_a_busy_loop_ends_when_its_parent_is_killed() -> None:
 
 
 def test_an_interval_of_a_minute_gives_one_fault_a_minute() -> None:
-    assert [each.at_s for each in plan_faults(seed=1, faults=["kill"], time_s=600, interval_s=60)] == list(range(30, 600, 60))
+    assert [each.at_s for each in random_plan(seed=1, faults=faults_named("kill"), time_s=600, interval_s=60)] == list(range(30, 600, 60))
 
 
 def test_no_fault_is_planned_for_none() -> None:
-    assert plan_faults(seed=1, faults=faults_named("none"), time_s=600) == ()
+    assert random_plan(seed=1, faults=faults_named("none"), time_s=600) == ()
 
 
 def test_events_since_the_start_are_listed_in_order_of_time() -> None:

@@ -1,109 +1,158 @@
-"""The fault catalogue, the fault plans and the links that each network fault blocks. No processes are started."""
+"""The fault vocabulary, fault plans and scenarios. No processes are started."""
 
 from __future__ import annotations
 
-from pathlib import Path
-from random import Random
-from typing import Any
+from itertools import combinations
 
 import pytest
+from click.testing import CliRunner
 
-from jepsen_like.chaos.faults import DEFAULT_FAULTS, FAULTS, UnknownFault, faults_named
-from jepsen_like.chaos.nemesis import plan_faults
 from jepsen_like.chaos.run import InvalidOptions, Options, run_chaos
-from jepsen_like.chaos.systems import Cluster
-from raftkafka.cluster.systems import Node, System
+from raftkafka.cli.commands import commands
+from raftkafka.cluster.faults.actions import ACTIONS
+from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, MAX_STEPS, faults_named, parse_plan, random_plan, scenario_plan
+from raftkafka.cluster.faults.scenarios import SCENARIOS
+from raftkafka.cluster.faults.vocabulary import KINDS, SIMULATOR_ONLY, Fault, InvalidFault, Requests, parse_fault
+from raftkafka.simulation import faults as simulated
+from raftkafka.simulation.faults.values import KIND_TRAITS
 
-Pair = tuple[int, int]
-
-
-class FakeNetwork:
-    """Records the network faults that were requested."""
-
-    def __init__(self) -> None:
-        self.cuts: set[Pair] = set()
-        self.delays_ms: dict[Pair, int] = {}
-
-    def shape(self, *, cuts: Any, delays_ms: Any) -> None:
-        self.cuts, self.delays_ms = set(cuts), dict(delays_ms)
-
-    def close(self) -> None:
-        pass
+RELEASED_NAMES = "kill,kill-all,pause,stop,rolling,partition,isolate,isolate-leader,bridge,one-way,ring,halves,delay"
 
 
-def cluster_of(node_count: int) -> tuple[Cluster, FakeNetwork]:
-    """A cluster of nodes that were never started."""
-    network = FakeNetwork()
-    nodes = [Node(number, 0, Path("nowhere")) for number in range(1, node_count + 1)]
-    return Cluster("fake", "fake 1", System("fake", nodes, lambda _path: []), network, {}), network
+def test_every_kind_has_an_action_and_survives_formatting() -> None:
+    assert list(ACTIONS) == list(KINDS)
+    for text in [*KINDS, "cut n1 n2+n3", "inject-error leader:a.b:3 api=Fetch client=x times=2 skip=1 error=NOT_CONTROLLER execute=true"]:
+        assert parse_fault(str(parse_fault(text))) == parse_fault(text)
 
 
-def test_fault_plan_is_determined_by_the_seed() -> None:
-    names = faults_named(DEFAULT_FAULTS)
-    plan = plan_faults(seed=7, faults=names, time_s=120)
-    assert plan == plan_faults(seed=7, faults=names, time_s=120)
-    assert plan != plan_faults(seed=8, faults=names, time_s=120)
+def test_released_fault_names_still_work() -> None:
+    assert [fault.kind for fault in faults_named(RELEASED_NAMES)] == RELEASED_NAMES.replace("rolling", "rolling-restart").split(",")
 
 
-@pytest.mark.parametrize("time_s", [4, 60, 600])
-def test_faults_do_not_overlap_and_end_before_the_run(time_s: int) -> None:
-    plan = plan_faults(seed=1, faults=faults_named(DEFAULT_FAULTS), time_s=time_s)
-    assert plan
-    ends = [planned.at_s + planned.duration_s for planned in plan]
-    assert all(end < planned.at_s for end, planned in zip(ends, plan[1:], strict=False))
-    assert ends[-1] <= time_s
-
-
-def test_every_fault_occurs_before_any_repeats() -> None:
-    names = faults_named("kill,pause,partition")
-    plan = plan_faults(seed=3, faults=names, time_s=600)
-    assert all({planned.fault for planned in plan[first : first + 3]} == set(names) for first in range(0, len(plan) - 2, 3))
-
-
-def test_unknown_fault_suggests_the_closest_name() -> None:
-    with pytest.raises(UnknownFault, match=r"no fault 'puase'. Did you mean pause\?"):
-        faults_named("kill,puase")
-    with pytest.raises(UnknownFault, match="no fault is named"):
-        faults_named(" , ")
+def test_every_plan_line_of_the_simulator_is_understood_or_rejected_by_name() -> None:
+    assert set(SIMULATOR_ONLY) <= {kind.value for kind in KIND_TRAITS} - set(KINDS)
+    for kind, traits in KIND_TRAITS.items():
+        for amount in (traits.amounts[:1] + traits.amounts[-1:]) or (0,):
+            node, peer = "all" if traits.is_cluster_wide else "n1", "n2" if traits.has_peer else ""
+            line = str(simulated.Fault(at_ms=100, duration_ms=200, kind=kind, node=node, peer=peer, amount=amount))
+            if kind.value not in KINDS:
+                reason = f"{kind.value} works only in the simulator" if kind.value in SIMULATOR_ONLY else "there is no fault"
+                with pytest.raises(InvalidFault, match=f"line 1: {reason}"):
+                    parse_plan(line)
+            else:
+                (step,) = parse_plan(f"seed 7\nset workload.partitions 1\n{line}  # a comment")
+                assert (step.at_s, step.duration_s, step.fault.kind) == (0.1, 0.2, kind.value)
+                assert (step.fault.target, step.fault.peer, step.fault.amount or 0) == (node, peer, amount)
 
 
 @pytest.mark.parametrize(
-    "options",
-    [Options(system="redpanda"), Options(system="kafka", broken_rules="truncate-by-epoch"), Options(time_s=0), Options(node_count=0)],
+    ("text", "expected"),
+    [
+        ("KILL 2", Fault(kind="kill", target="n2")),
+        ("stall 300ms", Fault(kind="stall", target="any", amount=300)),
+        ("stall n2", Fault(kind="stall", target="n2", amount=700)),
+        ("clock-skew controller -5000 ms", Fault(kind="clock-skew", target="controller", amount=-5000)),
+        ("kill group-coordinator:a:b", Fault(kind="kill", target="group-coordinator:a:b")),
+        ("drop-response times=3", Fault(kind="drop-response", target="all", requests=Requests(times=3))),
+    ],
 )
-def test_invalid_options_are_rejected_before_anything_starts(options: Options, tmp_path: Path) -> None:
-    with pytest.raises(InvalidOptions):
+def test_omitted_parts_get_their_defaults(text: str, expected: Fault) -> None:
+    assert parse_fault(text) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ("kill,puase", r"no fault 'puase'. Did you mean pause\?"),
+        (" , ", "no fault is named"),
+        ("kill boss", "'boss' is not a node name or a role"),
+        ("kill n1 n2", "unexpected text 'n2'"),
+        ("kill-all n1", "must be all"),
+        ("cut n1 n1+n2", "node 1 is on both sides"),
+        ("stall n1 0 ms", "between 1 and 60000 ms"),
+        ("stall n1 5 s", "unexpected text"),
+        ("kill times=2", "kill has no option times"),
+        ("drop-response api=Prodcue", "there is no API 'Prodcue'"),
+        ("drop-response times=-1", "times must be a number"),
+        ("inject-error error=NOPE", "there is no error 'NOPE'"),
+        ("kill " + "n1+" * 1000, "at most 1000 characters"),
+    ],
+    ids=lambda value: value[:30],
+)
+def test_invalid_fault_is_rejected_with_the_reason(text: str, reason: str) -> None:
+    with pytest.raises(InvalidFault, match=reason):
+        faults_named(text)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ("# nothing", "contains no fault"),
+        ("\nkill n2", "line 2: 'kill n2' is not a valid fault"),
+        ("format 2\n1 ms +1 kill n1", "newer version"),
+        ("1 ms +1 kill n1\n" * (MAX_STEPS + 1), "at most 10000 faults"),
+    ],
+    ids=lambda value: value[:20],
+)
+def test_invalid_plan_is_rejected(text: str, reason: str) -> None:
+    with pytest.raises(InvalidFault, match=reason):
+        parse_plan(text)
+
+
+def test_fault_plan_is_determined_by_the_seed() -> None:
+    faults = faults_named(DEFAULT_FAULTS)
+    plan = random_plan(seed=7, faults=faults, time_s=120)
+    assert plan == random_plan(seed=7, faults=faults, time_s=120)
+    assert plan != random_plan(seed=8, faults=faults, time_s=120)
+
+
+@pytest.mark.parametrize("time_s", [4, 60, 600])
+@pytest.mark.parametrize("overlap", [1, 2])
+def test_faults_overlap_only_on_request_and_end_before_the_run(time_s: int, overlap: int) -> None:
+    plan = random_plan(seed=1, faults=faults_named(DEFAULT_FAULTS), time_s=time_s, overlap=overlap)
+    overlapping = [(one, other) for one, other in combinations(plan, 2) if other.at_s < one.at_s + one.duration_s]
+    assert bool(overlapping) == (overlap > 1)
+    assert all(one.lane != other.lane for one, other in overlapping)
+    assert max(step.at_s + step.duration_s for step in plan) <= time_s
+
+
+def test_every_fault_occurs_before_any_repeats() -> None:
+    faults = faults_named("kill,pause,partition")
+    plan = random_plan(seed=3, faults=faults, time_s=600)
+    assert all({step.fault for step in plan[first : first + 3]} == set(faults) for first in range(0, len(plan) - 2, 3))
+
+
+def test_failures_outlast_a_slow_failure_detection() -> None:
+    assert all(step.duration_s > 9 for step in random_plan(seed=1, faults=faults_named("kill,isolate"), time_s=600, failover_s=9)[:-1])
+    first, second = scenario_plan("coordinator-crash", failover_s=9)
+    assert 9 < first.duration_s < second.at_s - first.at_s
+
+
+def test_scenarios_are_valid_and_can_stand_for_their_faults() -> None:
+    for name in SCENARIOS:
+        assert set(faults_named(name)) == {step.fault for step in scenario_plan(name)} or name in KINDS
+    with pytest.raises(InvalidFault, match=r"Did you mean zone-outage\?"):
+        scenario_plan("zone")
+
+
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [
+        (Options(system="redpanda"), "no system"),
+        (Options(system="kafka", broken_rules="truncate-by-epoch"), "only in raftkafka"),
+        (Options(time_s=0), "positive duration"),
+        (Options(node_count=0), "at least one node"),
+        (Options(faults="kill n4"), "has no node 4"),
+        (Options(system="kafka", faults="slow-disk"), "slow-disk needs raftkafka nodes"),
+    ],
+)
+def test_invalid_options_are_rejected_before_anything_starts(options: Options, reason: str) -> None:
+    with pytest.raises(InvalidOptions, match=reason):
         run_chaos(options)
 
 
-@pytest.mark.parametrize("name", ["isolate", "isolate-leader", "bridge", "one-way", "ring", "halves"])
-@pytest.mark.parametrize("node_count", [3, 5])
-def test_every_network_partition_leaves_a_node_connected_to_a_majority(name: str, node_count: int) -> None:
-    for seed in range(20):
-        cluster, network = cluster_of(node_count)
-        begun = FAULTS[name].begin(cluster, Random(seed))
-        assert network.cuts, begun.text
-        reach = [
-            sum((a, b) not in network.cuts and (b, a) not in network.cuts for b in cluster.node_ids if b != a) + 1 for a in cluster.node_ids
-        ]
-        assert max(reach) > node_count // 2, begun.text
-        begun.undo()
-        assert not network.cuts
-
-
-def test_a_ring_of_five_lets_each_node_reach_its_two_neighbours() -> None:
-    cluster, network = cluster_of(5)
-    FAULTS["ring"].begin(cluster, Random(1))
-    assert [sum((a, b) not in network.cuts for b in cluster.node_ids if b != a) for a in cluster.node_ids] == [2] * 5
-    assert all((b, a) in network.cuts for a, b in network.cuts)
-
-
-def test_a_delay_is_for_one_node_in_both_directions() -> None:
-    cluster, network = cluster_of(3)
-    begun = FAULTS["delay"].begin(cluster, Random(4))
-    (node_id,) = begun.nodes
-    assert set(network.delays_ms) == {
-        pair for other in cluster.node_ids if other != node_id for pair in ((node_id, other), (other, node_id))
-    }
-    begun.undo()
-    assert not network.delays_ms
+@pytest.mark.slow
+def test_list_and_manual_name_every_fault_and_scenario() -> None:
+    listed = CliRunner().invoke(commands, ["chaos", "--list"]).output
+    assert [name for name in (*KINDS, *SCENARIOS) if f"\n  {name} " not in listed] == []

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
 
-from jepsen_like.chaos.nemesis import Nemesis, PlannedFault
+from jepsen_like.chaos.nemesis import Nemesis
+from jepsen_like.chaos.proxy import Proxies
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.systems import Cluster
 from jepsen_like.history import read_history
-from raftkafka.cluster.systems import Node, System
-from tests.chaos.test_faults import FakeNetwork
+from raftkafka.cluster.faults.injector import Injector
+from raftkafka.cluster.faults.plans import parse_plan
+from raftkafka.cluster.systems import Node, System, wait_until
+
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
@@ -23,48 +26,55 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
     nodes = [Node(number, 1, tmp_path / f"node{number}") for number in (1, 2, 3)]
     for node in nodes:
         node.directory.mkdir()
-    cluster = Cluster("fake", "fake 1", System("fake", nodes, lambda _path: ["sleep", "60"]), FakeNetwork(), {})
+    cluster = Cluster("fake", "fake 1", System("fake", nodes, lambda _path: ["sleep", "60"]), Proxies(pids=dict), {})
     cluster.start([1, 2, 3])
     yield cluster
-    cluster.kill([1, 2, 3])
+    cluster.close()
 
 
-def nemesis_of(cluster: Cluster, directory: Path, *plan: PlannedFault) -> tuple[Nemesis, Recording]:
-    recording = Recording(directory / "history.jsonl", {})
-    return Nemesis(cluster=cluster, plan=plan, recording=recording, stop=threading.Event()), recording
+def test_fault_ends_in_the_history_when_its_nodes_serve_again(cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    recording = Recording(tmp_path / "history.jsonl", {})
+    polls: list[float] = []
 
+    def are_serving(_injector: Injector, _node_ids: Sequence[int]) -> bool:
+        polls.append(recording.elapsed_s())
+        return len(polls) == 3
 
-def test_fault_is_injected_undone_and_recorded(cluster: Cluster, tmp_path: Path) -> None:
+    monkeypatch.setattr(Injector, "are_serving", are_serving)
     before = cluster.pids()
-    nemesis, recording = nemesis_of(cluster, tmp_path, PlannedFault(at_s=0.0, duration_s=0.05, fault="kill-all", seed=1))
+    nemesis = Nemesis(cluster=cluster, plan=parse_plan("0 ms +10 kill n2"), recording=recording, stop=threading.Event())
     nemesis.run()
     recording.close()
-    assert nemesis.error is None
-    assert set(cluster.pids()) == {1, 2, 3}
-    assert not set(cluster.pids().values()) & set(before.values())
-    values = [op.value for op in read_history(tmp_path / "history.jsonl").operations]
-    assert [(value["fault"], value["phase"]) for value in values] == [("kill-all", "begin"), ("kill-all", "end")]
-    assert nemesis.crashes == []
+    assert (nemesis.error, nemesis.crashes) == (None, [])
+    assert [cluster.pids()[node_id] == before[node_id] for node_id in (1, 2, 3)] == [True, False, True]
+    begin, end = read_history(tmp_path / "history.jsonl").operations
+    assert [(op.value["fault"], op.value["nodes"], op.value["phase"]) for op in (begin, end)] == [
+        ("kill", [2], "begin"),
+        ("kill", [2], "end"),
+    ]
+    assert end.time_ns / 1e9 >= polls[2]
+    (record,) = nemesis.records
+    assert record.ended_s is not None and record.recovered_s is not None
+    assert record.began_s < record.ended_s < record.recovered_s
 
 
 def test_node_that_exits_unexpectedly_is_reported_and_restarted(cluster: Cluster, tmp_path: Path) -> None:
-    process = cluster.system.node(2).process
-    assert process is not None
-    process.kill()
-    process.wait()
-    nemesis, recording = nemesis_of(cluster, tmp_path)
+    cluster.kill([2])
+    recording = Recording(tmp_path / "history.jsonl", {})
+    nemesis = Nemesis(cluster=cluster, plan=(), recording=recording, stop=threading.Event())
     nemesis.heal()
     recording.close()
     assert [crash.partition(" before ")[0] for crash in nemesis.crashes] == ["Node 2 exited unexpectedly"]
     assert set(cluster.pids()) == {1, 2, 3}
 
 
-def test_heal_removes_active_faults(cluster: Cluster, tmp_path: Path) -> None:
-    cluster.shape(cuts={(1, 2)})
-    cluster.pause([3])
-    nemesis, recording = nemesis_of(cluster, tmp_path)
-    nemesis.heal()
+def test_end_of_the_run_removes_the_active_faults(cluster: Cluster, tmp_path: Path) -> None:
+    recording, stop = Recording(tmp_path / "history.jsonl", {}), threading.Event()
+    nemesis = Nemesis(cluster=cluster, plan=parse_plan("0 ms +600000 kill n1\n0 ms +600000 cut n2 n3"), recording=recording, stop=stop)
+    nemesis.start()
+    wait_until(lambda: bool(cluster.cuts), timeout_s=30, what="the network partition")
+    assert nemesis.active_fault.startswith("kill node 1; ")
+    stop.set()
+    nemesis.join()
     recording.close()
-    assert cluster.cuts == frozenset()
-    state = subprocess.run(["ps", "-o", "state=", "-p", str(cluster.pids()[3])], capture_output=True, text=True, check=True).stdout
-    assert not state.strip().startswith("T")
+    assert (cluster.cuts, set(cluster.pids())) == (frozenset(), {1, 2, 3})

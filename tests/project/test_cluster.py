@@ -559,7 +559,7 @@ def test_network_partition_applies_to_both_sides_and_heal_removes_it(running: Cl
 def test_one_way_partition_drops_traffic_in_one_direction(running: ClusterLayout) -> None:
     commands.partition(name="dev", from_ids=[1], to_ids=[2], one_way=True)
     cuts = [json.loads(running.node(node_id).faults_path.read_text()) for node_id in (1, 2)]
-    assert cuts == [{"cut_to": [2], "cut_from": []}, {"cut_to": [], "cut_from": [1]}]
+    assert cuts == [{"cut_to": [2]}, {"cut_from": [1]}]
     assert not running.node(3).faults_path.exists()
 
 
@@ -568,8 +568,8 @@ def test_network_delay_drops_nothing_and_keeps_existing_partitions(running: Clus
     commands.partition(name="dev", from_ids=[1], to_ids=[3], one_way=False, delay_ms=150)
     faults = [json.loads(running.node(node_id).faults_path.read_text()) for node_id in (1, 2, 3)]
     assert faults == [
-        {"cut_to": [2], "cut_from": [], "delay_to_ms": {"3": 150}},
-        {"cut_to": [], "cut_from": [1]},
+        {"cut_to": [2], "delay_to_ms": {"3": 150}},
+        {"cut_from": [1]},
         {"delay_to_ms": {"1": 150}},
     ]
 

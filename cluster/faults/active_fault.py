@@ -1,0 +1,141 @@
+"""One running fault. Its action (`actions`) runs in a thread of its own, and is written as straight-line code:
+
+    def pause(fault: ActiveFault) -> None:
+        target = fault.target()
+        fault.announce(f"pause {target.text}", target)
+        fault.hold(Conditions(paused=frozenset(target.nodes)))
+        fault.wait()
+
+When the action returns or raises an exception, the injector releases the conditions that it holds.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Awaitable, Callable, Sequence
+from random import Random
+from typing import TYPE_CHECKING, Protocol, TypeVar
+
+import attrs
+
+from raftkafka.cluster.faults.conditions import Conditions
+from raftkafka.cluster.faults.nodes import Nodes
+from raftkafka.cluster.faults.targets import Target, find_target
+from raftkafka.cluster.faults.vocabulary import Fault
+from raftkafka.cluster.layout import ClusterError, NodeLayout
+
+if TYPE_CHECKING:
+    from raftkafka.client.cluster import ClusterClient
+    from raftkafka.cluster.snapshot import ClusterView
+
+T = TypeVar("T")
+
+POLL_S = 0.1
+STEP_TIMEOUT_S = 60.0
+
+
+@attrs.define(kw_only=True, eq=False)
+class FaultRecord:
+    """What a fault did, and when. The times are Unix times."""
+
+    number: int
+    kind: str
+    text: str = ""
+    nodes: tuple[int, ...] = ()
+    partitions: tuple[tuple[str, int], ...] = ()
+    began_s: float = 0.0
+    ended_s: float | None = None
+    """When the fault was removed."""
+    recovered_s: float | None = None
+    """When its nodes served again and were back in every ISR."""
+
+
+class Host(Protocol):
+    """The part of the injector that an active fault uses."""
+
+    @property
+    def nodes(self) -> Nodes: ...
+
+    def hold(self, fault: ActiveFault, conditions: Conditions) -> None: ...
+
+    def announced(self, fault: ActiveFault) -> None: ...
+
+    def affected_by_others(self, fault: ActiveFault) -> set[int]: ...
+
+    def responsive_nodes(self) -> list[NodeLayout]: ...
+
+    def view(self) -> ClusterView: ...
+
+    def are_serving(self, node_ids: Sequence[int]) -> bool: ...
+
+
+class ActiveFault:
+    """A fault from its start until its recovery."""
+
+    def __init__(self, host: Host, spec: Fault, *, number: int, rng: Random) -> None:
+        self.spec = spec
+        self.rng = rng
+        self.nodes = host.nodes
+        self.record = FaultRecord(number=number, kind=spec.kind)
+        self.conditions = Conditions()
+        self.lasting = Conditions()
+        """The conditions that stay in force after the fault has ended, until the cluster is healed."""
+        self.error: BaseException | None = None
+        self.in_effect = threading.Event()
+        self.ending = threading.Event()
+        self.cancelled = threading.Event()
+        """Set together with `ending` if the action should skip the steps that it has not begun."""
+        self.released = threading.Event()
+        self.view = host.view
+        self.responsive_nodes = host.responsive_nodes
+        self.are_serving = host.are_serving
+        self._host = host
+
+    @property
+    def amount(self) -> int:
+        assert self.spec.amount is not None, f"{self.spec.kind} has no default amount"
+        return self.spec.amount
+
+    def target(self) -> Target:
+        """Resolves the fault's target. Each call makes a new random choice."""
+        return find_target(self, self.spec.target)
+
+    def others(self, node_ids: Sequence[int]) -> list[int]:
+        """Returns the cluster's nodes except these."""
+        return [node_id for node_id in self.nodes.node_ids if node_id not in node_ids]
+
+    def affected_by_others(self) -> set[int]:
+        """Returns the nodes of other faults that have not recovered yet."""
+        return self._host.affected_by_others(self)
+
+    def announce(self, text: str, target: Target, *more_nodes: int) -> None:
+        """Records the start of the fault. Call it before the first effect, so that every effect is attributed to this fault."""
+        self.record.text = text
+        self.record.nodes = tuple(dict.fromkeys([*target.nodes, *more_nodes]))
+        self.record.partitions = tuple((each.topic, each.partition) for each in target.partitions)
+        self.record.began_s = time.time()
+        self._host.announced(self)
+
+    def hold(self, conditions: Conditions) -> None:
+        """Replaces the conditions that this fault holds in force."""
+        self._host.hold(self, conditions)
+
+    def wait(self, seconds: float | None = None) -> bool:
+        """Reports that the fault is in effect, and waits for this long or until the fault must end. Returns whether it goes on."""
+        self.in_effect.set()
+        return not self.ending.wait(seconds)
+
+    def wait_until(self, condition: Callable[[], bool], *, what: str) -> None:
+        """Waits for one step of the action to complete. Raises `ClusterError` on timeout, or if the fault is cancelled."""
+        deadline = time.monotonic() + STEP_TIMEOUT_S
+        while not condition():
+            if time.monotonic() > deadline or self.cancelled.wait(POLL_S):
+                raise ClusterError(f"gave up waiting for {what}.")
+
+    def admin(self, work: Callable[[ClusterClient], Awaitable[T]]) -> T:
+        """Runs `work` with an admin client. It prefers the nodes that no other fault affects."""
+        from raftkafka.cluster.faults import queries
+
+        affected = self.affected_by_others()
+        return queries.with_admin_client(sorted(self.responsive_nodes(), key=lambda node: node.node_id in affected), work)

@@ -1,0 +1,263 @@
+"""Starts and ends the faults of one cluster. Any thread may call any method.
+
+Invariants
+- Faults may overlap. A node restarts or resumes when the last fault that keeps it down or paused has ended.
+- A fault is over only when its nodes serve again: each responds, is unfenced, and is in the ISR of all its partitions.
+- A fault that fails holds nothing in force afterwards.
+"""
+
+from __future__ import annotations
+
+import itertools
+import signal
+import threading
+import time
+from collections.abc import Callable, Collection, Sequence
+from random import Random
+from typing import TYPE_CHECKING
+
+import attrs
+
+from raftkafka.cluster.faults.actions import ACTIONS
+from raftkafka.cluster.faults.active_fault import POLL_S, ActiveFault, FaultRecord
+from raftkafka.cluster.faults.conditions import Conditions, combined
+from raftkafka.cluster.faults.nodes import Nodes
+from raftkafka.cluster.faults.vocabulary import KINDS, Fault, InvalidFault, Needs
+from raftkafka.cluster.layout import ClusterError, NodeLayout
+
+if TYPE_CHECKING:  # imported on first use, because a command that only sends a signal should start quickly
+    from raftkafka.cluster.snapshot import ClusterView
+
+RECOVERY_TIMEOUT_S = 90.0
+"""The time that nodes get to recover, not counting the time in which other faults hinder them."""
+
+
+def require_supported(fault: Fault, *, node_ids: Sequence[int], supports: Collection[Needs]) -> None:
+    """Raises `InvalidFault` if a fault names a node that the cluster does not have, or needs something that it does not support."""
+    for node_id in fault.named_nodes:
+        if node_id not in node_ids:
+            raise InvalidFault(f"{str(fault)!r}: the cluster has no node {node_id}. Its nodes are {', '.join(map(str, node_ids))}.")
+    needs = KINDS[fault.kind].needs
+    if needs is not None and needs not in supports:
+        raise InvalidFault(f"{fault.kind} needs {needs.value}.")
+
+
+class Injector:
+    """The faults of one cluster. `on_begin` is called with each fault's record just before its first effect."""
+
+    def __init__(self, nodes: Nodes, *, on_begin: Callable[[FaultRecord], None] = lambda record: None) -> None:
+        self.nodes = nodes
+        self.conditions = Conditions()
+        """The combined conditions that are in force."""
+        self._on_begin = on_begin
+        self._faults: list[ActiveFault] = []
+        self._lasting = Conditions()
+        self._numbers = itertools.count(1)
+        self._lock = threading.RLock()
+
+    @property
+    def faults(self) -> list[ActiveFault]:
+        """The faults that are not over, including those whose nodes are still recovering."""
+        return list(self._faults)
+
+    # --- starting and ending faults
+
+    def begin(self, spec: Fault, *, seed: int | None = None) -> ActiveFault:
+        """Starts a fault and returns when it is in effect. Raises `ClusterError` if it is invalid or its target does not exist now.
+
+        If the fault fails after it was announced, `end` raises the error.
+        """
+        require_supported(spec, node_ids=self.nodes.node_ids, supports=self.nodes.supports)
+        with self._lock:
+            fault = ActiveFault(self, spec, number=next(self._numbers), rng=Random(seed))
+            self._faults.append(fault)
+        threading.Thread(target=self._run, args=(fault,), name=f"fault-{spec.kind}", daemon=True).start()
+        fault.in_effect.wait()
+        if fault.error is not None and not fault.record.began_s:
+            self._forget(fault)
+            raise fault.error
+        return fault
+
+    def inject(self, spec: Fault, *, seed: int | None = None) -> ActiveFault:
+        """Like `begin`, but raises every error that has occurred so far."""
+        fault = self.begin(spec, seed=seed)
+        if fault.error is not None:
+            self.remove([fault])
+            raise fault.error
+        return fault
+
+    def end(self, fault: ActiveFault, *, patient: bool = True, give_up: threading.Event | None = None) -> bool:
+        """Removes a fault, and waits until its nodes serve again. Returns whether they do. Raises the error of a fault that failed.
+
+        Unless it is `patient`, it does not wait while another fault hinders the recovery. `give_up` ends the wait early.
+        """
+        fault.ending.set()
+        while not fault.released.wait(POLL_S):
+            if give_up is not None and give_up.is_set():
+                fault.cancelled.set()
+        try:
+            if fault.record.recovered_s is None and self._await_recovery(fault, patient=patient, give_up=give_up or threading.Event()):
+                fault.record.recovered_s = time.time()
+        finally:
+            self._forget(fault)
+        error, fault.error = fault.error, None
+        if error is not None and not (fault.cancelled.is_set() and isinstance(error, ClusterError)):
+            raise error
+        return fault.record.recovered_s is not None
+
+    def remove(self, faults: Sequence[ActiveFault]) -> None:
+        """Removes faults as fast as possible, and does not wait for recovery."""
+        for fault in faults:
+            fault.cancelled.set()
+            fault.ending.set()
+        for fault in faults:
+            fault.released.wait()
+            self._forget(fault)
+
+    def heal(self) -> None:
+        """Removes all faults and their lasting effects, and starts every node. It does not wait for recovery."""
+        self.remove(self.faults)
+        with self._lock:
+            self._lasting = Conditions()
+            self.resume(self.nodes.node_ids)
+            self.start(self.nodes.node_ids)
+
+    def start(self, node_ids: Sequence[int]) -> None:
+        """Starts nodes now, even if a fault keeps them down."""
+        with self._lock:
+            self._exempt(node_ids, "down")
+            self.nodes.start(node_ids)
+            self.nodes.apply(self.conditions, self.conditions)
+
+    def resume(self, node_ids: Sequence[int]) -> None:
+        """Resumes nodes now, even if a fault keeps them paused."""
+        with self._lock:
+            self.nodes.signal(node_ids, signal.SIGCONT)
+            self._exempt(node_ids, "paused")
+
+    def restart_crashed(self) -> list[int]:
+        """Starts the nodes that are down although no fault explains it, and returns their ids."""
+        with self._lock:
+            crashed = self._crashed()
+            if crashed:
+                self.start(crashed)
+            return crashed
+
+    # --- the state of the cluster
+
+    def responsive_nodes(self) -> list[NodeLayout]:
+        """Returns the nodes that can be expected to respond to a client."""
+        silent = self.conditions.silent
+        return [self.nodes.node(node_id) for node_id in self.nodes.node_ids if node_id not in silent and self.nodes.is_running(node_id)]
+
+    def view(self) -> ClusterView:
+        """Returns the most up-to-date view of the cluster. Raises `ClusterError` if no node responds."""
+        from raftkafka.cluster.faults import queries
+        from raftkafka.cluster.snapshot import best_view
+
+        view = best_view(queries.views_of(self.responsive_nodes()))
+        if view is None:
+            raise ClusterError("no node responds.")
+        return view
+
+    def are_serving(self, node_ids: Sequence[int]) -> bool:
+        """Returns whether these nodes respond, are unfenced, and are in the ISR of all their partitions.
+
+        Their own views and the controller's view must agree, because a node that was paused or isolated does not know that it was fenced.
+        """
+        from raftkafka.cluster.faults import queries
+        from raftkafka.cluster.snapshot import best_view
+
+        responsive = self.responsive_nodes()
+        if not set(node_ids) <= {node.node_id for node in responsive}:
+            return False
+        views = queries.views_of(responsive)
+        return all(view is not None and _shows_serving(view, node_ids) for view in [best_view(views), *map(views.get, node_ids)])
+
+    # --- for active faults
+
+    def hold(self, fault: ActiveFault, conditions: Conditions) -> None:
+        with self._lock:
+            fault.conditions = conditions
+            self._exempt(sorted(conditions.down), "paused")  # A pause ends with its process.
+
+    def announced(self, fault: ActiveFault) -> None:
+        self._on_begin(fault.record)
+
+    def affected_by_others(self, fault: ActiveFault) -> set[int]:
+        return {node_id for other in self.faults if other is not fault for node_id in other.record.nodes}
+
+    # --- internals
+
+    def _run(self, fault: ActiveFault) -> None:
+        try:
+            try:
+                ACTIONS[fault.spec.kind](fault)
+            finally:
+                with self._lock:
+                    self._lasting = combined([self._lasting, fault.lasting])
+                    self.hold(fault, Conditions())
+        except BaseException as error:
+            fault.error = error
+        fault.record.ended_s = time.time()
+        fault.released.set()
+        fault.in_effect.set()
+
+    def _apply(self) -> None:
+        """Puts the combined conditions into force. A node starts last, so that it finds its fault file up to date."""
+        before, after = self.conditions, combined([self._lasting, *(fault.conditions for fault in self._faults)])
+        after = attrs.evolve(after, paused=after.paused - after.down)
+        self.nodes.signal(sorted(before.paused - after.paused), signal.SIGCONT)
+        self.nodes.signal(sorted(after.paused - before.paused), signal.SIGSTOP)
+        self.conditions = after
+        self.nodes.apply(before, after)
+        if released := sorted(before.down - after.down):
+            self.nodes.start(released)
+            self.nodes.signal([node_id for node_id in released if node_id in after.paused], signal.SIGSTOP)
+            self.nodes.apply(after, after)
+
+    def _exempt(self, node_ids: Sequence[int], state: str) -> None:
+        """Removes nodes from the `down` or the `paused` set of every fault, and applies the conditions.
+
+        A kill, stop or pause that has no node left ends.
+        """
+        for fault in self.faults:
+            held = getattr(fault.conditions, state)
+            if held & set(node_ids):
+                fault.conditions = attrs.evolve(fault.conditions, **{state: held - set(node_ids)})
+                if fault.conditions == Conditions() and fault.spec.kind in ("kill", "stop", "pause"):
+                    fault.ending.set()
+                    self._faults.remove(fault)
+        self._apply()
+
+    def _await_recovery(self, fault: ActiveFault, *, patient: bool, give_up: threading.Event) -> bool:
+        deadline = time.monotonic() + RECOVERY_TIMEOUT_S
+        while not (give_up.is_set() or fault.cancelled.is_set()):
+            if self.conditions.hinders_recovery and not patient:
+                return False
+            # The other nodes may have been fenced too, for example while the controller was down.
+            is_alone = self.faults == [fault]
+            if self.are_serving([each for each in self.nodes.node_ids if self.nodes.is_running(each)] if is_alone else fault.record.nodes):
+                return not set(fault.record.nodes) & set(self._crashed())
+            if self.conditions.hinders_recovery:
+                deadline = time.monotonic() + RECOVERY_TIMEOUT_S
+            if time.monotonic() > deadline or set(fault.record.nodes) & set(self._crashed()):
+                break
+            give_up.wait(POLL_S)
+        return False
+
+    def _crashed(self) -> list[int]:
+        with self._lock:
+            explained = self.conditions.down | set(self.conditions.free_bytes)
+            return [node_id for node_id in self.nodes.node_ids if node_id not in explained and not self.nodes.is_running(node_id)]
+
+    def _forget(self, fault: ActiveFault) -> None:
+        with self._lock:
+            if fault in self._faults:
+                self._faults.remove(fault)
+
+
+def _shows_serving(view: ClusterView, node_ids: Sequence[int]) -> bool:
+    return view.all_unfenced(node_ids) and all(
+        partition.leader_id >= 0 and node_id in partition.isr for node_id in node_ids for partition in view.on(node_id)
+    )

@@ -1,0 +1,200 @@
+"""The faults that move partition leaders with admin requests. They work on Apache Kafka too.
+
+A target that names a partition affects that partition. Any other target affects all partitions that its nodes lead.
+
+Invariant: when a fault ends, its partitions get their original replicas in the original order, and their topic its original configs.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import attrs
+
+from raftkafka.base.ids import TopicPartition
+from raftkafka.cluster.faults.active_fault import POLL_S, STEP_TIMEOUT_S, ActiveFault
+from raftkafka.cluster.faults.conditions import Conditions
+from raftkafka.cluster.faults.process_faults import crash, shut_down
+from raftkafka.cluster.faults.targets import Target, find_target
+from raftkafka.cluster.layout import ClusterError
+
+if TYPE_CHECKING:
+    from raftkafka.cluster.snapshot import PartitionView
+
+MIN_ISR = "min.insync.replicas"
+
+
+def elect_leader(fault: ActiveFault) -> None:
+    target = _with_partitions(fault)
+    successors = _successors(fault, target.partitions, among=find_target(fault, fault.spec.peer or "all").nodes)
+    elected = ", ".join(map(str, sorted(set(successors.values()))))
+    fault.announce(f"elect node {elected} as the leader of {_partitions_text(list(successors))}", target)
+    with _original_replicas(fault, target.partitions):
+        _elect(fault, target.partitions, successors)
+        fault.wait()
+
+
+def flap_leader(fault: ActiveFault) -> None:
+    target = _with_partitions(fault)
+    _successors(fault, target.partitions, among=fault.nodes.node_ids)
+    ids = [each.id for each in target.partitions]
+    fault.announce(f"elect another leader of {_partitions_text(ids)} every {fault.amount} ms", target)
+    with _original_replicas(fault, target.partitions):
+        while True:
+            with contextlib.suppress(ClusterError):  # An overlapping fault may prevent one of the elections.
+                partitions = _now(fault, ids)
+                _elect(fault, partitions, _successors(fault, partitions, among=fault.nodes.node_ids))
+            if not fault.wait(fault.amount / 1000):
+                return
+
+
+def reassign(fault: ActiveFault) -> None:
+    """Moves the leader's replica to a spare broker. Without one, the partition has one replica fewer until the fault ends."""
+    target = _with_partitions(fault)
+    live = fault.view().live
+    wanted: dict[TopicPartition, list[int]] = {}
+    for each in target.partitions:
+        spare = [node_id for node_id in live if node_id not in each.replicas]
+        if spare or len(each.isr) > 1:
+            wanted[each.id] = [
+                *(node_id for node_id in each.replicas if node_id != each.leader_id),
+                *fault.rng.sample(spare, len(spare))[:1],
+            ]
+    if not wanted:
+        raise ClusterError(f"{target.partitions[0].id} has no other in-sync replica, and there is no spare broker.")
+    fault.announce(f"reassign {_partitions_text(list(wanted))} away from {_leaders_text(target.partitions)}", target)
+    with _original_replicas(fault, target.partitions):
+        _set_replicas(fault, wanted)
+        fault.wait()
+
+
+def unclean_election(fault: ActiveFault) -> None:
+    """Elects a replica that is out of sync, which truncates the records that only the former leader had.
+
+    A cluster of three nodes loses its quorum if both in-sync replicas are down, and `min.insync.replicas=2` prevents the writes that an
+    unclean election loses. So for the duration of the fault, the partition has two replicas, and its topic `min.insync.replicas=1`.
+    """
+    target = _with_partitions(fault)
+    partition = fault.rng.choice(target.partitions)
+    if len(fault.nodes.node_ids) < 3:
+        raise ClusterError("an unclean election needs three nodes, so that a controller is active while the leader is down.")
+    leader, (follower,) = partition.leader_id, _successors(fault, [partition], among=fault.nodes.node_ids).values()
+    text = f"unclean election for {partition.id}: stop node {follower} for {fault.amount} ms, kill node {leader}, elect node {follower}"
+    fault.announce(text, Target(nodes=(leader, follower), text="", partitions=(partition,)))
+
+    def reaches(what: str, condition: Callable[[PartitionView], bool]) -> None:
+        fault.wait_until(lambda: _all_now(fault, [partition.id], condition), what=f"{what} of {partition.id}")
+
+    def is_elected() -> bool:
+        from raftkafka.cluster import leadership
+
+        with contextlib.suppress(ClusterError):
+            fault.admin(lambda client: leadership.elect_unclean(client, partition.id))
+        return _all_now(fault, [partition.id], lambda now: now.leader_id == follower)
+
+    with _original_replicas(fault, [partition]), _min_isr_of_one(fault, partition.topic):
+        try:
+            _set_replicas(fault, {partition.id: [leader, follower]})
+            reaches("the reassignment", lambda now: len(now.replicas) == 2)
+            shut_down(fault, [follower])
+            reaches("the ISR change", lambda now: now.isr == (leader,))
+            fault.wait(fault.amount / 1000)
+            if not fault.cancelled.is_set():
+                crash(fault, [follower, leader])
+                fault.hold(Conditions(down=frozenset([leader])))
+                fault.wait_until(is_elected, what=f"the unclean election for {partition.id}")
+                fault.wait()
+        finally:
+            fault.hold(Conditions())
+
+
+def _with_partitions(fault: ActiveFault) -> Target:
+    target = fault.target()
+    if target.partitions:
+        return target
+    led = [
+        each
+        for each in fault.view().partitions
+        if each.leader_id in target.nodes
+        and (each.topic == target.internal_topic if target.internal_topic else not each.topic.startswith("__"))
+    ]
+    if not led:
+        raise ClusterError(f"no partition has its leader on {target.text}.")
+    return attrs.evolve(target, partitions=tuple(led))
+
+
+def _successors(fault: ActiveFault, partitions: Sequence[PartitionView], *, among: Sequence[int]) -> dict[TopicPartition, int]:
+    """Chooses an in-sync follower for each partition that has one."""
+    followers = {each.id: sorted(set(each.isr).intersection(among) - {each.leader_id}) for each in partitions}
+    if not any(followers.values()):
+        raise ClusterError(f"{_partitions_text(list(followers))}: there is no suitable in-sync follower.")
+    return {partition: fault.rng.choice(node_ids) for partition, node_ids in followers.items() if node_ids}
+
+
+def _elect(fault: ActiveFault, partitions: Sequence[PartitionView], leaders: Mapping[TopicPartition, int]) -> None:
+    orders = {each.id: sorted(each.replicas, key=leaders[each.id].__ne__) for each in partitions if each.id in leaders}
+    _set_replicas(fault, orders)
+
+
+def _set_replicas(fault: ActiveFault, replicas: Mapping[TopicPartition, Sequence[int]]) -> None:
+    from raftkafka.cluster import leadership
+
+    fault.admin(lambda client: leadership.assign_and_elect(client, replicas))
+
+
+@contextlib.contextmanager
+def _original_replicas(fault: ActiveFault, partitions: Sequence[PartitionView]) -> Iterator[None]:
+    def restore() -> None:
+        existing = {each.key for each in fault.view().partitions}  # A topic may have been deleted in the meantime.
+        _set_replicas(fault, {each.id: each.replicas for each in partitions if each.key in existing})
+
+    try:
+        yield
+    finally:
+        _retry(restore)
+
+
+@contextlib.contextmanager
+def _min_isr_of_one(fault: ActiveFault, topic: str) -> Iterator[None]:
+    from raftkafka.cluster import leadership
+
+    before = fault.admin(lambda client: leadership.own_topic_config(client, topic, MIN_ISR))
+    try:
+        fault.admin(lambda client: leadership.set_topic_config(client, topic, MIN_ISR, "1"))
+        yield
+    finally:
+        _retry(lambda: fault.admin(lambda client: leadership.set_topic_config(client, topic, MIN_ISR, before)))
+
+
+def _retry(restore: Callable[[], None]) -> None:
+    """Repeats a step that restores the cluster, even if the fault was cancelled, because there may be no controller for a while."""
+    deadline = time.monotonic() + STEP_TIMEOUT_S
+    while True:
+        try:
+            return restore()
+        except ClusterError:
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(POLL_S)
+
+
+def _now(fault: ActiveFault, ids: Sequence[TopicPartition]) -> list[PartitionView]:
+    return [each for each in fault.view().partitions if each.id in ids]
+
+
+def _all_now(fault: ActiveFault, ids: Sequence[TopicPartition], condition: Callable[[PartitionView], bool]) -> bool:
+    try:
+        return all(map(condition, _now(fault, ids)))
+    except ClusterError:
+        return False
+
+
+def _partitions_text(ids: Sequence[TopicPartition]) -> str:
+    return str(ids[0]) if len(ids) == 1 else f"{len(ids)} partitions"
+
+
+def _leaders_text(partitions: Sequence[PartitionView]) -> str:
+    return f"its leader, node {partitions[0].leader_id}" if len(partitions) == 1 else "their leaders"

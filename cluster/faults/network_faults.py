@@ -1,0 +1,237 @@
+"""The faults between nodes, and between brokers and their clients. A fault between nodes leaves every node reachable for clients."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Sequence
+from pathlib import Path
+from random import Random
+
+from raftkafka.cluster.faults.active_fault import ActiveFault
+from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, Link, ResponseRule, both_ways, links
+from raftkafka.cluster.faults.targets import Target, find_target, leader_of, led_partitions, nodes_text
+from raftkafka.cluster.faults.vocabulary import Fault, api_key_of, error_code_of, target_of
+from raftkafka.cluster.hints import advise
+from raftkafka.cluster.layout import ClusterError, ClusterLayout
+
+MIN_DELAY_MS = 10
+DEFAULT_ERROR = "NOT_LEADER_OR_FOLLOWER"
+
+
+def link_faults(layout: ClusterLayout, from_ids: Sequence[int], to_ids: Sequence[int], *, one_way: bool, delay_ms: int) -> list[Fault]:
+    """Returns the faults for `cluster partition`, `Cluster.isolate` and `Cluster.delay`. An empty `to_ids` means all other nodes."""
+    to_ids = to_ids or [node.node_id for node in layout.nodes if node.node_id not in from_ids]
+    for node_id in (*from_ids, *to_ids):
+        layout.node(node_id)  # rejects an unknown id
+    if both := set(from_ids) & set(to_ids):
+        raise ClusterError(f"node {min(both)} is on both sides. Write for example: {advise(layout.name, 'partition', A=1, B='2,3')}")
+    if not from_ids or not to_ids:
+        return []
+    here, there = target_of(from_ids), target_of(to_ids)
+    if not delay_ms:
+        return [Fault(kind="cut-one-way" if one_way else "cut", target=here, peer=there)]
+    directions = [(here, there)] if one_way else [(here, there), (there, here)]
+    return [Fault(kind="slow-network", target=sender, peer=receiver, amount=delay_ms) for sender, receiver in directions]
+
+
+# --- network partitions
+
+
+def isolate(fault: ActiveFault) -> None:
+    _isolate(fault, find_target(fault, "any") if fault.spec.kind == "partition" else fault.target())
+
+
+def isolate_leader(fault: ActiveFault) -> None:
+    """The amount is an index into the partitions that have a leader. Without topics, the fault isolates a random node."""
+    node_id, place = fault.rng.choice(fault.nodes.node_ids), fault.rng.random()
+    try:
+        led = led_partitions(fault)
+    except ClusterError:
+        _isolate(fault, _plain([node_id]))
+        return
+    if fault.spec.amount is None:  # Every leader is equally likely, however many partitions it leads.
+        led = sorted({each.leader_id: each for each in reversed(led)}.values(), key=lambda each: each.leader_id)
+    _isolate(fault, leader_of(led[int(place * len(led)) if fault.spec.amount is None else fault.amount % len(led)]))
+
+
+def isolate_controller(fault: ActiveFault) -> None:
+    _isolate(fault, find_target(fault, "controller"))
+
+
+def isolate_in(fault: ActiveFault) -> None:
+    target = fault.target()
+    _cut(fault, f"drop the inbound traffic of {target.text}", target, links(fault.others(target.nodes), target.nodes))
+
+
+def cut(fault: ActiveFault) -> None:
+    target = fault.target()
+    peers = _peers(fault, target)
+    _cut(fault, f"drop the traffic between {nodes_text(peers)} and {target.text}", target, both_ways(target.nodes, peers))
+
+
+def cut_one_way(fault: ActiveFault) -> None:
+    target = fault.target()
+    peers = _peers(fault, target)
+    _cut(fault, f"drop the traffic to {nodes_text(peers)} from {target.text}", target, links(target.nodes, peers))
+
+
+def one_way(fault: ActiveFault) -> None:
+    target = find_target(fault, "any") if fault.spec.kind == "partition" else fault.target()
+    peers = fault.others(target.nodes)
+    if fault.rng.random() < 0.5:
+        peers = peers[: 1 + int(fault.rng.random() * len(peers))]
+    if fault.rng.random() < 0.5:
+        _cut(fault, f"drop the traffic to {nodes_text(peers)} from {target.text}", target, links(target.nodes, peers))
+    else:
+        _cut(fault, f"drop the traffic from {nodes_text(peers)} to {target.text}", target, links(peers, target.nodes))
+
+
+def minority(fault: ActiveFault) -> None:
+    target = fault.target()
+    peers = _peers(fault, target)
+    _isolate(fault, _plain([*target.nodes, *(peers if fault.spec.peer else fault.rng.sample(peers, min(1, len(peers))))]))
+
+
+def halves(fault: ActiveFault) -> None:
+    order = fault.rng.sample(fault.nodes.node_ids, len(fault.nodes.node_ids))
+    _isolate(fault, _plain(sorted(order[: max(1, (len(order) - 1) // 2)])))
+
+
+def bridge(fault: ActiveFault) -> None:
+    _bridge(fault, fault.target().nodes if fault.spec.kind == "bridge" else [fault.rng.choice(fault.nodes.node_ids)])
+
+
+def ring(fault: ActiveFault) -> None:
+    """Each node reaches just enough neighbours for a majority. Three nodes form a bridge instead. The amount seeds the order."""
+    order = list(fault.nodes.node_ids)
+    (fault.rng if fault.spec.amount is None else Random(fault.amount)).shuffle(order)
+    count, reach = len(order), max(1, (len(order) // 2 + 1) // 2)
+    cuts = {(order[i], order[j]) for i in range(count) for j in range(count) if min((i - j) % count, (j - i) % count) > reach}
+    if cuts:
+        _cut(fault, f"a ring of {nodes_text(order)}, in which each reaches only its neighbours", _plain(order), cuts)
+    else:
+        _bridge(fault, order[:1])
+
+
+def any_partition(fault: ActiveFault) -> None:
+    fault.rng.choice((isolate, isolate_leader, bridge, one_way, ring, halves))(fault)
+
+
+def _isolate(fault: ActiveFault, target: Target) -> None:
+    _cut(fault, f"isolate {target.text}", target, both_ways(target.nodes, fault.others(target.nodes)))
+
+
+def _bridge(fault: ActiveFault, bridge_ids: Sequence[int]) -> None:
+    others = fault.others(bridge_ids)
+    left, right = others[: len(others) // 2], others[len(others) // 2 :]
+    text = f"isolate {nodes_text(left)} from {nodes_text(right)}, with {nodes_text(bridge_ids)} as a bridge"
+    _cut(fault, text, _plain(others), both_ways(left, right))
+
+
+def _cut(fault: ActiveFault, text: str, target: Target, cuts: Collection[Link]) -> None:
+    if not cuts:
+        raise ClusterError(f"{fault.spec.kind} would affect no link, because there are too few other nodes.")
+    _hold(fault, text, target, Conditions(cuts=frozenset(cuts)))
+
+
+# --- delays and resets between nodes
+
+
+def slow_network(fault: ActiveFault) -> None:
+    target = fault.target()
+    peers = _peers(fault, target)
+    text = f"add {fault.amount} ms to the traffic to {nodes_text(peers)} from {target.text}"
+    _hold(fault, text, target, Conditions(delays_ms=dict.fromkeys(links(target.nodes, peers), fault.amount)))
+
+
+def slow_links(fault: ActiveFault) -> None:
+    target = fault.target()
+    delays_ms = dict.fromkeys(links(target.nodes, target.nodes), (fault.amount + 1) // 2)
+    _hold(fault, f"add {fault.amount} ms to the round trip between any two nodes", target, Conditions(delays_ms=delays_ms))
+
+
+def delay(fault: ActiveFault) -> None:
+    target = fault.target()
+    own_links = sorted(both_ways(target.nodes, fault.nodes.node_ids))
+    delays_ms = {link: fault.rng.randint(min(MIN_DELAY_MS, fault.amount), fault.amount) for link in own_links}
+    text = f"add up to {max(delays_ms.values(), default=0)} ms of delay to the traffic of {target.text}"
+    _hold(fault, text, target, Conditions(delays_ms=delays_ms))
+
+
+def drop_connections(fault: ActiveFault) -> None:
+    target = fault.target()
+    peers = _peers(fault, target)
+    _reset(fault, f"reset the connections between {nodes_text(peers)} and {target.text}", target, links(target.nodes, peers))
+
+
+def _reset(fault: ActiveFault, text: str, target: Target, reset_links: Collection[Link]) -> None:
+    # The entry outlasts the fault, because a node may reload its file only after a short fault has ended.
+    fault.lasting = Conditions(resets=dict.fromkeys(reset_links, time.time_ns() // 1000))
+    _hold(fault, text, target, fault.lasting)
+
+
+# --- between clients and brokers
+
+
+def isolate_clients(fault: ActiveFault) -> None:
+    target = fault.target()
+    _cut(fault, f"isolate the clients from {target.text}", target, both_ways(target.nodes, [CLIENTS]))
+
+
+def delay_clients(fault: ActiveFault) -> None:
+    target = fault.target()
+    delays_ms = dict.fromkeys(links(target.nodes, [CLIENTS]), fault.amount)
+    _hold(fault, f"add {fault.amount} ms to the client traffic of {target.text}", target, Conditions(delays_ms=delays_ms))
+
+
+def drop_client_connections(fault: ActiveFault) -> None:
+    target = fault.target()
+    _reset(fault, f"reset the client connections of {target.text}", target, links(target.nodes, [CLIENTS]))
+
+
+def drop_response(fault: ActiveFault) -> None:
+    _alter_responses(fault, "drop the responses to", lost=True, carried_out=fault.spec.requests.execute is not False)
+
+
+def delay_responses(fault: ActiveFault) -> None:
+    _alter_responses(fault, f"add {fault.amount} ms to", late_ms=fault.amount)
+
+
+def inject_error(fault: ActiveFault) -> None:
+    error = error_code_of(fault.spec.requests.error or DEFAULT_ERROR)
+    _alter_responses(fault, f"return {error.name} to", error=int(error), carried_out=bool(fault.spec.requests.execute))
+
+
+def counter_file(fault: ActiveFault) -> Path:
+    """Returns the file to which the nodes append one byte for each request that matches the fault's rule."""
+    return fault.nodes.node(fault.nodes.node_ids[0]).directory.parent / f"requests-{fault.record.number}"
+
+
+def _alter_responses(fault: ActiveFault, verb: str, **effect: object) -> None:
+    target, requests = fault.target(), fault.spec.requests
+    match = {"api_key": api_key_of(requests.api), "client_id": requests.client, "times": requests.times, "skip": requests.skip}
+    rule = ResponseRule(nodes=frozenset(target.nodes), fields={**match, **effect, "tally": str(counter_file(fault))})
+    count = "" if requests.times is None else f"{requests.times} "
+    client = "" if requests.client is None else f" of client {requests.client!r}"
+    _hold(fault, f"{verb} {count}{requests.api} requests{client} on {target.text}", target, Conditions(rules={fault.record.number: rule}))
+
+
+# --- shared steps
+
+
+def _hold(fault: ActiveFault, text: str, target: Target, conditions: Conditions) -> None:
+    fault.announce(text, target)
+    fault.hold(conditions)
+    fault.wait()
+
+
+def _peers(fault: ActiveFault, target: Target) -> list[int]:
+    """Returns the nodes at the other end of the affected links."""
+    others = fault.others(target.nodes)
+    if fault.spec.peer == "any":
+        return fault.rng.sample(others, min(1, len(others)))
+    return [node_id for node_id in find_target(fault, fault.spec.peer or "all").nodes if node_id in others]
+
+
+def _plain(node_ids: Sequence[int]) -> Target:
+    return Target(nodes=tuple(node_ids), text=nodes_text(node_ids))

@@ -1,0 +1,173 @@
+"""The faults of a node's process, disk and clock."""
+
+from __future__ import annotations
+
+import shutil
+import threading
+from collections.abc import Sequence
+
+from raftkafka.cluster.faults.active_fault import ActiveFault
+from raftkafka.cluster.faults.conditions import Conditions, both_ways
+from raftkafka.cluster.faults.targets import Target, nodes_text
+from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY
+
+_WIPE_CHECK = threading.Lock()
+"""Two wipes that start together must not each count on the other's replica."""
+
+# --- processes
+
+
+def crash(fault: ActiveFault, node_ids: Sequence[int]) -> None:
+    """Kills nodes, and keeps them down until the fault holds other conditions."""
+    fault.hold(Conditions(down=frozenset(node_ids), cuts=fault.conditions.cuts, free_bytes=fault.conditions.free_bytes))
+    fault.nodes.kill(node_ids)
+
+
+def shut_down(fault: ActiveFault, node_ids: Sequence[int]) -> None:
+    """Stops nodes gracefully one after the other, and keeps them down until the fault holds other conditions."""
+    for node_id in node_ids:
+        fault.hold(Conditions(down=fault.conditions.down | {node_id}))
+        fault.nodes.stop([node_id])
+
+
+def kill(fault: ActiveFault) -> None:
+    target = fault.target()
+    fault.announce(f"kill {target.text}", target)
+    crash(fault, target.nodes)
+    fault.wait()
+
+
+def kill_with_lag(fault: ActiveFault) -> None:
+    """Followers on one machine are rarely more than a millisecond behind, so a plain kill would hardly ever truncate a record."""
+    target = fault.target()
+    fault.announce(f"kill {target.text}, after {fault.amount} ms without replication", target)
+    fault.hold(Conditions(cuts=both_ways(target.nodes, fault.others(target.nodes))))
+    fault.wait(fault.amount / 1000)
+    crash(fault, target.nodes)
+    fault.hold(Conditions(down=frozenset(target.nodes)))
+    fault.wait()
+
+
+def stop(fault: ActiveFault) -> None:
+    target = fault.target()
+    fault.announce(f"gracefully shut down {target.text}", target)
+    shut_down(fault, target.nodes)
+    fault.wait()
+
+
+def rolling_restart(fault: ActiveFault) -> None:
+    """Restarts every node, even if that takes longer than the fault's duration."""
+    order = fault.rng.sample(fault.nodes.node_ids, len(fault.nodes.node_ids))
+    fault.announce(f"restart {nodes_text(order)} one after the other", Target(nodes=tuple(order), text=""))
+    for node_id in order:
+        if not fault.cancelled.is_set():
+            _restart(fault, node_id)
+
+
+def _restart(fault: ActiveFault, node_id: int) -> None:
+    shut_down(fault, [node_id])
+    fault.in_effect.set()
+    fault.cancelled.wait(fault.amount / 1000)
+    fault.hold(Conditions())
+    fault.wait_until(lambda: fault.are_serving([node_id]), what=f"node {node_id} to recover")
+
+
+def pause(fault: ActiveFault) -> None:
+    target = fault.target()
+    fault.announce(f"pause {target.text}", target)
+    fault.hold(Conditions(paused=frozenset(target.nodes)))
+    fault.wait()
+
+
+def stall(fault: ActiveFault) -> None:
+    target, stall_s = fault.target(), fault.amount / 1000
+    fault.announce(f"stall {target.text}, repeatedly for {fault.amount} ms", target)
+    while True:
+        fault.hold(Conditions(paused=frozenset(target.nodes)))
+        fault.wait(stall_s)
+        fault.hold(Conditions())
+        if not fault.wait(fault.rng.uniform(0.3, 3.0) * stall_s):
+            return
+
+
+# --- disks
+
+
+def wipe(fault: ActiveFault) -> None:
+    """Keeps the metadata log and the node's identity, because a voter that has lost its vote must not return as the same voter."""
+    from raftkafka.cluster.deletion import require_own_data
+
+    target = fault.target()
+    for node_id in target.nodes:
+        require_own_data(fault.nodes.node(node_id))
+    with _WIPE_CHECK:
+        _require_other_replicas(fault, target.nodes)
+        fault.announce(f"wipe the partition logs of {target.text}", target)
+    crash(fault, target.nodes)
+    for node_id in target.nodes:
+        _delete_partition_logs(fault.nodes.node(node_id))
+    fault.wait()
+
+
+def _require_other_replicas(fault: ActiveFault, node_ids: Sequence[int]) -> None:
+    view = fault.view()
+    safe = set(view.live) - set(node_ids) - fault.affected_by_others()
+    for node_id in node_ids:
+        for partition in view.on(node_id):
+            if not safe.intersection(partition.isr):
+                raise ClusterError(f"wiping {nodes_text(node_ids)} would lose {partition.id}, which has no other healthy in-sync replica.")
+
+
+def _delete_partition_logs(node: NodeLayout) -> None:
+    for path in node.data_dir.iterdir():
+        if path.name in (METADATA_DIRECTORY, META_PROPERTIES_FILE) or path.name.startswith(node.faults_path.name):
+            continue
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path)
+        else:
+            path.unlink(missing_ok=True)
+
+
+def slow_disk(fault: ActiveFault) -> None:
+    target = fault.target()
+    fault.announce(f"add {fault.amount} ms to every append and fsync of {target.text}", target)
+    delays_ms = dict.fromkeys(target.nodes, fault.amount)
+    fault.hold(Conditions(append_delays_ms=delays_ms, fsync_delays_ms=delays_ms))
+    fault.wait()
+
+
+def slow_fsync(fault: ActiveFault) -> None:
+    target = fault.target()
+    fault.announce(f"add {fault.amount} ms to every fsync of {target.text}", target)
+    fault.hold(Conditions(fsync_delays_ms=dict.fromkeys(target.nodes, fault.amount)))
+    fault.wait()
+
+
+def disk_full(fault: ActiveFault) -> None:
+    """Ends with a restart, because a log directory stays offline after its first error even if the node keeps running."""
+    target = fault.target()
+    fault.announce(f"leave {fault.amount} bytes free on the disk of {target.text}", target)
+    fault.hold(Conditions(free_bytes=dict.fromkeys(target.nodes, fault.amount)))
+    fault.wait()
+    crash(fault, target.nodes)
+
+
+# --- clocks
+
+
+def clock_skew(fault: ActiveFault) -> None:
+    _shift_clock(fault)
+    fault.wait()
+
+
+def wall_clock_jump(fault: ActiveFault) -> None:
+    _shift_clock(fault)
+    fault.lasting = fault.conditions
+    fault.wait()
+
+
+def _shift_clock(fault: ActiveFault) -> None:
+    target = fault.target()
+    fault.announce(f"shift by {fault.amount:+} ms the wall clock of {target.text}", target)
+    fault.hold(Conditions(clock_offsets_ms=dict.fromkeys(target.nodes, fault.amount)))

@@ -1,0 +1,54 @@
+"""Named fault plans for the usual cases. `plans.scenario_plan` returns their steps."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import attrs
+
+
+@attrs.frozen
+class Scenario:
+    """A description, and a plan in the format of `plans`."""
+
+    summary: str
+    plan: str
+
+
+SCENARIOS: Mapping[str, Scenario] = {
+    "rolling-restart": Scenario("an upgrade: every node restarts gracefully, one at a time", "1000 ms +6000 rolling-restart all"),
+    "leader-crash": Scenario(
+        "a partition leader crashes before its followers have its last records, and returns", "1000 ms +4000 kill-with-lag leader"
+    ),
+    "leader-isolation": Scenario(
+        "a partition leader is isolated from the other nodes, but not from clients", "1000 ms +5000 isolate leader"
+    ),
+    "leader-flapping": Scenario("the leaders of all partitions change three times a second", "1000 ms +5000 flap-leader all"),
+    "controller-crash": Scenario("the active controller crashes, and returns", "1000 ms +4000 kill controller"),
+    "coordinator-crash": Scenario(
+        "a group coordinator crashes, and then a transaction coordinator if there is one",
+        """
+        1000 ms +3000 kill group-coordinator
+        6000 ms +3000 kill transaction-coordinator
+        """,
+    ),
+    "zone-outage": Scenario("all nodes of one zone crash together, and return", "1000 ms +8000 kill zone"),
+    "cluster-crash": Scenario("all nodes crash at once, and return", "1000 ms +2000 kill-all all"),
+    "disk-failure": Scenario(
+        "a leader's disk gets slow, then full, and then a leader loses its logs",
+        """
+        1000 ms +3000 slow-disk leader
+        5000 ms +2000 disk-full leader
+        9000 ms +1000 wipe leader
+        """,
+    ),
+    "flaky-client-network": Scenario(
+        "clients see delays, lost responses, connection resets and an unreachable leader",
+        """
+        1000 ms +2000 delay-clients all
+        4000 ms +2000 drop-response all times=5
+        7000 ms +500 drop-client-connections all
+        8000 ms +3000 isolate-clients leader
+        """,
+    ),
+}

@@ -1,0 +1,79 @@
+"""The options that select faults, which `chaos` and `cluster inject` share."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+if TYPE_CHECKING:
+    from raftkafka.cluster.faults.plans import Step
+
+MAX_OVERLAP = 8
+
+scenario_option = click.option(
+    "--scenario", metavar="NAME", help="Inject the faults of a named scenario, such as leader-crash; see --list."
+)
+overlap_option = click.option(
+    "--overlap",
+    type=click.IntRange(1, MAX_OVERLAP),
+    default=1,
+    is_flag=False,
+    flag_value=2,
+    metavar="[COUNT]",
+    help="Let up to this many random faults be active at once (2 without a number). By default each fault recovers before the next.",
+)
+
+
+def fixed_plan(context: click.Context) -> tuple[Step, ...]:
+    """Returns the steps of `--plan` or `--scenario`, or none if the faults are random. Raises a usage error for invalid input."""
+    from raftkafka.cluster.faults.plans import KAFKA_FAILOVER_S, scenario_plan
+    from raftkafka.cluster.faults.vocabulary import InvalidFault
+
+    given = context.params
+    if given["plan_file"] is None and given["scenario"] is None:
+        return ()
+    chosen = "--plan" if given["plan_file"] is not None else "--scenario"
+    conflicts = {
+        "--scenario": chosen == "--plan" and given["scenario"] is not None,
+        "--faults": chosen == "--scenario" and given["faults"] is not None,
+        "--fault-interval": given["fault_interval_s"],
+        "--overlap": given["overlap"] > 1,
+    }
+    for option, is_given in conflicts.items():
+        if is_given:
+            raise click.UsageError(f"{option} cannot be combined with {chosen}, which gives the time of each fault.")
+    if given["plan_file"] is not None:
+        return read_plan(given["plan_file"], seed=given["seed"])
+    is_like_kafka = given["system"] == "kafka" or given["like_kafka"]
+    try:
+        return scenario_plan(given["scenario"], seed=given["seed"], failover_s=KAFKA_FAILOVER_S if is_like_kafka else 0.0)
+    except InvalidFault as error:
+        raise click.UsageError(str(error)) from None
+
+
+def read_plan(path: str, *, seed: int) -> tuple[Step, ...]:
+    """Reads a plan file. Raises a usage error if it is unreadable or invalid."""
+    from raftkafka.base.text_files import UnreadableText, read_text_file
+    from raftkafka.cluster.faults.plans import parse_plan
+    from raftkafka.cluster.faults.vocabulary import InvalidFault
+
+    try:
+        return parse_plan(read_text_file(path, comment_marks="#"), seed=seed)
+    except (OSError, UnreadableText) as error:
+        raise click.UsageError(f"the plan cannot be read: {error}") from None
+    except InvalidFault as error:
+        raise click.UsageError(f"{path}: {error}") from None
+
+
+def fault_list() -> str:
+    """Returns the output of `--list`: every fault with its default target and amount, the targets, and the scenarios."""
+    from raftkafka.cluster.faults.scenarios import SCENARIOS
+    from raftkafka.cluster.faults.vocabulary import SECTIONS, TARGETS, parse_fault
+
+    lines = []
+    for title, kinds in SECTIONS.items():
+        lines += [f"{title}:", *(f"  {parse_fault(name)!s:<33}{kind.summary}" for name, kind in kinds.items()), ""]
+    lines += ["Each fault is shown with its default target and amount, which you can omit or replace.", f"Targets: {TARGETS}", ""]
+    lines += ["Scenarios:", *(f"  {name:<33}{scenario.summary}" for name, scenario in SCENARIOS.items())]
+    return "\n".join(lines)

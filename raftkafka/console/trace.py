@@ -6,7 +6,7 @@ Only clusters that `make cluster` started can be traced. A node records its trac
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
 import trio
@@ -15,6 +15,7 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from raftkafka.cluster.node_files import http_address
+from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.console.console import Console, event_stream
 from raftkafka.console.node_http import read_page
 from raftkafka.console.target import CLIENT_ID
@@ -84,7 +85,7 @@ async def _follow(address: str, password: str | None, send: trio.MemorySendChann
 
 
 async def _send_node_states(snapshot: Callable[[], Snapshot | None], send: trio.MemorySendChannel[str]) -> None:
-    """Sends the process state and the network faults of all nodes whenever they change."""
+    """Sends the process state and the network faults of all nodes, and the counts of unhealthy partitions, whenever they change."""
     payload: dict[str, Any] = {}
     while True:
         now = snapshot()
@@ -97,10 +98,18 @@ async def _send_node_states(snapshot: Callable[[], Snapshot | None], send: trio.
                 }
                 for node in now.nodes
             }
-            if machines != payload:
-                payload = machines
-                await send.send(json.dumps({"machines": machines, "now": now.at_ms * 1000}))
+            own, internal = ([each for each in now.partitions if each.topic.startswith("__") is wanted] for wanted in (False, True))
+            current = {"machines": machines, "health": {**_health(own), "internal": _health(internal)}}
+            if current != payload:
+                payload = current
+                await send.send(json.dumps({**current, "now": now.at_ms * 1000}))
         await trio.sleep(NODE_STATE_INTERVAL_S)
+
+
+def _health(partitions: Sequence[PartitionView]) -> dict[str, int]:
+    """Counts as Kafka's metrics do: a partition without a leader is offline, and is not also under-replicated."""
+    led = [each for each in partitions if each.leader_id >= 0]
+    return {"under": sum(len(each.isr) < len(each.replicas) for each in led), "offline": len(partitions) - len(led)}
 
 
 def _event(payload: dict[str, Any]) -> str:

@@ -43,6 +43,7 @@ from raftkafka.server.disk import PosixDisk
 from raftkafka.server.driver import NodeDriver, NodeHalted
 from raftkafka.server.listeners import ListenError
 from raftkafka.server.log import ServerLog
+from raftkafka.server.recent_events import RecentEvents
 from raftkafka.server.server import ShutdownTimedOut, run_server
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.storage.log_placement import ALL_CORDONED
@@ -151,7 +152,10 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
         log.levels = node.components.services.log_levels
         control_socket = _control_socket(control_descriptor, node)
 
+        recent = RecentEvents()
+
         def observe(event: ObservedEvent) -> None:
+            recent.note(event)
             node.components.counts.events.note(event)
             log.observed(event)
 
@@ -170,7 +174,7 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
                 tls=_tls(config, node, log, clock),
                 exchange_of=_exchange_of(config),
                 refresh_jwks=_jwks_refresher(node, log),
-                make_http_server=_http_server(config, node, log),
+                make_http_server=_http_server(config, node, log, recent),
                 faults_path=os.path.join(config.metadata_log_dir, FAULTS_FILE),
                 fail_directories=lambda paths: disk.fail([*refused, *paths]),
                 impair_disk=disk.impair,
@@ -294,7 +298,7 @@ def _jwks_refresher(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable[
     return refresh_all
 
 
-def _http_server(config: BrokerConfig, node: BrokerNode, log: ServerLog) -> Callable[[NodeDriver], HttpServer] | None:
+def _http_server(config: BrokerConfig, node: BrokerNode, log: ServerLog, recent: RecentEvents) -> Callable[[NodeDriver], HttpServer] | None:
     """Returns a factory for the HTTP server, or None if `http.listener` is not set."""
     address = config.http_listener
     if address is None:
@@ -305,7 +309,7 @@ def _http_server(config: BrokerConfig, node: BrokerNode, log: ServerLog) -> Call
 
     return lambda driver: HttpServer(
         address=address,
-        routes={"/metrics": metrics_route(node.components), "/film": trace_route(node, driver)},
+        routes={"/metrics": metrics_route(node.components), "/film": trace_route(node, driver, recent)},
         log=log,
         names=[each.host for each in config.advertised_listeners],
         password=config.http_listener_password,

@@ -2,6 +2,9 @@
 
 Invariant: whether a request is sampled depends on a checksum of its bytes. Both ends of a connection therefore choose the same requests,
 so a request appears together with its response. If one end is busier, its sample is a subset of the other end's.
+
+The rate can fall to almost nothing, because tracing has costs that do not depend on it. Each end therefore also traces the first requests
+of a few connections in each interval, so that no kind of traffic disappears from the trace.
 """
 
 from __future__ import annotations
@@ -10,6 +13,7 @@ MAX_TIME_SHARE = 0.02
 """The approximate fraction of its time that a node may spend on tracing."""
 MAX_SAMPLED_REQUESTS = 150
 """The maximum number of sampled requests per update. This bounds the cost when a quiet node suddenly becomes busy."""
+GUARANTEED_CONNECTIONS, GUARANTEED_REQUESTS = 10, 3
 _FINEST = (1 << 10) - 1
 
 
@@ -19,6 +23,7 @@ class Sampling:
     def __init__(self) -> None:
         self._mask = 0
         self._chosen = 0
+        self._guaranteed: dict[int, int] = {}
 
     @property
     def is_partial(self) -> bool:
@@ -32,9 +37,18 @@ class Sampling:
         self._chosen += 1
         return True
 
+    def is_guaranteed(self, connection: int) -> bool:
+        """Returns whether to trace a request that `has` did not choose. Call it once per request, because it counts the request."""
+        count = self._guaranteed.get(connection, 0)
+        if not self.is_partial or count >= GUARANTEED_REQUESTS or (not count and len(self._guaranteed) >= GUARANTEED_CONNECTIONS):
+            return False
+        self._guaranteed[connection] = count + 1
+        return True
+
     def end_interval(self, share: float) -> None:
         """Ends an interval and adapts the rate. `share` is the fraction of the interval that was spent on tracing."""
         self._chosen = 0
+        self._guaranteed.clear()
         if share < MAX_TIME_SHARE / 4:
             self._mask >>= 1
         while share > MAX_TIME_SHARE and self._mask < _FINEST:

@@ -28,6 +28,7 @@ from raftkafka.protocol.framing import frames_of, read_request_header
 from raftkafka.server.sampling import Sampling
 from raftkafka.trace.event_log import EventLog, TraceLine
 from raftkafka.trace.messages import Kind, Message, MessageReader
+from raftkafka.trace.phrases import phrase
 from raftkafka.trace.replica_states import ReplicaStates
 
 MAX_IDLE_MESSAGES = 50
@@ -47,8 +48,8 @@ NODE_LINKS = "control/"
 class TraceRecorder:
     """Buffers trace events for one subscriber."""
 
-    def __init__(self, node: BrokerNode, *, without: Container[str] = ()) -> None:
-        """`without` contains the client ids to leave out of the trace."""
+    def __init__(self, node: BrokerNode, *, without: Container[str] = (), earlier: Iterable[tuple[int, ObservedEvent]] = ()) -> None:
+        """`without` contains the client ids to leave out of the trace. `earlier` are timed events from before the trace."""
         self.me = f"n{node.config.node_id}"
         self.failure: Exception | None = None
         self._node = node
@@ -68,6 +69,7 @@ class TraceRecorder:
         self._arrived: list[list[Any]] = []
         self._events: list[list[Any]] = []
         self._left_out = 0
+        self._earlier = [[at_us, self.me, *found] for at_us, event in earlier if (found := _event_columns(event))]
 
     # The `TraceSource` interface.
 
@@ -99,9 +101,9 @@ class TraceRecorder:
         key = key_of(frame)
         if _is_node(peer):
             self._arrived.append([self.now_us, peer, key])
-            if not between_nodes and self._sampling.has(key):
+            if not between_nodes and self._is_sampled(number, key):
                 self._reader.expect_response(number, frame)
-        elif between_nodes or self._sampling.has(key):
+        elif between_nodes or self._is_sampled(number, key):
             self._add_message(peer, self.me, 0, self._reader.message(number, peer, frame))
         else:
             self._left_out += 1
@@ -122,7 +124,7 @@ class TraceRecorder:
         self._reader.joined(hash(link_id), self.me, between_nodes=between_nodes)
         for frame in self._frames(buffers):
             key = key_of(frame)
-            if between_nodes or self._sampling.has(key):
+            if between_nodes or self._is_sampled(hash(link_id), key):
                 self._add_sent_message(hash(link_id), peer, frame, key)
             else:
                 self._left_out += 1
@@ -155,11 +157,16 @@ class TraceRecorder:
             "events": self._events,
             "replicas": replicas,
             "leftOut": self._left_out,
+            "earlier": self._earlier,
         }
+        self._earlier = []
         self._messages, self._idle, self._arrived, self._events, self._left_out = [], [], [], [], 0
         return update
 
     # Helpers.
+
+    def _is_sampled(self, connection: int, key: int) -> bool:
+        return self._sampling.has(key) or self._sampling.is_guaranteed(connection)
 
     def _peer(self, connection: Connection, frame: memoryview) -> str:
         """Returns the name of the peer: `n<id>` for a node, and the client id for a client."""
@@ -190,6 +197,12 @@ class TraceRecorder:
 
     def _line(self, line: TraceLine) -> None:
         self._events.append([line.at_us, line.who, line.what.value, line.where, line.text])
+
+
+def _event_columns(event: ObservedEvent) -> list[str]:
+    """Returns the category, the log and the text of an event, or nothing if it has no line in the event log."""
+    description = phrase(event)
+    return [] if description is None else [description.what.value, description.where, description.text]
 
 
 def _is_node(peer: str) -> bool:

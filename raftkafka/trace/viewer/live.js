@@ -3,6 +3,8 @@
 
 const KEPT_US = 300e6;
 const KEPT_MESSAGES = 60_000;
+const KEPT_OLD_EVENTS = 3000; // Leadership and ISR events stay in the list, even if they are older than the trace.
+const LASTING_EVENTS = ["leader", "isr", "broker", "election"];
 const DISPLAY_DELAY_US = 500_000; // Newer data is not shown yet, because another node may still report on it.
 const FIRST_SPAN_US = 3e6;
 const UPDATE_MS = 250;
@@ -33,6 +35,9 @@ class LiveTrace {
     this.title = title;
     this.messages = [];
     this.events = [];
+    this.earlier = new Set(); // The events from before the trace that were added. A node repeats them on each new connection.
+    this.firstUpdates = new Map(); // The time of each node's first update.
+    this.health = [];
     this.faults = [];
     this.machines = {};
     this.replicas = new Map();
@@ -49,20 +54,31 @@ class LiveTrace {
   }
 
   /** Adds one update from a node, which covers about a tenth of a second. */
-  addUpdate({ node, now, messages, arrived, events, replicas }) {
+  addUpdate({ node, now, messages, arrived, events, replicas, earlier = [] }) {
     this.now = Math.max(this.now, this.time(now));
+    if (!this.firstUpdates.has(node)) this.firstUpdates.set(node, now);
     for (const [at, source, target, key, kind, isResponse, isIdle, name, text] of messages) {
       const row = [this.time(at), key ? -1 : this.time(at), this.lanes.of(source), this.lanes.of(target), this.kinds.indexOf(kind), (isResponse ? 1 : 0) + (isIdle ? 2 : 0), this.texts.of(name), this.texts.of(text)];
       this.messages.push(row);
       if (key) this.match(`${source} ${target} ${key}`, row, null);
     }
     for (const [at, source, key] of arrived) this.match(`${source} ${node} ${key}`, null, this.time(at));
-    for (const [at, who, what, where, text] of events) this.events.push([this.time(at), this.lanes.of(who), this.texts.of(what), this.subjects.of(where), this.texts.of(text)]);
+    for (const [at, ...event] of events) this.addEvent(this.time(at), event);
+    for (const [at, ...event] of earlier) {
+      const key = JSON.stringify([at, event]);
+      const since = this.firstUpdates.get(node);
+      if (at < since && !this.earlier.has(key)) this.addEvent(at - this.base, event);
+      this.earlier.add(key);
+    }
     for (const [at, subject, ...state] of replicas) {
       const name = `${subject} ${node}`;
       if (!this.replicas.has(name)) this.replicas.set(name, { subject, who: node, states: [] });
       this.replicas.get(name).states.push([this.time(at), ...state]);
     }
+  }
+
+  addEvent(at, [who, what, where, text]) {
+    this.events.push([at, this.lanes.of(who), this.texts.of(what), this.subjects.of(where), this.texts.of(text)]);
   }
 
   /** Pairs a sent message with its arrival, whichever is reported first. Identical messages are paired in order. */
@@ -80,9 +96,10 @@ class LiveTrace {
     else found[1] = Math.max(found[0], at);
   }
 
-  /** Records the states of the hosts: {name: {state, cut: [ids of unreachable nodes], text}}. */
-  addHostStates(machines, now) {
+  /** Records the states of the hosts: {name: {state, cut: [ids of unreachable nodes], text}}, and the counts of unhealthy partitions. */
+  addHostStates({ machines, health, now }) {
     const at = this.time(now);
+    this.health.push([at, health]);
     for (const [name, { state, cut, text }] of Object.entries(machines)) {
       const states = (this.machines[name] ??= []);
       if (states.at(-1)?.[1] !== state) states.push([at, state]);
@@ -99,7 +116,7 @@ class LiveTrace {
     this.forget(begin);
     for (const fault of this.faults) if (fault.open) fault[1] = end;
     return {
-      live: true, begin_us: begin, end_us: end, nodes: this.nodeCount, kinds: this.kinds, lanes: this.lanes.table, texts: this.texts.table, subjects: this.subjects.table,
+      live: true, origin_us: this.base, health: this.health, begin_us: begin, end_us: end, nodes: this.nodeCount, kinds: this.kinds, lanes: this.lanes.table, texts: this.texts.table, subjects: this.subjects.table,
       messages: this.messages.slice(0, lowerBound(this.messages.length, (place) => this.messages[place][0], end)), events: this.events, faults: this.faults, machines: this.machines,
       replicas: [...this.replicas.values()], violations: [], title: this.title, verdict: "live", summary: "", command: "",
     };
@@ -110,7 +127,9 @@ class LiveTrace {
     this.events.sort((a, b) => a[0] - b[0]);
     const old = Math.max(this.messages.length - KEPT_MESSAGES, lowerBound(this.messages.length, (place) => this.messages[place][0], begin));
     if (old > 0) this.messages.splice(0, old);
-    this.events.splice(0, lowerBound(this.events.length, (place) => this.events[place][0], begin));
+    const oldEvents = this.events.splice(0, lowerBound(this.events.length, (place) => this.events[place][0], begin));
+    this.events.unshift(...oldEvents.filter((row) => LASTING_EVENTS.includes(this.texts.table[row[2]])).slice(-KEPT_OLD_EVENTS));
+    this.health.splice(0, Math.max(0, this.health.findLastIndex(([at]) => at <= begin)));
     for (const { states } of this.replicas.values()) states.splice(0, Math.max(0, lowerBound(states.length, (place) => states[place][0], begin) - 1));
     this.faults = this.faults.filter((fault) => fault[1] >= begin);
     const late = this.now - 5e6; // An older message is lost, or its sender will never report it.
@@ -130,12 +149,8 @@ async function save(live) {
   URL.revokeObjectURL(link.href);
 }
 
-function button(id, text, act) {
-  const made = document.createElement("button");
-  made.id = id;
-  made.textContent = text;
-  made.addEventListener("click", act);
-  document.querySelector("nav").prepend(made);
+function addLiveButton(id, text, act) {
+  element("help-button").before(Object.assign(actionButton(text, act), { id }));
 }
 
 function openLive() {
@@ -148,7 +163,7 @@ function openLive() {
       live = new LiveTrace(update.nodes, update.kinds, update.title);
       return;
     }
-    if (update.machines) live.addHostStates(update.machines, update.now);
+    if (update.machines) live.addHostStates(update);
     else live.addUpdate(update);
     const began = performance.now();
     if (live.now < DISPLAY_DELAY_US * 2 || began < dueAt) return;
@@ -160,8 +175,8 @@ function openLive() {
     }
     isOpen = true;
     openTrace(live.content());
-    button("save", t("live.save"), () => save(live));
-    button("now", t("live.now"), () => goTo(model.end));
+    addLiveButton("save", t("live.save"), () => save(live));
+    addLiveButton("now", t("live.now"), () => goTo(model.end));
     goTo(model.end);
     showRange(model.end - FIRST_SPAN_US, model.end);
   };

@@ -44,6 +44,7 @@ function draw() {
 function showSlider() {
   const share = (at) => (Math.max(at, model.begin) - model.begin) / (model.end - model.begin);
   element("clock").textContent = trace.origin_us === undefined ? `${seconds(state.cursor, 6)} s` : clockText(state.cursor);
+  document.body.classList.toggle("following", state.following);
   element("slider").value = String(Math.round(share(state.cursor) * 10000));
   patchChildren(element("fault-marks"), trace.faults.filter(([from]) => from <= state.limit).map(([from, to]) => (
     tag("i", { style: `left: ${share(from) * 100}%; width: ${(share(to) - share(from)) * 100}%` }))));

@@ -45,7 +45,7 @@ function activeFaults(at) {
 /** Returns whether the controller has fenced a broker. */
 function isFenced(who, at) {
   model.fencings ??= model.events.flatMap((event) => {
-    const found = event.what === "broker" && /^controller (FENCES|unfences) (n\d+)/.exec(event.text);
+    const found = event.at >= 0 && event.what === "broker" && /^controller (FENCES|unfences) (n\d+)/.exec(event.text);
     return found ? [{ at: event.at, who: found[2], fenced: found[1] === "FENCES" }] : [];
   });
   return model.fencings.findLast((each) => each.who === who && each.at <= at)?.fenced ?? false;

@@ -81,7 +81,7 @@ function trafficAt(scene, selection) {
     const message = model.message(index);
     if (Math.max(message.at, message.arrives) < from || !isSelected(message, subject, selection)) return;
     const isBetweenNodes = model.nodeIndex.has(message.from) && model.nodeIndex.has(message.to);
-    const path = JSON.stringify(isBetweenNodes ? [message.from, message.to] : [message.from, message.to].sort());
+    const path = JSON.stringify(isBetweenNodes ? [message.from, message.to] : [message.from, message.to, message.kind].sort());
     const previous = latest.get(path);
     const isOver = message.arrives >= 0 && message.arrives < at;
     if (previous && previous.at === message.at && previous.from === message.from) return; // `drop-message` also selects the first of these.

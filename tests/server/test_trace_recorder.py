@@ -6,11 +6,13 @@ from collections.abc import Sequence
 from typing import Any
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.observed import observed
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
 from raftkafka.protocol.framing import encode_request, start_request
 from raftkafka.protocol.messages.metadata import MetadataRequest
-from raftkafka.server.sampling import MAX_SAMPLED_REQUESTS
+from raftkafka.server.recent_events import RecentEvents
+from raftkafka.server.sampling import GUARANTEED_REQUESTS, MAX_SAMPLED_REQUESTS
 from raftkafka.server.trace_recorder import GROWTH_EVERY, TracedNode, TraceRecorder, key_of
 from tests.broker.one_node import OneNode
 from tests.broker.records import produce_values
@@ -126,3 +128,24 @@ def test_failed_recorder_is_removed_without_affecting_the_node() -> None:
 def test_equal_frames_have_equal_keys_at_both_ends() -> None:
     assert key_of(b"a frame") == key_of(bytes(bytearray(b"a frame")))
     assert key_of(b"a frame") != key_of(b"another")
+
+
+def test_node_at_its_lowest_sampling_rate_still_records_each_connection() -> None:
+    one, node, recorder = traced()
+    recorder.spent_s = 1e6
+    recorder.drain()
+    clients = [connection(), connection()]
+    for client in clients:
+        for number in range(20):
+            node.frame_received(client, request(number), one.now_ms)
+    assert len([row for row in recorder.drain()["messages"] if row[7] == "Metadata"]) == len(clients) * GUARANTEED_REQUESTS
+
+
+def test_first_update_has_the_leadership_events_from_before_the_trace() -> None:
+    recent = RecentEvents()
+    for partition in ("orders-0", "__consumer_offsets-0"):
+        recent.note(observed("isr-changed", partition=partition, isr=[1, 3]))
+    recent.note(observed("group-stable", group="readers"))
+    recorder = TraceRecorder(OneNode().node, earlier=recent.events)
+    assert [row[1:] for row in recorder.drain()["earlier"]] == [["n1", "isr", "orders-0", "isr is now 1,3"]]
+    assert recorder.drain()["earlier"] == []

@@ -14,7 +14,7 @@ from raftkafka.simulation.world import World
 from tests.simulation.counterexample import read
 from tests.trace.browser import PHONE, expect, needs_browser, opened
 
-pytestmark = [pytest.mark.slow, needs_browser]
+pytestmark = [pytest.mark.slow, pytest.mark.browser, needs_browser]
 
 
 @pytest.fixture(scope="module")

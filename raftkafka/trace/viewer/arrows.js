@@ -5,7 +5,7 @@ const LANE_HEIGHT = 22;
 const LABEL_HEIGHT = 18;
 
 function laneCount() {
-  return model.nodes.length <= 2 ? 2 : model.nodes.length === 3 ? 4 : 5;
+  return model.nodes.length <= 2 ? 2 : 4;
 }
 
 /** Returns the arrows and their labels. `boxOf` returns the rectangle of a host's card, or null if the host has no card. */
@@ -24,8 +24,8 @@ function messageArrows(traffic, boxOf, room) {
 }
 
 /** Returns the longest label of a message that fits, and its estimated width. */
-function fittingLabel({ label: { name, detail }, status, isResponse }, room) {
-  const mark = status === "lost" || status === "blocked" ? `✕ ${t(`message.${status}`)}: ` : "";
+function fittingLabel({ label: { name, detail }, status, isResponse, to }, room) {
+  const mark = status === "lost" || status === "blocked" ? `✕ ${t(`message.${status}`)} → ${to}: ` : "";
   const widthOf = (text) => 14 + [...text].reduce((sum, letter) => sum + (letter > "\u2fff" ? 11.5 : /[A-Z_]/.test(letter) ? 7.8 : 6.3), 0);
   const cross = mark && "✕ ";
   const choices = [mark + [name, detail].filter(Boolean).join(" · "), isResponse && detail && mark + detail, mark + name, cross + ((isResponse && detail) || name)].filter(Boolean);
@@ -37,7 +37,7 @@ function fittingLabel({ label: { name, detail }, status, isResponse }, room) {
 function laneRoute(message, from, to, lanes, room) {
   const span = Math.abs(model.nodeIndex.get(message.to) - model.nodeIndex.get(message.from));
   const direction = Math.sign(to.x - from.x);
-  const usual = (span - 1) * 2 + (direction > 0 ? 0 : 1);
+  const usual = hasLanesInBothDirections() ? (span - 1) * 2 + (direction > 0 ? 0 : 1) : span - 1;
   const inset = (from.width / 2) * (0.1 + (0.5 * Math.max(0, lanes.length - 1 - usual)) / lanes.length); // Outer lanes start nearer the centre, so they do not cross inner ones.
   const [x1, x2] = [from.x + from.width / 2 + direction * inset, to.x + to.width / 2 - direction * inset];
   const { text, width } = fittingLabel(message, Math.max(Math.abs(x2 - x1) + 16, Math.min(from.width, 120)));
@@ -71,10 +71,11 @@ function pointAlong(points, share) {
   return points[index].map((start, axis) => start + ((points[index + 1][axis] - start) * left) / lengths[index]);
 }
 
-function arrowLine({ message, points }) {
+function arrowLine({ message, points: whole, at }) {
+  const arrives = message.status !== "lost" && message.status !== "blocked";
+  const points = arrives ? whole : [...whole.slice(0, whole.length / 2), at ?? pointAlong(whole, 0.5)];
   const [[x0, y0], [x, y]] = points.slice(-2);
   const [dotX, dotY] = pointAlong(points, message.share);
-  const arrives = message.status !== "lost" && message.status !== "blocked";
   return tag("g", { class: classes("arrow", message.kind, message.status, message.label.isError && "error") },
     tag("polyline", { points: points.join(" ") }),
     arrives && tag("path", { d: "M0 0l-9 -4.5v9z", transform: `translate(${x} ${y}) rotate(${(Math.atan2(y - y0, x - x0) * 180) / Math.PI})` }),

@@ -7,8 +7,8 @@ function badge(kind, text) {
   return tag("span", { class: `badge ${kind}` }, text);
 }
 
-function fact(name, value, className) {
-  return tag("div", { class: classes("fact", className) }, tag("span", {}, name), tag("b", {}, value));
+function fact(name, value) {
+  return tag("div", { class: "fact" }, tag("span", {}, name), tag("b", {}, value));
 }
 
 function faultLabel({ kind, hosts }, name) {
@@ -36,11 +36,11 @@ function brokerCard(scene, broker, room) {
   const role = leads ? badge(`leader ${leads}`, t(`leader.${leads}`)) : broker.outage !== "down" && badge("plain", t("role.following"));
   const membership = isInSync !== null && tag("div", { class: classes("sync", !isInSync && "bad") }, t(isInSync ? "isr.in" : "isr.out"));
   if (!replica) return nodeCard(scene, broker, role, membership);
-  const isr = nodeList(replica.isr) + (replica.proposed.length ? ` → ${nodeList(replica.proposed)}?` : "");
+  const isr = nodeList(replica.isr);
   const isNarrow = room < 140;
   return nodeCard(scene, broker, role, logTail(scene, broker, room),
     fact(isNarrow ? "HW" : t("card.highWatermark"), replica.highWatermark), fact(isNarrow ? "LEO" : t("card.endOffset"), replica.end),
-    leads ? fact("ISR", isr, "isr") : membership);
+    leads ? fact("ISR", isr) : membership, leads && replica.proposed.length > 0 && fact(t("isr.proposed"), nodeList(replica.proposed)));
 }
 
 /** Returns the node's term inside a ring that shows how much of its election timeout is left. */

@@ -73,6 +73,7 @@ const ENGLISH = {
   "row.current": "leader",
   "row.stale": "stale leader",
   "row.follower": "follower",
+  "isr.proposed": "proposed",
   "isr.in": "in the ISR",
   "isr.out": "not in the ISR",
   "state.isolated": "isolated",

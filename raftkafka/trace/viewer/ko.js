@@ -75,6 +75,7 @@ const KOREAN = {
     "row.current": "리더",
     "row.stale": "이전 리더",
     "row.follower": "팔로워",
+    "isr.proposed": "변경 요청",
     "isr.in": "ISR에 포함",
     "isr.out": "ISR에서 제외",
     "state.isolated": "격리됨",

@@ -2,6 +2,7 @@
 // Puts the Logs view and the Raft view together: clients, brokers, messages, and the aligned logs.
 
 const CLIENT_WIDTH = 128;
+const [COMPACT_CARD, TINY_CARD] = [230, 100]; // A card that is narrower than these widths shows less.
 
 function drawPicture() {
   const scene = sceneAt(shownSubject(), state.cursor);
@@ -9,14 +10,15 @@ function drawPicture() {
   const room = element("cluster").clientWidth;
   const selection = shownMessages();
   const clients = scene.isRaft || !shownFocus.clients ? [] : clientsThatFit(clientsAt(scene.subject, scene.at), Math.floor(room / CLIENT_WIDTH));
-  picture.className = classes(scene.isRaft && "raft-view", room / model.nodes.length < 170 && "compact");
+  const share = room / model.nodes.length;
+  picture.className = classes(scene.isRaft && "raft-view", share < COMPACT_CARD && "compact", share < TINY_CARD && "tiny");
   element("clients").hidden = !clients.length;
   patchChildren(element("clients"), [true, false].map((isProducer) => clients.filter((each) => each.isProducer === isProducer).map(clientCard)));
 
   const brokers = element("brokers");
   brokers.style.setProperty("--count", model.nodes.length);
   brokers.style.marginBottom = `${selection.length ? laneCount() * LANE_HEIGHT + 10 : 10}px`;
-  const cardRoom = Math.min(room / model.nodes.length, 340) - (picture.classList.contains("compact") ? 22 : 42);
+  const cardRoom = Math.min(share, 340) - (share < COMPACT_CARD ? 20 : 42);
   patchChildren(brokers, scene.brokers.map((broker) => (scene.isRaft ? raftCard(scene, broker) : brokerCard(scene, broker, cardRoom))));
 
   const { lines, labels } = messageArrows(trafficAt(scene, selection), cardBox, room);

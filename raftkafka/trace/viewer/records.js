@@ -65,26 +65,27 @@ function logTail(scene, { replica, divergesAt }, room) {
 /** Returns all replicas, one above the other, so that equal offsets are in the same column. */
 function alignedLogs(scene, room) {
   const isNarrow = room < NARROW;
-  const [left, right] = isNarrow ? [28, 30] : [104, scene.isRaft ? 60 : 112];
+  const [left, right] = isNarrow ? [28, 30] : [116, scene.isRaft ? 60 : 112];
   const width = columnWidth(scene);
   const columns = chooseColumns(scene, Math.max(4, Math.floor((room - left - right) / width)), shownFocus.offset);
   const layout = { columns, width, left, isNarrow, right: room - left };
   let y = scene.isRaft ? 34 : 16;
-  const rows = scene.brokers.filter((broker) => broker.isAssigned).map((broker) => {
+  const replicas = scene.brokers.filter((broker) => broker.isAssigned);
+  const rows = replicas.map((broker) => {
     const row = tag("g", { class: classes("log", broker.outage && "inactive"), "data-node": broker.name, transform: `translate(${left} ${y})` }, logRow(scene, broker, layout));
-    y += LOG_ROW + (broker.truncated ? RECORD_HEIGHT + 4 : 0) + (scene.isRaft ? 4 : 0);
+    y += (replicas.length > 3 && !scene.isRaft ? LOG_ROW - 5 : LOG_ROW) + (broker.truncated ? RECORD_HEIGHT + 4 : 0) + (scene.isRaft ? 4 : 0);
     return row;
   });
   const indexes = scene.isRaft && tag("g", { class: "indexes", transform: `translate(${left} 8)` }, !isNarrow && tag("text", { class: "axis", x: -left }, "index"),
     columns.map((offset, index) => offset !== null && tag("text", { x: (index + 0.5) * width }, offset + 1)));
-  return tag("svg", { width: room, height: y - 14 }, indexes, rows);
+  return tag("svg", { width: room, height: y - 12 }, indexes, rows);
 }
 
 function logRow(scene, broker, layout) {
   const { replica, truncated } = broker;
   const { columns, width, left, isNarrow } = layout;
   const middle = RECORD_HEIGHT / 2;
-  const role = broker.outage ? t(`state.${broker.outage}`) : broker.leads ? t(`row.${broker.leads}`) : scene.isRaft && replica ? t(`raft.${replica.role}`) : t("row.follower");
+  const role = broker.outage ? t(`state.${broker.outage}`) : broker.leads ? t(`row.${broker.leads}`) : scene.isRaft && replica ? t(`raft.${replica.role}`).toLowerCase() : t("row.follower");
   const name = tag("text", { class: "name", x: -left, y: middle }, broker.name, !isNarrow && tag("tspan", { dx: 6 }, role));
   if (!replica) return [name, tag("text", { class: "note", x: 2, y: middle }, t(broker.outage && model.isSampled ? "log.unknown" : "log.unopened"))];
   return [

@@ -3,6 +3,7 @@
 
 const SHOWN_AFTER_ARRIVAL_US = 100_000; // A message is in flight for too short a time to be seen, so its arrow stays for a while.
 const SAMPLED_SHOWN_US = 700_000; // Real nodes report only a sample of their messages.
+const UNDECIDED_US = 30_000; // A message that was sent this shortly before the end of the trace had no time to arrive.
 const DEFAULT_MESSAGES = { logs: ["produce", "fetch", "consume"], raft: ["raft", "Append"] };
 const PAPER_NAMES = { Vote: "RequestVote", Append: "AppendEntries", Snapshot: "InstallSnapshot" };
 const BLOCKING_FAULTS = /^(isolate|cut|clog|swizzle-clog|minority|ring|bridge)/;
@@ -70,6 +71,11 @@ function nodeList(ids) {
   return [...ids].sort((a, b) => a - b).map((id) => `n${id}`).join(", ");
 }
 
+/** A larger cluster has room for only one message between two nodes. */
+function hasLanesInBothDirections() {
+  return model.nodes.length <= 3;
+}
+
 /** Returns the latest selected message on each path, with its label, its `status` and the `share` of the way that it has travelled.
  *
  * The status is "flying", "arrived" (at this very time), "past", "blocked" (by a network partition) or "lost". */
@@ -81,7 +87,7 @@ function trafficAt(scene, selection) {
     const message = model.message(index);
     if (Math.max(message.at, message.arrives) < from || !isSelected(message, subject, selection)) return;
     const isBetweenNodes = model.nodeIndex.has(message.from) && model.nodeIndex.has(message.to);
-    const path = JSON.stringify(isBetweenNodes ? [message.from, message.to] : [message.from, message.to, message.kind].sort());
+    const path = JSON.stringify(isBetweenNodes && hasLanesInBothDirections() ? [message.from, message.to] : [message.from, message.to, isBetweenNodes || message.kind].sort());
     const previous = latest.get(path);
     const isOver = message.arrives >= 0 && message.arrives < at;
     if (previous && previous.at === message.at && previous.from === message.from) return; // `drop-message` also selects the first of these.
@@ -91,13 +97,13 @@ function trafficAt(scene, selection) {
   const isStale = (message) => message.arrives >= 0 && message.arrives < at && [message.from, message.to].some((host) => model.outageAt(host, at));
   return [...latest.values()].filter((message) => !isStale(message)).map((message) => {
     const status = deliveryStatus(message, scene);
-    const share = status === "flying" ? (at - message.at) / (message.arrives - message.at) : 1;
+    const share = status === "flying" ? Math.max(0, (at - message.at) / (message.arrives - message.at)) : 1;
     return { ...message, status, share, label: messageLabel(message, subject) };
   });
 }
 
 function deliveryStatus(message, { at, faults }) {
-  if (message.arrives < 0) return "lost";
+  if (message.arrives < 0) return message.at > model.end - UNDECIDED_US ? "flying" : "lost";
   if (message.arrives <= at) return message.arrives === at || model.isSampled ? "arrived" : "past";
   const blocks = (fault) => BLOCKING_FAULTS.test(fault.kind) && message.arrives >= fault.to && [message.from, message.to].some((host) => fault.hosts.includes(host));
   return faults.some(blocks) ? "blocked" : "flying";

@@ -1,0 +1,183 @@
+"""Browser tests of the Logs and Raft views: what they say about a recorded run, and that they fit on the first screen."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from raftkafka.simulation.faults import FaultPlan
+from raftkafka.simulation.profiles import load_profile
+from raftkafka.simulation.run import run_seed
+from raftkafka.simulation.settings_paths import with_settings
+from raftkafka.simulation.trace_recorder import RunRecorder, page_of
+from raftkafka.simulation.world import World
+from raftkafka.trace.focus import Focus
+from tests.trace.browser import LAPTOP, PHONE, expect, needs_browser, opened
+
+pytestmark = [pytest.mark.slow, pytest.mark.browser, needs_browser]
+
+CAPTION = "<b>Text stays text.</b> This caption is as long as the longer steps of a lesson, which take two lines on a laptop."
+PLAN = "600 ms +2200 isolate-leader all 1\n3300 ms +400 kill-all all"
+
+
+@pytest.fixture(scope="module")
+def saved(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Saves a run in which an isolated leader acknowledges records with acks=1, and later truncates them."""
+    recorders: list[RunRecorder] = []
+
+    def watch(world: World) -> RunRecorder:
+        recorders.append(RunRecorder(world))
+        return recorders[0]
+
+    profile = with_settings(load_profile("lesson"), {"workload.acks_one_share": 1.0})
+    result = run_seed(2, profile=profile, plan=FaultPlan.parse(PLAN), watch=watch)
+    path = tmp_path_factory.mktemp("picture") / "page.html"
+    path.write_text(page_of(recorders[0], result, focus=Focus(at_us=500_000, caption=CAPTION, nodes=("n1",))), encoding="utf-8")
+    return path
+
+
+@pytest.fixture(scope="module")
+def shared_page(saved: Path) -> Iterator[Any]:
+    with opened(saved.as_uri()) as page:
+        yield page
+
+
+@pytest.fixture
+def page(shared_page: Any, saved: Path) -> Any:
+    shared_page.set_viewport_size(LAPTOP)
+    shared_page.goto(saved.as_uri())
+    return shared_page
+
+
+def show_event(page: Any, pattern: str, *, view: str = "logs", shift_us: int = 0) -> dict[str, Any]:
+    """Moves to the first event that matches, and returns it."""
+    event: dict[str, Any] = page.evaluate("pattern => model.events.find((event) => new RegExp(pattern).test(event.text))", pattern)
+    page.evaluate("focus => { viewer.show(focus); draw(); }", {"view": view, "at": event["at"] + shift_us})
+    return event
+
+
+def card(page: Any, host: str) -> Any:
+    return page.locator(f".card[data-host={host}]")
+
+
+def test_page_opens_at_its_focus(page: Any) -> None:
+    expect(page.locator("#caption")).to_have_text(CAPTION)
+    expect(page.locator(".highlighted")).to_have_attribute("data-host", "n1")
+    assert page.evaluate("state.cursor") == 500_000
+
+
+def test_partition_leader_and_controller_have_separate_labels(page: Any) -> None:
+    leader = show_event(page, "LEADS in epoch 0")["who"]
+    controller = show_event(page, "is the active controller", shift_us=300_000)["who"]
+    assert leader != controller
+    expect(card(page, leader).locator(".roles .badge")).to_have_text(["Partition leader"])
+    expect(card(page, controller).locator(".roles .badge")).to_have_text(["Follower", "Controller"])
+
+
+def test_records_are_committed_below_the_high_watermark(page: Any) -> None:
+    event = show_event(page, r"^hw 0 → \d+, log ends at \d+, epoch 0", shift_us=-1)
+    row = page.locator(f".log[data-node={event['who']}]")
+    assert event["where"] == "records-0"
+    count = int(event["text"].split()[3].rstrip(","))
+    assert (row.locator(".committed").count(), row.locator(".uncommitted").count()) == (0, count)
+    page.keyboard.press("ArrowRight")
+    expect(row.locator(".committed.epoch-0")).to_have_count(count)
+    expect(row).to_contain_text(f"high watermark {count}")
+
+
+def test_stale_leader_diverges_and_then_truncates(page: Any) -> None:
+    event = show_event(page, "^log truncated from", shift_us=-50_000)
+    was, kept = map(int, re.findall(r"\d+", event["text"])[:2])
+    row = page.locator(f".log[data-node={event['who']}]")
+    expect(card(page, event["who"])).to_contain_text("Stale partition leader")
+    expect(row.locator(".diverged").first).to_have_attribute("data-offset", str(kept))
+    assert page.locator(".log .diverged").count() == row.locator(".diverged").count()
+    show_event(page, "^log truncated from")
+    expect(row).to_contain_text(f"{was - kept} truncated")
+    expect(row.locator(".truncated").first).to_have_attribute("data-offset", str(kept))
+    expect(page.locator("#verdict")).to_contain_text("acknowledged records lost")
+
+
+def test_only_the_selected_messages_are_shown(page: Any) -> None:
+    show_event(page, r"^send records-0 .* ok")
+    shown = "() => { draw(); return [...new Set([...document.querySelectorAll('.arrow')].map((each) => each.classList[1]))].sort(); }"
+    assert {"fetch", "produce"} <= set(page.evaluate(shown)) <= {"consume", "fetch", "produce"}
+    page.evaluate("viewer.show({ messages: ['produce'] })")
+    assert page.evaluate(shown) == ["produce"]
+    expect(page.locator(".producer")).to_contain_text("acknowledged: offset")
+
+
+def test_raft_view_uses_the_words_and_indexes_of_the_paper(page: Any) -> None:
+    vote = show_event(page, "^votes for", view="raft")
+    candidate = vote["text"].split()[2]
+    expect(card(page, candidate)).to_contain_text("Candidate")
+    expect(card(page, vote["who"])).to_contain_text(f"votedFor{candidate}")
+    expect(page.locator("#messages")).to_contain_text("RequestVote")
+    page.evaluate("viewer.show({ at: 500000 }); draw()")
+    end = page.evaluate("who => model.stateAt('quorum', who, state.cursor).end", candidate)
+    expect(card(page, candidate).locator("td")).to_have_text([str(end + 1), str(end + 1), str(end), str(end)])
+    expect(card(page, candidate)).to_contain_text(f"commitIndex{end}")
+
+
+def test_election_timer_reaches_zero_when_the_node_times_out(page: Any) -> None:
+    event = show_event(page, "^times out waiting for leader", view="raft", shift_us=-200_000)
+    found = re.search(r"election timer(\d+) ms", card(page, event["who"]).text_content())
+    assert found is not None
+    assert abs(int(found[1]) - 200) <= 2
+
+
+def test_limit_hides_the_future(page: Any) -> None:
+    page.evaluate("viewer.setLimit(600000)")
+    page.keyboard.press("End")
+    expect(page.locator("#clock")).to_have_text("0.600000 s")
+    expect(page.locator("#verdict")).to_be_hidden()
+    expect(page.locator("#events .fault")).to_have_count(0)
+
+
+@pytest.mark.parametrize("size", [LAPTOP, PHONE], ids=["laptop", "phone"])
+@pytest.mark.parametrize("view", ["logs", "raft"])
+def test_picture_is_on_the_first_screen(page: Any, size: dict[str, int], view: str) -> None:
+    page.set_viewport_size(size)
+    show_event(page, "^log truncated from", view=view)
+    logs, controls = page.locator("#logs").bounding_box(), page.locator("nav").bounding_box()
+    assert logs["y"] + logs["height"] <= controls["y"] < size["height"]
+    assert page.evaluate("document.documentElement.scrollWidth") <= size["width"]
+
+
+def test_timeline_centres_even_the_last_moment(page: Any) -> None:
+    page.get_by_role("tab", name="Timeline").click()
+    page.evaluate("viewer.show({ at: model.end })")
+    expect(page.locator("#timeline")).to_be_visible()
+    assert page.evaluate("(state.from + state.to) / 2 - model.end") == pytest.approx(0, abs=1)
+
+
+@pytest.mark.parametrize("is_old", [False, True], ids=["current", "released format"])
+def test_every_moment_can_be_drawn(page: Any, is_old: bool) -> None:
+    if is_old:
+        page.evaluate(
+            """() => {
+                for (const { subject, states } of trace.replicas) {
+                    for (const row of states) row.splice(8, 2, subject === "quorum" ? [] : row[8]);
+                }
+                growTrace({ ...trace, focus: undefined });
+            }"""
+        )
+    broken = page.evaluate(
+        """() => ["logs", "raft"].flatMap((view) => model.events.flatMap(({ at, what }) => {
+            if (what === "hw" || what === "client") return [];
+            viewer.show({ view, at });
+            drawPicture();
+            return element("picture").innerHTML.match(/.{0,40}(undefined|NaN|null).{0,20}/) ?? [];
+        }))"""
+    )
+    assert broken == []
+
+
+def test_follower_that_reported_later_than_its_leader_does_not_diverge(page: Any) -> None:
+    leader = {"epoch": 1, "start": 0, "end": 10, "epochs": [[0, 0], [1, 6]]}
+    followers = [{**leader, "end": 14}, {**leader, "end": 4}, {**leader, "end": 14, "epochs": [[0, 0]]}]
+    assert page.evaluate("([leader, all]) => all.map((each) => divergence(each, leader))", [leader, followers]) == [None, None, 6]

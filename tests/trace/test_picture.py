@@ -177,6 +177,19 @@ def test_every_moment_can_be_drawn(page: Any, is_old: bool) -> None:
     assert broken == []
 
 
+def test_reports_of_real_nodes_are_reconciled(page: Any) -> None:
+    ends = page.evaluate(
+        """() => {
+            const replica = (time, end, highWatermark) => ({ time, end, highWatermark, epoch: 0, epochs: [[0, 0]] });
+            const brokers = [replica(2, 10, 9), replica(1, 5, 5), replica(3, 14, 12), replica(1, 2, 2)].map((each, index) => (
+                { replica: each, divergesAt: null, isInSync: index < 3 }));
+            reconcileReports(brokers[0].replica, brokers);
+            return brokers.map((broker) => broker.replica.end);
+        }"""
+    )
+    assert ends == [14, 12, 14, 2]
+
+
 def test_follower_that_reported_later_than_its_leader_does_not_diverge(page: Any) -> None:
     leader = {"epoch": 1, "start": 0, "end": 10, "epochs": [[0, 0], [1, 6]]}
     followers = [{**leader, "end": 14}, {**leader, "end": 4}, {**leader, "end": 14, "epochs": [[0, 0]]}]

@@ -7,6 +7,7 @@ const LIST_LINES = 80;
 function isAbout({ what, where, text }, subject) {
   if (["fault", "machine", "VIOLATION"].includes(what)) return true;
   if (subject === QUORUM) return (where === QUORUM && what !== "hw") || text.startsWith("pre vote");
+  if (model.isSampled && (what === "leader" || what === "isr") && !where.startsWith("__")) return true;
   if (what === "failed") return text.includes(`${subject} `);
   return where === subject ? what !== "hw" : what === "broker" && /^(controller (FENCES|unfences)|is the active)/.test(text);
 }

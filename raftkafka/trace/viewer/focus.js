@@ -2,6 +2,7 @@
 // What the viewer shows: the view, the partition, the messages and the caption. `viewer` is the interface for pages that embed it.
 
 const VIEWS = ["logs", "raft", "timeline"];
+const BUSY_US = 20e6;
 const shownFocus = { view: "logs", partition: null, messages: null, caption: "", nodes: [], offset: null, clients: true };
 
 const viewer = {
@@ -56,8 +57,16 @@ function defaultPartition() {
   return named || changed?.where || own.sort((a, b) => model.lastEnd(b) - model.lastEnd(a))[0] || partitionNames()[0] || "";
 }
 
+/** Returns a partition that has grown in the last few seconds, and prefers the one that is shown. */
+function busyPartition() {
+  const hasGrown = (subject) => [...model.replicas.get(subject)?.values() ?? []].some((rows) => (
+    rows.at(-1)[4] > rows[Math.max(0, lowerBound(rows.length, (place) => rows[place][0], model.end - BUSY_US) - 1)][4]));
+  return [state.partition, ...partitionNames()].find((subject) => !subject.startsWith("__") && hasGrown(subject));
+}
+
 function shownPartition() {
   if (model.replicas.has(shownFocus.partition)) return shownFocus.partition;
+  if (trace.live && state.following) state.partition = busyPartition() ?? state.partition;
   const previous = state.partition; // While a trace grows, the choice stays on a partition that has records.
   if (trace.moment || !model.replicas.has(previous) || previous.startsWith("__") || !model.lastEnd(previous)) state.partition = model.defaultPartition ??= defaultPartition();
   return state.partition;

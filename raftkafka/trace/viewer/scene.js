@@ -85,19 +85,25 @@ function sceneAt(subject, at) {
     broker.divergesAt = leader && broker.replica && broker !== leader ? divergence(broker.replica, leader.replica) : null;
     broker.progress = leader?.replica.details.progress?.find(([node]) => node === id)?.slice(1) ?? null;
   }
-  if (leader && model.isSampled) catchUpWithFollowers(leader.replica, brokers);
+  if (leader && model.isSampled) reconcileReports(leader.replica, brokers);
   return {
     subject, at, brokers, leader, isRaft: subject === QUORUM, minIsr: known.min_isr ?? null, faults,
     clusterFaults: faults.filter((fault) => fault.isClusterWide && !PROCESS_FAULTS.test(fault.kind)),
   };
 }
 
-/** Corrects a leader's report that is older than a follower's. The follower has its records and its high watermark from this leader. */
-function catchUpWithFollowers(leader, brokers) {
+/** Brings older reports up to date with what newer ones prove, because real nodes report at different times.
+ *
+ * A leader has everything that its followers have fetched from it, and every member of the ISR has the committed records. */
+function reconcileReports(leader, brokers) {
   for (const { replica, divergesAt } of brokers) {
     if (!replica || divergesAt !== null || replica.epoch !== leader.epoch || replica.time <= leader.time) continue;
     if (replica.end > leader.end) Object.assign(leader, { end: replica.end, epochs: replica.epochs });
     leader.highWatermark = Math.max(leader.highWatermark, replica.highWatermark);
+  }
+  for (const { replica, divergesAt, isInSync, outage } of brokers) {
+    if (!replica || !isInSync || outage || divergesAt !== null || replica.end >= leader.highWatermark) continue;
+    Object.assign(replica, { end: leader.highWatermark, epochs: leader.epochs });
   }
 }
 

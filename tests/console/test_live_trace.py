@@ -1,0 +1,77 @@
+"""Browser tests of the console's live view, on a real cluster that lost a partition leader before the view was opened."""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from raftkafka.base.program import program
+from raftkafka.cluster.ports import free_range
+from tests.trace.browser import expect, needs_browser, opened
+
+pytestmark = [pytest.mark.cluster, pytest.mark.browser, pytest.mark.long, needs_browser]
+
+TIMEOUT_MS = 60_000
+RECORD_FRAMES = """() => {
+    window.seen = { kinds: new Set(), diverged: 0, ends: new Set() };
+    new MutationObserver(() => {
+        for (const arrow of document.querySelectorAll(".arrow")) seen.kinds.add(arrow.classList[1]);
+        const leader = sceneAt(shownSubject(), state.cursor).leader?.replica;
+        if (leader?.epoch === 0) seen.diverged += document.querySelectorAll(".record.diverged").length; // A failover may really diverge.
+        seen.ends.add(leader?.end);
+    }).observe(element("picture"), { subtree: true, childList: true, characterData: true });
+}"""
+
+
+@pytest.fixture(scope="module")
+def address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
+    """Yields the URL of a console whose cluster has lost node 2, the leader of `orders-0` and the only replica of `single-0`."""
+    home = {**os.environ, "RAFTKAFKA_HOME": str(tmp_path_factory.mktemp("clusters"))}
+
+    def command(*words: str) -> str:
+        done = subprocess.run(program("cluster", *words), env=home, capture_output=True, text=True, timeout=120, check=False)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    try:
+        output = command("up", "--port", str(free_range(3)))
+        console, bootstrap = re.search(r"console +(http://\S+)", output), re.search(r"bootstrap +(\S+)", output)
+        assert console is not None and bootstrap is not None, output
+        admin = AdminClient({"bootstrap.servers": bootstrap[1]})
+        topics = [NewTopic("orders", 1, replica_assignment=[[2, 1, 3]]), NewTopic("single", 1, replica_assignment=[[2]])]
+        for created in admin.create_topics(topics).values():
+            created.result(60)
+        command("kill", "--node", "2")
+        yield console[1].rstrip("/") + "/"
+    finally:
+        command("clean")
+
+
+def test_live_view_shows_earlier_failures_and_then_healthy_replication(address: str) -> None:
+    with opened(address) as page:
+        page.locator(".partition", has_text="orders-0").locator(".chip.out").wait_for()
+        page.get_by_role("link", name="Live replication").click()
+        view = page.frame_locator("iframe")
+        expect(view.locator("#number-under")).to_have_text("1", timeout=TIMEOUT_MS)
+        expect(view.locator("#number-offline")).to_have_text("1", timeout=TIMEOUT_MS)
+        expect(view.locator(".card[data-host=n2]")).to_contain_text(re.compile("down.*not in the ISR"), timeout=TIMEOUT_MS)
+        expect(view.locator("#events li", has_text=re.compile("LEADS in epoch [1-9]")).first).to_be_visible(timeout=TIMEOUT_MS)
+
+        page.get_by_role("group", name="Node 2").get_by_role("button", name="Start").click()
+        expect(view.locator("#number-under")).to_have_text("0", timeout=TIMEOUT_MS)
+        expect(view.locator("#number-offline")).to_have_text("0", timeout=TIMEOUT_MS)
+
+        page.go_back()
+        page.get_by_role("button", name="Start clients").click()
+        page.get_by_role("link", name="Live replication").click()
+        view.locator(".client.producer").wait_for()
+        frame: Any = page.frames[1]
+        frame.evaluate(RECORD_FRAMES)
+        frame.wait_for_function("() => seen.ends.size > 10 && ['produce', 'fetch', 'consume'].every((kind) => seen.kinds.has(kind))")
+        assert frame.evaluate("seen.diverged") == 0

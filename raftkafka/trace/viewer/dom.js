@@ -22,6 +22,13 @@ function label(thing, text) {
   thing.setAttribute("aria-label", text);
 }
 
+/** Fills in the static texts of the page in the current language. */
+function writeTexts() {
+  document.documentElement.lang = language;
+  for (const each of document.querySelectorAll("[data-text]")) each.textContent = t(each.dataset.text);
+  for (const each of document.querySelectorAll("[data-title]")) label(each, t(each.dataset.title));
+}
+
 /** Describes an element for `patchChildren`. Children may be nested in arrays, and false, null and "" are left out. */
 function tag(name, attributes, ...children) {
   return { name, attributes, children };

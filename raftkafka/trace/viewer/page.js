@@ -88,14 +88,6 @@ function listenToControls() {
   new ResizeObserver(redraw).observe(document.querySelector("main"));
 }
 
-/** Fills in the static texts of the page in the current language. */
-function writeTexts() {
-  document.documentElement.lang = language;
-  for (const each of document.querySelectorAll("[data-text]")) each.textContent = t(each.dataset.text);
-  for (const each of document.querySelectorAll("[data-title]")) label(each, t(each.dataset.title));
-  element("search").placeholder = t("events.search");
-}
-
 /** Opens at the time in the URL fragment (`#12.5`, or `#12.5,0.2` to show 0.2 seconds), or else at the key moment. */
 function begin() {
   viewer.show({ ...trace.focus, at: null });
@@ -116,6 +108,7 @@ function begin() {
 function openTrace(first) {
   showTrace(first);
   writeTexts();
+  element("search").placeholder = t("events.search");
   for (const key of Object.keys(SPEEDS)) element("speed").append(new Option(t(`speed.${key}`), key, key === "normal", key === "normal"));
   followTheme(() => {
     buildFilters();

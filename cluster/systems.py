@@ -98,6 +98,8 @@ class System:
     """The librdkafka configs for TLS and SASL."""
     control_sockets: ControlSockets | None = None
     """If this is set, each node gets a control socket. It then accepts injected errors, and exits when this process does."""
+    on_launch: Callable[[int], None] = lambda pid: None
+    """Gets the process id of each node that is started."""
 
     @property
     def bootstrap(self) -> str:
@@ -112,6 +114,7 @@ class System:
         """Starts nodes, all by default, without waiting for them."""
         for node in self.nodes if nodes is None else nodes:
             node.process = self._launch(node)
+            self.on_launch(node.process.pid)
 
     def _launch(self, node: Node) -> Process:
         command = self.command(node.directory / "server.properties")

@@ -227,7 +227,7 @@ def _is_value(op: Op) -> bool:
     """Whether the value has the structure that its operation requires. Unknown operations may have any value."""
     value = op.value
     match op.f:
-        case "send" | "poll" | "txn":
+        case "send" | "poll" | "txn" | "probe":
             if value is None:
                 return op.type is not OpType.OK
             return isinstance(value, list) and all(_is_micro_op(each, invoked=op.type is OpType.INVOKE) for each in value)
@@ -247,6 +247,10 @@ def _is_micro_op(value: Any, *, invoked: bool) -> bool:
             return type(result) is int
         case ["resent", str(), value]:
             return not invoked and type(value) is int
+        case ["producer", producer]:
+            return type(producer) is int
+        case ["leader", str(), node_id, epoch]:
+            return not invoked and type(node_id) is int and type(epoch) is int
         case ["poll"]:
             return True
         case ["poll", dict(read)]:

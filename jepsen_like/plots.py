@@ -30,6 +30,7 @@ ABOUT_ORDER = (
     "int-nonmonotonic-poll",
     "nonmonotonic-send",
     "int-nonmonotonic-send",
+    "nonmonotonic-pipelined-send",
     "nonmonotonic-realtime",
     "unseen",
 )

@@ -1,4 +1,7 @@
-"""Plots over time: unseen values and latency. Background bands show the active faults."""
+"""Plots over time: throughput, outages, unseen values and latency. Background bands show the active faults.
+
+Invariant: all plots of a history have the same time axis (`_frame`), so that they line up when a page shows one below the other.
+"""
 
 from __future__ import annotations
 
@@ -9,10 +12,12 @@ from jepsen_like import svg
 from jepsen_like.checker.availability import FaultSpan, fault_spans
 from jepsen_like.checker.operations import NEVER_NS, Completion, completions_of, index_history
 from jepsen_like.checker.unseen import unseen_over_time
+from jepsen_like.checker.values import Outage
 from jepsen_like.history import History, OpType
 from jepsen_like.svg import Frame, Legend
 
 HEIGHT = 260
+ROW_HEIGHT = 22
 MAX_MARKS = 6_000
 SECOND_NS = 1e9
 
@@ -32,6 +37,34 @@ _LATENCIES = (
     (10, "10 s"),
     (100, "100 s"),
 )
+
+
+def throughput_svg(history: History) -> str:
+    """Plots the number of records that were acknowledged in each second."""
+    end_s = _end_s(history)
+    counts = [0] * (int(end_s) + 1)
+    for each in completions_of(history):
+        if each.ok and each.f != "probe":
+            counts[int(each.end_ns / SECOND_NS)] += len(each.sends)
+    high = max(1, *counts) * 1.05
+    frame = _frame(history, svg.linear(0, high, svg.TOP + HEIGHT, svg.TOP))
+    steps = "".join(f"V{frame.y(count):.1f}H{frame.x(min(second + 1, end_s)):.1f}" for second, count in enumerate(counts))
+    parts = [
+        frame.y_axis([(tick, svg.number(tick)) for tick in svg.ticks(0, high, count=6, whole=True)], "records per second"),
+        f'<path d="M{frame.left:.1f} {frame.y(0):.1f}{steps}" fill="none" stroke="{svg.BLUE}" stroke-width="1.6"/>',
+    ]
+    return _over_time(history, frame, "Acknowledged records", parts, [Legend(colour=svg.BLUE, word="acknowledged", shape="line")])
+
+
+def outages_svg(history: History, outages: Sequence[Outage]) -> str:
+    """Plots a row for each partition that had an outage, with a bar for each outage."""
+    subjects = sorted({outage.subject for outage in outages})
+    frame = _frame(history, lambda row: svg.TOP + ROW_HEIGHT * (row + 0.5), height=ROW_HEIGHT * max(1, len(subjects)))
+    parts = [frame.y_axis(enumerate(subjects), "")]
+    for outage in outages:
+        left, right, middle = frame.x(outage.begin_s), frame.x(outage.end_s), frame.y(subjects.index(outage.subject))
+        parts.append(svg.rectangle(left, middle - 5, max(1.5, right - left), 10, fill=svg.VERMILION, title=str(outage)))
+    return _over_time(history, frame, "Outages", parts, [Legend(colour=svg.VERMILION, word="outage")])
 
 
 def unseen_svg(history: History) -> str:
@@ -60,7 +93,11 @@ def unseen_svg(history: History) -> str:
 
 def latency_svg(history: History) -> str:
     """Plots the latency of each completed operation by outcome. A large history is sampled, preferring failed and slow operations."""
-    ended = [each for each in completions_of(history) if each.end_ns != NEVER_NS and (each.sends or each.f in ("send", "poll", "txn"))]
+    ended = [
+        each
+        for each in completions_of(history)
+        if each.end_ns != NEVER_NS and each.f != "probe" and (each.sends or each.f in ("send", "poll", "txn"))
+    ]
     chosen = _chosen(ended)
     seconds = [max(_took_s(each), 1e-6) for each in chosen]
     low = 10 ** math.floor(math.log10(min((each for each in seconds if each > 1e-6), default=1e-3)))
@@ -104,9 +141,9 @@ def _marks(frame: Frame, group: Sequence[Completion], colour: str, shape: str) -
     return f'<path d="{path}" fill="{fill}" stroke="{colour}" stroke-width="{width}" fill-opacity="0.6"/>'
 
 
-def _frame(history: History, y: Callable[[float], float]) -> Frame:
+def _frame(history: History, y: Callable[[float], float], *, height: float = HEIGHT) -> Frame:
     x = svg.linear(0, _end_s(history), svg.LEFT, svg.WIDTH - svg.RIGHT)
-    return Frame(top=svg.TOP, bottom=svg.TOP + HEIGHT, x=x, y=y)
+    return Frame(top=svg.TOP, bottom=svg.TOP + height, x=x, y=y)
 
 
 def _end_s(history: History) -> float:

@@ -16,7 +16,7 @@ INK, FAINT, GRID = "#222", "#666", "#e3e3e3"
 BANDS = ("#fbe3cc", "#d6e8f7", "#dff0d6", "#f3dbea", "#fdf4c4", "#dfdcf5", "#d2efec", "#eaddd2")
 
 WIDTH = 900
-LEFT, RIGHT, TOP = 64, 16, 44
+LEFT, RIGHT, TOP = 76, 16, 44
 CHARACTER = 6.4
 """The approximate width of a character in a 12-pixel font."""
 

@@ -13,6 +13,7 @@ SHOWN_OPERATIONS = 4
 MAX_LINE = 240
 
 _MEANINGS = {
+    "two-leaders": "two nodes acknowledged writes to one partition in one leader epoch",
     "lost-write": "acknowledged but never read, although consumers read past it",
     "lost-transaction": "committed but never read, although consumers read past it",
     "torn-transaction": "only part of a transaction is visible",
@@ -28,6 +29,7 @@ _MEANINGS = {
     "int-poll-skip": "one poll skipped records",
     "int-nonmonotonic-poll": "one poll went back",
     "nonmonotonic-send": "a producer's later send is earlier in the log",
+    "nonmonotonic-pipelined-send": "sends that were in flight together are in the wrong order",
     "int-send-skip": "other producers wrote between the sends of one operation",
     "int-nonmonotonic-send": "sends of one operation are in the wrong order",
     "nonmonotonic-realtime": "a send that began after an acknowledgement got a lower offset",
@@ -66,6 +68,10 @@ def _checked(history: History, verdict: Verdict) -> list[str]:
     ]
     if options:
         lines.append(f"Options    {options}")
+    if counts["leader epochs"]:
+        lines.append(f"Leaders    the acknowledging node is known for {counts['leader epochs']} leader epochs")
+    if verdict.outages:
+        lines.append(f"Outages    {len(verdict.outages)}, the longest {max(verdict.outages, key=lambda outage: outage.seconds)}")
     if verdict.lags:
         worst = max(verdict.lags, key=lambda lag: lag.lag_ns)
         behind = f"{worst.lag_ns / 1e9:.2f} s behind the known log end"

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import itertools
 import threading
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import attrs
 
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.systems import Cluster
 from jepsen_like.checker.availability import FaultSpan
+from jepsen_like.checker.outages import faults_during
+from jepsen_like.checker.values import Outage
+from raftkafka.cluster.snapshot import best_view
 
 SAMPLE_INTERVAL_S = 0.1
 WHOLE_RUN = "whole run"
@@ -17,7 +21,10 @@ WHOLE_RUN = "whole run"
 
 @attrs.frozen(kw_only=True)
 class Sample:
-    """The numbers of offline and of under-replicated partitions at one moment. Both are None if no node responded."""
+    """The numbers of offline and of under-replicated partitions at one moment. Both are None if no node responded.
+
+    A partition is offline if it has no leader, or if its leader does not respond.
+    """
 
     at_s: float
     offline: int | None
@@ -55,11 +62,12 @@ class AvailabilityMonitor(threading.Thread):
     def sample(self) -> None:
         """Records one sample."""
         at_s = self._recording.elapsed_s()
-        view = self._cluster.view()
+        views = self._cluster.views()
+        view = best_view(views)
         if view is None:
             self.samples.append(Sample(at_s=at_s, offline=None, under_replicated=None))
             return
-        offline = sum(each.leader_id < 0 for each in view.partitions)
+        offline = sum(views.get(each.leader_id) is None for each in view.partitions)
         self.samples.append(Sample(at_s=at_s, offline=offline, under_replicated=sum(not each.healthy for each in view.partitions)))
 
 
@@ -89,13 +97,22 @@ def fault_impacts(samples: Sequence[Sample], spans: Iterable[FaultSpan]) -> list
     return rows
 
 
+def sampled_outages(samples: Sequence[Sample], spans: Sequence[FaultSpan], *, min_s: float) -> tuple[Outage, ...]:
+    """Returns the periods of at least `min_s` in which some partition was offline."""
+    return tuple(
+        Outage(begin_s=begin_s, end_s=end_s, subject="any topic", fault=faults_during(spans, begin_s * 1e9, end_s * 1e9))
+        for begin_s, end_s in _periods(samples, "offline")
+        if end_s - begin_s >= min_s
+    )
+
+
 def _longest(samples: Sequence[Sample], what: str) -> float:
-    """Returns the longest period in which this count was never zero. A sample without a response counts as nonzero."""
-    longest, since_s = 0.0, None
-    for sample in samples:
-        if getattr(sample, what) == 0:
-            since_s = None
-        else:
-            since_s = sample.at_s if since_s is None else since_s
-            longest = max(longest, sample.at_s - since_s + SAMPLE_INTERVAL_S)
-    return longest
+    return max((end_s - begin_s for begin_s, end_s in _periods(samples, what)), default=0.0)
+
+
+def _periods(samples: Sequence[Sample], what: str) -> Iterator[tuple[float, float]]:
+    """Yields the periods in which this count was never zero. A sample without a response counts as nonzero."""
+    for is_zero, group in itertools.groupby(samples, key=lambda sample: getattr(sample, what) == 0):
+        times = [sample.at_s for sample in group]
+        if not is_zero:
+            yield times[0], times[-1] + SAMPLE_INTERVAL_S

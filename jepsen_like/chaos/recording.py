@@ -1,8 +1,8 @@
-"""Records the history of a run. Many threads write the start and the completion of their operations, using one clock.
+"""Records the history of a run. The nemesis and the readers of the client processes add operations from many threads.
 
 Invariants
-- The lines are in order of time, because one lock covers reading the clock and writing the line.
-- The file is a complete history only after `close`. Until then it lacks its last line, and a reader reports it as truncated.
+- Each operation has the time at which its own process saw it. Operations of different processes can arrive out of order, so `close` sorts
+  them and writes the file. Until then the file has only its first line, and a reader reports it as truncated.
 - Another thread reads `progress` for the live display, so its numbers may be slightly out of date.
 """
 
@@ -12,11 +12,28 @@ import threading
 import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import attrs
 
-from jepsen_like.history import HistoryWriter, Op, OpType
+from jepsen_like.history import NEMESIS, HistoryWriter, Op, OpType, Process
+
+
+class OperationLog(Protocol):
+    """Where a client records its operations."""
+
+    def invoke(self, process: int, f: str, value: Any) -> None:
+        """Records the start of an operation."""
+
+    def complete(self, kind: OpType, process: int, f: str, value: Any, error: str | None = None) -> None:
+        """Records the completion of this process's operation."""
+
+
+def record_join(log: OperationLog, process: int, group: str, keys: Sequence[str]) -> None:
+    """Records that a process reads for a group, which must read every committed value of these keys."""
+    value = {"group": group, "keys": list(keys)}
+    log.invoke(process, "join", value)
+    log.complete(OpType.OK, process, "join", value)
 
 
 @attrs.define(eq=False)
@@ -45,11 +62,11 @@ class Recording:
         self._file = path.open("w", encoding="utf-8")
         self._writer = HistoryWriter(self._file, options)
         self._lock = threading.Lock()
-        self._count = 0
-        self._closed = False
+        self._operations: list[Op] = []
         self._start_ns = time.monotonic_ns()
         self.start_epoch_s = time.time()
-        self._group_of: dict[int, str] = {}
+        self._end_offsets: dict[str, int] = {}
+        self._group_of: dict[Process, str] = {}
         self._values_read: dict[tuple[str, str], set[int]] = {}
         """The values read so far, by group and key."""
 
@@ -57,31 +74,22 @@ class Recording:
         """Returns the seconds since the start of the recording."""
         return (time.monotonic_ns() - self._start_ns) / 1e9
 
-    def invoke(self, process: int, f: str, value: Any) -> None:
-        """Records the start of an operation."""
-        self._add(OpType.INVOKE, process, f, value, None)
-
-    def complete(self, kind: OpType, process: int, f: str, value: Any, error: str | None = None) -> None:
-        """Records the completion of this process's operation."""
-        now_s = self._add(kind, process, f, value, error)
-        if f == "send":
-            self._count_sends(kind, len(value), now_s)
-        elif f == "txn":
-            sends = sum(micro[0] == "send" for micro in value)
-            self._count_sends(kind, sends, now_s)
-            self.progress.transactions += kind is OpType.OK and sends > 0
-        elif f == "poll" and kind is OpType.OK:
-            self._count_reads(process, value[0][1])
-        elif f == "take" and kind is OpType.OK:
-            self._count_reads(process, value)
-
-    def join(self, process: int, group: str, keys: Sequence[str]) -> None:
-        """Records that a process reads for a group, which must read every committed value of these keys."""
+    def add(self, monotonic_ns: int, kind: OpType, process: Process, f: str, value: Any, error: str | None = None) -> None:
+        """Records a line of the history, which happened at this time of the monotonic clock."""
+        op = Op(index=0, time_ns=monotonic_ns - self._start_ns, type=kind, process=process, f=f, value=value, error=error)
         with self._lock:
-            self._group_of[process] = group
-        value = {"group": group, "keys": list(keys)}
-        self.invoke(process, "join", value)
-        self.complete(OpType.OK, process, "join", value)
+            self._operations.append(op)
+            if kind is not OpType.INVOKE and process != NEMESIS:
+                self._count(op)
+
+    def nemesis(self, fault: str, value: Mapping[str, Any]) -> None:
+        """Records the start or the end of a fault."""
+        self.add(time.monotonic_ns(), OpType.INFO, NEMESIS, fault, value)
+
+    def end_offsets(self) -> dict[str, int]:
+        """Returns for each key the highest offset plus one that a client has written or read."""
+        with self._lock:
+            return dict(self._end_offsets)
 
     def values_read(self, group: str, key: str) -> frozenset[int]:
         """Returns the values of a key that the members of a group have read so far."""
@@ -93,41 +101,49 @@ class Recording:
         with self._lock:
             return sorted(set(self._group_of.values()))
 
-    def nemesis(self, fault: str, value: Mapping[str, Any]) -> None:
-        """Records the start or the end of a fault."""
-        self._add(OpType.INFO, "nemesis", fault, value, None)
-
     def close(self) -> None:
-        """Writes the last line. Operations that slow threads report afterwards are not recorded."""
+        """Writes the history. Operations that arrive afterwards are not recorded."""
         with self._lock:
-            if not self._closed:
-                self._closed = True
+            if self._file.closed:
+                return
+            with self._file:
+                for index, op in enumerate(sorted(self._operations, key=lambda op: op.time_ns)):
+                    self._writer.write(attrs.evolve(op, index=index))
                 self._writer.close()
-                self._file.close()
+            self._operations.clear()
 
-    def _add(self, kind: OpType, process: int | str, f: str, value: Any, error: str | None) -> float:
-        with self._lock:
-            now_ns = time.monotonic_ns() - self._start_ns
-            if not self._closed:
-                self._writer.write(Op(index=self._count, time_ns=now_ns, type=kind, process=process, f=f, value=value, error=error))
-                self._count += 1
-            return now_ns / 1e9
+    def _count(self, op: Op) -> None:
+        if op.f in ("send", "txn", "probe"):
+            self._count_sends(op)
+        elif op.f == "join":
+            self._group_of[op.process] = op.value["group"]
+        elif op.f in ("poll", "take") and op.type is OpType.OK:
+            self._count_reads(op.process, op.value[0][1] if op.f == "poll" else op.value)
 
-    def _count_reads(self, process: int, records: Mapping[str, list[list[int]]]) -> None:
-        with self._lock:
-            self.progress.read += sum(map(len, records.values()))
+    def _count_reads(self, process: Process, records: Mapping[str, list[list[int]]]) -> None:
+        for key, pairs in records.items():
+            self.progress.read += len(pairs)
+            self._note_offset(key, pairs[-1][0])
             if process in self._group_of:
-                for key, pairs in records.items():
-                    self._values_read.setdefault((self._group_of[process], key), set()).update(value for _, value in pairs)
+                self._values_read.setdefault((self._group_of[process], key), set()).update(value for _, value in pairs)
 
-    def _count_sends(self, kind: OpType, count: int, now_s: float) -> None:
-        progress = self.progress
-        if kind is OpType.OK:
-            with self._lock:
-                progress.acknowledged += count
-                progress.longest_gap_s = max(progress.longest_gap_s, now_s - progress.last_acknowledged_s)
-                progress.last_acknowledged_s = now_s
-        elif kind is OpType.FAIL:
-            progress.failed += count
+    def _count_sends(self, op: Op) -> None:
+        progress, now_s = self.progress, op.time_ns / 1e9
+        sends = [(micro[1], micro[2][0]) for micro in op.value if micro[0] == "send"]
+        for key, offset in sends:
+            if offset is not None and (op.type is OpType.OK or op.f != "txn"):
+                self._note_offset(key, offset)
+        if op.f == "probe" or not sends:
+            return
+        if op.type is OpType.OK:
+            progress.acknowledged += len(sends)
+            progress.transactions += op.f == "txn"
+            progress.longest_gap_s = progress.gap_s(now_s)
+            progress.last_acknowledged_s = max(progress.last_acknowledged_s, now_s)
+        elif op.type is OpType.FAIL:
+            progress.failed += len(sends)
         else:
-            progress.unknown += count
+            progress.unknown += len(sends)
+
+    def _note_offset(self, key: str, offset: int) -> None:
+        self._end_offsets[key] = max(self._end_offsets.get(key, 0), offset + 1)

@@ -14,22 +14,20 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from urllib.parse import quote
 
-import attrs
-
-from jepsen_like.chaos.availability_monitor import Sample, fault_impacts
-from jepsen_like.chaos.charts import acknowledged_chart
+from jepsen_like.chaos.availability_monitor import fault_impacts
 from jepsen_like.chaos.grouping import Group, grouped
-from jepsen_like.chaos.node_events import NodeEvent
-from jepsen_like.checker import Anomaly, Availability, Outcome, Verdict
+from jepsen_like.chaos.verdicts import Finding, Report, Status, Verdicts, verdicts_of
+from jepsen_like.checker import Anomaly, Availability, Verdict
 from jepsen_like.checker.availability import fault_spans
 from jepsen_like.history import History, Op, op_as_json
 from jepsen_like.plots import all_plots
+from jepsen_like.plots_time import outages_svg, throughput_svg
 from raftkafka.base.atomic_files import write_atomically
 
 MAX_LINE = 2_000
 """The maximum length of an operation in the text report. The HTML report shows it in full."""
 
-_COLOURS = {Outcome.VALID: "#1a7f37", Outcome.INVALID: "#b3261e", Outcome.UNKNOWN: "#8a6d00"}
+_COLOURS = {Status.PASSED: "#1a7f37", Status.FAILED: "#b3261e", Status.UNKNOWN: "#8a6d00", Status.NOT_CHECKED: "#57606a"}
 _STYLE = """
 body{font:15px/1.5 system-ui,sans-serif;color:#1c1c1c;background:#fff;max-width:1100px;margin:2rem auto;padding:0 1rem}
 h1{font-size:1.6rem;margin:0 0 .2rem}h2{font-size:1.15rem;margin:2rem 0 .5rem;border-bottom:1px solid #ddd}
@@ -37,30 +35,8 @@ h1{font-size:1.6rem;margin:0 0 .2rem}h2{font-size:1.15rem;margin:2rem 0 .5rem;bo
 table{border-collapse:collapse;margin:.5rem 0}td,th{padding:.2rem .8rem .2rem 0;text-align:left;vertical-align:top}
 td.n,th.n{text-align:right;font-variant-numeric:tabular-nums}tbody tr:nth-child(odd){background:#f6f6f6}
 pre{background:#f6f6f6;padding:.7rem;white-space:pre-wrap;overflow-wrap:anywhere;font-size:12.5px;line-height:1.4}details{margin:.4rem 0}
-summary{cursor:pointer}svg{max-width:100%;height:auto}.kind{font-weight:600}.quiet{color:#666}
+summary{cursor:pointer}svg{display:block;max-width:100%;height:auto}.kind{font-weight:600}.quiet{color:#666}
 """
-
-
-@attrs.define(eq=False)
-class Report:
-    """The facts about a run that are not in its history. `notes` and `fault_log` grow during the run."""
-
-    options: Mapping[str, str]
-    version: str
-    settings: Mapping[str, str]
-    notes: list[str]
-    fault_log: list[str]
-    crashes: list[str]
-    seed: int
-    command: str = ""
-    """The command that repeats the run."""
-    has_own_clients: bool = True
-    is_healthy: bool = True
-    """Whether the cluster became healthy again after the last fault."""
-    samples: list[Sample] = attrs.field(factory=list)
-    """The partition samples of an existing cluster."""
-    unprovoked_fencings: list[NodeEvent] = attrs.field(factory=list)
-    """The fencings after the warm-up of a run without faults."""
 
 
 def write_report(directory: Path, report: Report, history: History, verdict: Verdict) -> None:
@@ -72,8 +48,9 @@ def write_report(directory: Path, report: Report, history: History, verdict: Ver
 
 def report_text(report: Report, history: History, verdict: Verdict, *, files: Sequence[str] = ()) -> str:
     """Returns the plain text report."""
-    outcome, reason = overall_outcome(report, verdict)
-    lines = [f"{report.version}: {outcome.value}. {reason}", ""]
+    verdicts = verdicts_of(report, verdict)
+    lines = [f"{report.version}: {verdicts.status.value}", ""]
+    lines += [*(f"  {name}: {each.status.value}. {each.reason}" for name, each in _named(verdicts)), ""]
     lines += [f"  {name:<14}{value}" for name, value in report.options.items()]
     if verdict.availability:
         lines += ["", "  fault                 times   seconds     acked    per s   availability   longest gap"]
@@ -98,42 +75,43 @@ def report_text(report: Report, history: History, verdict: Verdict, *, files: Se
     return "\n".join(lines).rstrip() + "\n"
 
 
-def overall_outcome(report: Report, verdict: Verdict) -> tuple[Outcome, str]:
-    """Returns the outcome and its reason: the checker's verdict or, in a run without our clients, whether the cluster recovered."""
-    if report.unprovoked_fencings and verdict.outcome is not Outcome.INVALID:
-        return Outcome.INVALID, f"A broker was fenced at {report.unprovoked_fencings[0].at_s:.0f} s although no fault was injected."
-    if report.has_own_clients:
-        return verdict.outcome, verdict.reason
-    if report.is_healthy and not report.crashes:
-        return Outcome.VALID, "Every partition recovered its leader and all its replicas. Your own clients were not checked."
-    return Outcome.INVALID, "The cluster did not recover." if not report.is_healthy else "A node exited unexpectedly."
+def _named(verdicts: Verdicts) -> list[tuple[str, Finding]]:
+    return [("Safety", verdicts.safety), ("Availability", verdicts.availability)]
+
+
+def _charts(report: Report, history: History, verdict: Verdict) -> str:
+    """Returns the plots over time, directly below each other, and then those of the order of records."""
+    outages = [outages_svg(history, report.outages)] if report.outages else []
+    if not report.has_own_clients:
+        return "".join(outages)
+    plots = [throughput_svg(history), *outages, *(svg for _, svg in all_plots(history, verdict))]
+    return "<h2>Charts</h2>" + "".join(plots)
 
 
 def report_page(report: Report, history: History, verdict: Verdict, *, files: Iterable[str] = ()) -> str:
     """Returns the HTML report."""
     made = time.strftime("%Y-%m-%d %H:%M:%S")
-    outcome, reason = overall_outcome(report, verdict)
-    plots = [
-        "<h2>Acknowledged sends per second, with the active faults</h2>" + acknowledged_chart(history),
-        *(f"<h2>{_text(title)}</h2>{svg}" for title, svg in all_plots(history, verdict)),
-    ]
+    verdicts = verdicts_of(report, verdict)
     parts = [
         f"<h1>Chaos on {_text(report.version)}</h1><p class=quiet>{made}, seed {report.seed}</p>",
-        f'<p class=verdict style="background:{_COLOURS[outcome]}"><b>{outcome.value}</b>. {_text(reason)}</p>',
+        *(
+            f'<p class=verdict style="background:{_COLOURS[each.status]}"><b>{name}: {each.status.value}</b>. {_text(each.reason)}</p>'
+            for name, each in _named(verdicts)
+        ),
         "".join(f"<p><b>{_text(crash)}</b></p>" for crash in report.crashes) + "".join(f"<p>{_text(note)}</p>" for note in report.notes),
         f"<p>Repeat it with</p><pre>{_text(report.command)}</pre>" if report.command else "",
         "<p>" + " · ".join(f'<a href="{_text(quote(name))}">{_text(name)}</a>' for name in files) + "</p>",
         "<h2>Partitions</h2>" + _fault_impacts(report, history) if report.samples else "",
         "<h2>Availability</h2>" + _availability(verdict.availability) if report.has_own_clients else "",
         "<h2>Anomalies</h2>" + _anomalies(verdict.anomalies, history, none="None.") if report.has_own_clients else "",
-        *(plots if report.has_own_clients else ()),
+        _charts(report, history, verdict),
         _allowed(verdict, history),
         "<h2>Injected faults</h2><pre>" + _text("\n".join(report.fault_log) or "Nothing.") + "</pre>",
         "<h2>Operations</h2>" + _operations_table(history) if report.has_own_clients else "",
         "<h2>The run</h2>" + _table(report.options),
         "<h2>Non-default node configs</h2>" + _table(report.settings) if report.settings else "",
     ]
-    title = f"Chaos: {report.version} {outcome.value}"
+    title = f"Chaos: {report.version} {verdicts.status.value}"
     head = f"<meta charset=utf-8><title>{_text(title)}</title><style>{_STYLE}</style>"
     return f"<!doctype html><html lang=en>{head}<body>{''.join(parts)}</body></html>\n"
 

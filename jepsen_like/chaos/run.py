@@ -7,7 +7,8 @@ and reports how long partitions were offline or under-replicated (`availability_
 
 Invariants
 - Whether the run ends normally, by Ctrl-C or with an error, it stops the processes that it started and saves their logs. Unless it ends
-  with an error, it also writes a report.
+  with an error, it also writes a report. If it is killed, the `reaper` stops those processes.
+- The clients run in processes of their own (`load`), so no client can block the run.
 - Invalid options, such as an unknown fault or system, raise `InvalidOptions` before anything is started.
 - A run in which nothing succeeded, or whose final reads are missing, is never reported as valid.
 """
@@ -24,26 +25,27 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 import attrs
-from confluent_kafka import KafkaException
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
 
-from jepsen_like.chaos.availability_monitor import AvailabilityMonitor
+from jepsen_like.chaos.availability_monitor import AvailabilityMonitor, sampled_outages
 from jepsen_like.chaos.busy_loops import busy_loops
 from jepsen_like.chaos.faults import require_supported
+from jepsen_like.chaos.load import ClientFailed, Load
 from jepsen_like.chaos.nemesis import Nemesis
 from jepsen_like.chaos.node_events import event_counts, late_fencings, node_events
 from jepsen_like.chaos.progress import ProgressLine
+from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.report import Report, write_report
-from jepsen_like.chaos.session import TOPIC, copies_of
-from jepsen_like.chaos.share_worker import MEMBERS, RECORD_LOCK_MS, ShareWorker, drain_share_group, reset_share_group_to_earliest
-from jepsen_like.chaos.steady import SteadyLoad, history_options, record_counts
+from jepsen_like.chaos.report import write_report
+from jepsen_like.chaos.session import TOPIC
+from jepsen_like.chaos.share_worker import RECORD_LOCK_MS
+from jepsen_like.chaos.steady import history_options, record_counts
 from jepsen_like.chaos.systems import SYSTEMS, Cluster, KafkaUnavailable, make_cluster, wait_until
-from jepsen_like.chaos.transactional_worker import COPY_KEYS, TransactionalWorker, end_transactions
-from jepsen_like.chaos.worker import Consumers, SharedState, Worker, WorkerContext, WorkloadSettings
-from jepsen_like.chaos.workload import PlainWorker, final_reads
-from jepsen_like.checker import Outcome, check
+from jepsen_like.chaos.verdicts import Report, Verdicts, verdicts_of
+from jepsen_like.chaos.worker import Consumers, Target, WorkloadSettings
+from jepsen_like.checker import check
+from jepsen_like.checker.availability import fault_spans
+from jepsen_like.checker.operations import index_history
+from jepsen_like.checker.outages import outages
 from jepsen_like.history import read_history
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, KAFKA_FAILOVER_S, Step, faults_named, random_plan
@@ -55,8 +57,7 @@ from raftkafka.operating_system import raise_open_file_limit
 
 READY_TIMEOUT_S = 90.0
 HEALTHY_TIMEOUT_S = 90.0
-WORKERS_END_S = 25.0
-EXIT_CODES = {Outcome.VALID: 0, Outcome.INVALID: 1, Outcome.UNKNOWN: 3}
+_NOT_RECOVERED = "the cluster did not recover."
 
 
 class ChaosError(Exception):
@@ -92,6 +93,8 @@ class Options:
     """The name of a running cluster to use instead of a temporary one."""
     script: tuple[Step, ...] = ()
     """Faults at fixed times, instead of random faults from the seed."""
+    after_plan_s: float | None = None
+    """If this is set, the run ends this long after the last fault has recovered, even before `time_s`."""
     command: str = ""
     """The command that repeats the run."""
     workload: WorkloadSettings = attrs.field(factory=WorkloadSettings)
@@ -101,17 +104,15 @@ class Options:
 
 @attrs.frozen(kw_only=True)
 class RunResult:
-    """The result of a run. An unexpected node exit makes the exit code 1 even if the history is valid."""
+    """The result of a run."""
 
-    outcome: Outcome
+    verdicts: Verdicts
     directory: Path
     report: Report
 
     @property
     def exit_code(self) -> int:
-        if self.report.crashes or not self.report.is_healthy or self.report.unprovoked_fencings:
-            return 1
-        return EXIT_CODES[self.outcome] if self.report.has_own_clients else 0
+        return self.verdicts.exit_code
 
 
 def run_chaos(options: Options) -> RunResult:
@@ -123,9 +124,11 @@ def run_chaos(options: Options) -> RunResult:
     directory = _report_directory(options)
     scratch = Path(tempfile.mkdtemp(prefix="raftkafka-chaos-"))
     with ProgressLine() as line:
-        try:
+        with _interrupts(), Reaper(scratch) as reaper:
             line.say(f"Report: {directory}")
             cluster = running or _make(options, scratch)
+            if running is None:
+                cluster.system.on_launch = reaper.watch
             log_starts = {node_id: path.stat().st_size for node_id, path in cluster.log_paths().items() if path.exists()}
             report = Report(
                 options=_options_as_text(options, len(cluster.node_ids)),
@@ -137,17 +140,18 @@ def run_chaos(options: Options) -> RunResult:
                 seed=options.seed,
                 command=options.command,
                 has_own_clients=options.workload.has_clients,
+                max_outage_s=options.max_outage_s,
             )
+            target = _target(options, cluster, directory)
+            load = Load(target, options.workload, seed=options.seed, reaper=reaper, log=directory / "clients.log")
             try:
-                with _interrupts():
-                    _run_workload(options, nemesis, cluster, directory, report, line)
+                _prepare(options, cluster, load, directory, line)
+                _run_workload(options, nemesis, cluster, load, directory, report, line)
+            except ClientFailed as error:
+                raise ChaosError(f"the run could not be completed, because {error}") from None
             finally:
-                line.say("Leaving the cluster running." if cluster.is_adopted else "Stopping the nodes.")
-                _keep_logs(cluster, directory, log_starts)
-                cluster.close()
-                _keep_logs(cluster, directory, log_starts)
-        finally:
-            shutil.rmtree(scratch, ignore_errors=True)
+                load.close()
+                _close(cluster, directory, log_starts, line)
         line.say("Checking the history.")
     return _check_and_report(options, directory, report)
 
@@ -230,10 +234,18 @@ def _make(options: Options, scratch: Path) -> Cluster:
         raise InvalidOptions(str(error)) from None
 
 
-def _run_workload(
-    options: Options, make_nemesis: MakeNemesis, cluster: Cluster, directory: Path, report: Report, line: ProgressLine
-) -> None:
-    """Runs the workload and the faults, heals, and reads everything back. Ctrl-C skips ahead, so that the report is still written."""
+def _target(options: Options, cluster: Cluster, directory: Path) -> Target:
+    return Target(
+        client=cluster.client,
+        ports={node.node_id: node.port for node in cluster.system.nodes},
+        directory=str(cluster.system.nodes[0].directory.parent),
+        topic=f"chaos-{directory.name}" if cluster.is_adopted else TOPIC,
+        min_insync_replicas=options.settings.get("min.insync.replicas", ""),
+    )
+
+
+def _prepare(options: Options, cluster: Cluster, load: Load, directory: Path, line: ProgressLine) -> None:
+    """Starts the nodes and the client processes, and creates the topics. The run's clock does not run yet."""
     if cluster.is_adopted:
         line.say(f"Injecting faults into cluster {options.cluster} of {cluster.version}: {cluster.bootstrap}")
     else:
@@ -242,9 +254,15 @@ def _run_workload(
     if not wait_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S):
         raise ChaosError(f"the cluster was not healthy within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
     _require_network_control(cluster)
-    topic = f"chaos-{directory.name}" if cluster.is_adopted else TOPIC
-    if report.has_own_clients:
-        _create_topic(cluster, options, topic)
+    load.prepare(warms_up=options.system == "kafka")
+    if not wait_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S):
+        raise ChaosError(f"the new topics were not healthy within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
+
+
+def _run_workload(
+    options: Options, make_nemesis: MakeNemesis, cluster: Cluster, load: Load, directory: Path, report: Report, line: ProgressLine
+) -> None:
+    """Runs the workload and the faults, heals, and reads everything back. Ctrl-C skips ahead, so that the report is still written."""
     shares = options.workload.consumers is Consumers.SHARE
     checker_options = {
         "acks": "all",
@@ -260,54 +278,36 @@ def _run_workload(
     }
     recording = Recording(directory / "history.jsonl", checker_options)
     stop = threading.Event()
-    known = SharedState()
     nemesis = make_nemesis(cluster, recording, stop)
     monitor = AvailabilityMonitor(cluster=cluster, recording=recording, stop=stop)
-    place = WorkerContext(
-        seed=options.seed,
-        client=cluster.client,
-        topic=topic,
-        settings=options.workload,
-        known=known,
-        recording=recording,
-        stop=stop,
-    )
-    kinds = {
-        PlainWorker: options.workload.workers,
-        TransactionalWorker: options.workload.transactional_workers,
-        ShareWorker: MEMBERS if shares else 0,
-    }
-    steady = SteadyLoad(place) if options.workload.is_steady else None
-    workers = steady.workers if steady else [kind(number, place) for kind, count in kinds.items() for number in range(1, count + 1)]
+    report.unread_reason = "the run was interrupted twice."
     try:
         # The loops end with the load, so that a slow recovery or a slow final read is not mistaken for a loss.
         with busy_loops(options.busy_loops) as loops:
-            for thread in (*workers, nemesis, *([monitor] if cluster.is_adopted else [])):
+            load.start(recording)
+            for thread in (nemesis, *([monitor] if cluster.is_adopted else [])):
                 thread.start()
             try:
-                _watch(options, nemesis, workers, recording, line)
+                _watch(options, nemesis, load, recording, line)
             except KeyboardInterrupt:
                 report.notes.append(f"Interrupted after {recording.elapsed_s():.0f} s.")
             stop.set()
+            load.stop()
         if options.busy_loops:
             report.notes.append(f"The busy loops used {loops.cpu_s / recording.elapsed_s():.2f} cores.")
         recording.nemesis("heal", {"fault": "heal", "nodes": [], "phase": "begin"})
         _heal(cluster, nemesis, report, line)
-        if steady is not None:
-            line.say("Reading everything back, and waiting for the groups to catch up.")
-            report.notes.extend(steady.finish())
-        elif workers:
-            for worker in workers:
-                worker.join(WORKERS_END_S)
-            _read_back(options, cluster, topic, known, recording, report, line)
-        if workers and cluster.is_adopted:
-            _delete_topics(cluster, topic)
+        if report.has_own_clients:
+            line.say("Reading everything back.")
+            report.unread_reason = load.finish(reads_back=report.is_healthy) or (None if report.is_healthy else _NOT_RECOVERED)
+        if cluster.is_adopted:
+            load.delete_topics()
     except KeyboardInterrupt:
         report.notes.append("Interrupted again before everything was read back.")
     finally:
         stop.set()
-        if steady is not None:
-            steady.stop()
+        load.close()
+        report.notes.extend(load.notes)
         if options.system == "raftkafka":
             _note_events(options, cluster, directory, recording, report)
         report.fault_log.extend(nemesis.log)
@@ -328,16 +328,16 @@ def _require_network_control(cluster: Cluster) -> None:
 def _watch(
     options: Options,
     nemesis: Nemesis,
-    workers: Sequence[Worker],
+    load: Load,
     recording: Recording,
     line: ProgressLine,
 ) -> None:
-    """Displays progress until the run's time is over. Raises `ChaosError` if a thread fails."""
+    """Displays progress until the run's time is over. Raises `ChaosError` if the nemesis fails, or `ClientFailed`."""
     progress = recording.progress
     before, before_s = 0, 0.0
-    noted = 0
-    while (now_s := recording.elapsed_s()) < options.time_s:
-        time.sleep(min(1.0, max(0.05, options.time_s - now_s)))
+    noted, end_s = 0, options.time_s
+    while (now_s := recording.elapsed_s()) < end_s:
+        time.sleep(min(1.0, max(0.05, end_s - now_s)))
         now_s = recording.elapsed_s()
         acked = progress.acknowledged
         rate = (acked - before) / max(0.001, now_s - before_s)
@@ -347,13 +347,15 @@ def _watch(
             f"  acked {acked} ({rate:.0f}/s)  read {progress.read}  failed {progress.failed}  unknown {progress.unknown}"
             f"  longest gap {progress.gap_s(now_s):.1f} s"
         )
-        line.show(now_s, f"{now_s:4.0f} of {options.time_s:.0f} s{clients if workers else ''}  | {active_fault}")
+        line.show(now_s, f"{now_s:4.0f} of {options.time_s:.0f} s{clients if load.clients else ''}  | {active_fault}")
         for text in nemesis.log[noted:]:
             line.say(text)
         noted = len(nemesis.log)
-        for name, error in ((nemesis.name, nemesis.error), *((worker.name, worker.error) for worker in workers)):
-            if error is not None:
-                raise ChaosError(f"{name} failed with {error!r}") from error
+        if nemesis.error is not None:
+            raise ChaosError(f"the fault injection failed with {nemesis.error!r}") from nemesis.error
+        load.check()
+        if options.after_plan_s is not None and not nemesis.is_alive():
+            end_s = min(end_s, now_s + options.after_plan_s)
 
 
 def _note_events(options: Options, cluster: Cluster, directory: Path, recording: Recording, report: Report) -> None:
@@ -368,7 +370,7 @@ def _note_events(options: Options, cluster: Cluster, directory: Path, recording:
 
 def _heal(cluster: Cluster, nemesis: Nemesis, report: Report, line: ProgressLine) -> None:
     """Ends every fault, and waits until the cluster is healthy."""
-    nemesis.join()
+    nemesis.join(HEALTHY_TIMEOUT_S)
     nemesis.heal()
     line.say("All faults have ended. Waiting until every replica is in sync.")
     begin = time.monotonic()
@@ -379,51 +381,16 @@ def _heal(cluster: Cluster, nemesis: Nemesis, report: Report, line: ProgressLine
         report.notes.append(f"Not recovered {HEALTHY_TIMEOUT_S:.0f} s after the last fault ended: {cluster.view()}")
 
 
-def _read_back(
-    options: Options, cluster: Cluster, topic: str, known: SharedState, recording: Recording, report: Report, line: ProgressLine
-) -> None:
-    transactional = options.workload.transactional_workers
-    for left in end_transactions(count=transactional, known=known, client=cluster.client, topic=topic, recording=recording):
-        report.notes.append(f"The last transaction of {left} could not be ended.")
-    if options.workload.consumers is Consumers.SHARE:
-        line.say("Letting the share group consume the remaining records.")
-        if not drain_share_group(known=known, client=cluster.client, topic=topic, recording=recording):
-            report.notes.append("The share group did not consume all records in time.")
-    line.say("Reading everything back.")
-    whole = final_reads(
-        known=known,
-        client=cluster.client,
-        topic=topic,
-        keys=[*options.workload.keys, *(COPY_KEYS if transactional else ())],
-        recording=recording,
-        stop=threading.Event(),
-    )
-    if not whole:
-        report.notes.append("The final reads did not get past every known offset.")
-
-
-def _create_topic(cluster: Cluster, options: Options, name: str) -> None:
-    admin = AdminClient({**cluster.client, "log_level": 0})
-    replicas = min(3, len(cluster.node_ids))
-    config = {"min.insync.replicas": options.settings.get("min.insync.replicas", str(replicas // 2 + 1))}
-    counts = {name: options.workload.partitions} | ({copies_of(name): len(COPY_KEYS)} if options.workload.transactional_workers else {})
+def _close(cluster: Cluster, directory: Path, log_starts: Mapping[int, int], line: ProgressLine) -> None:
+    """Stops the nodes and saves their logs. Ctrl-C skips the graceful shutdown of a temporary cluster, which the reaper then kills."""
+    line.say("Leaving the cluster running." if cluster.is_adopted else "Stopping the nodes.")
     try:
-        for made in admin.create_topics([NewTopic(each, count, replicas, config=config) for each, count in counts.items()]).values():
-            made.result(30)
-        if options.workload.consumers is Consumers.SHARE or options.workload.is_steady:
-            reset_share_group_to_earliest(cluster.client, name)
-    except KafkaException as error:
-        raise ChaosError(f"the topics could not be prepared: {error}") from None
-    if not wait_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S):
-        raise ChaosError("the new topic has no leaders.")
-
-
-def _delete_topics(cluster: Cluster, name: str) -> None:
-    """Deletes the topics that our clients created in the user's cluster."""
-    admin = AdminClient({**cluster.client, "log_level": 0})
-    for deleted in admin.delete_topics([name, copies_of(name)]).values():
-        with contextlib.suppress(KafkaException):
-            deleted.result(30)
+        cluster.close()
+    except KeyboardInterrupt:
+        if cluster.is_adopted:
+            line.say("Interrupted. Faults may still be active; check the cluster with `raftkafka cluster status`.")
+    finally:
+        _keep_logs(cluster, directory, log_starts)
 
 
 def _keep_logs(cluster: Cluster, directory: Path, log_starts: Mapping[int, int]) -> None:
@@ -456,6 +423,7 @@ def _options_as_text(options: Options, node_count: int) -> dict[str, str]:
         "seed": str(options.seed),
         "nodes": str(node_count),
         "workers": str(options.workload.workers),
+        **({"pipelined": str(options.workload.pipelined_producers)} if options.workload.pipelined_producers else {}),
         "transactional": str(options.workload.transactional_workers),
         **(clients if options.workload.has_clients else {}),
     }
@@ -467,8 +435,15 @@ def _check_and_report(options: Options, directory: Path, report: Report) -> RunR
     verdict = check(history)
     if options.workload.is_steady:
         report.notes.extend(record_counts(history))
+    min_s = min(1.0, options.max_outage_s or 1.0)
+    if report.has_own_clients:
+        report.outages = verdict.outages if min_s == 1 else outages(history, index_history(history), min_ns=int(min_s * 1e9))
+    else:
+        report.outages = sampled_outages(report.samples, fault_spans(history), min_s=min_s)
+    if epochs := verdict.counts["leader epochs"]:
+        report.notes.append(f"The leader probe saw acknowledgements in {epochs} leader epochs of {options.workload.partitions} partitions.")
     write_report(directory, report, history, verdict)
-    return RunResult(outcome=verdict.outcome, directory=directory, report=report)
+    return RunResult(verdicts=verdicts_of(report, verdict), directory=directory, report=report)
 
 
 @contextlib.contextmanager

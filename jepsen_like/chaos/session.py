@@ -19,7 +19,7 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 
-from jepsen_like.chaos.recording import Recording
+from jepsen_like.chaos.recording import OperationLog
 from jepsen_like.chaos.results import class_of, class_of_all
 from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
@@ -28,6 +28,8 @@ SEND_TIMEOUT_S = 10.0
 POLL_TIMEOUT_S = 0.05
 MAX_MESSAGES = 500
 COMMIT_TIMEOUT_S = 5.0
+CLOSING_THREAD = "closing"
+"""The name of the threads that close clients."""
 
 SILENT = logging.getLogger("jepsen_like.chaos.clients")
 SILENT.addHandler(logging.NullHandler())
@@ -45,7 +47,7 @@ class Session:
         topic: str,
         group: str,
         protocol: str,
-        recording: Recording,
+        recording: OperationLog,
         tuning: Tuning = SHORT_TIMEOUTS,
     ) -> None:
         self.process = process
@@ -216,7 +218,7 @@ class Session:
 
     def close(self) -> None:
         """Closes the clients in a background thread."""
-        threading.Thread(target=self._close, daemon=True).start()
+        threading.Thread(target=self._close, name=CLOSING_THREAD, daemon=True).start()
 
     def _close(self) -> None:
         with contextlib.suppress(KafkaException):

@@ -1,4 +1,4 @@
-"""The members of a run's share group. Each thread runs a series of sessions that fetch and accept the other workers' records.
+"""The members of a run's share group. Each client process runs a series of sessions that fetch and accept the other workers' records.
 
 Invariant: an `accept` operation is ok only for the offsets whose acknowledgement the brokers have confirmed, and lists only those.
 """
@@ -19,10 +19,10 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
     ResourceType,
 )
 
-from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.session import SILENT, key_of, record_of
-from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
-from jepsen_like.chaos.worker import SharedState, Worker
+from jepsen_like.chaos.recording import OperationLog, record_join
+from jepsen_like.chaos.session import CLOSING_THREAD, SILENT, key_of, record_of
+from jepsen_like.chaos.tuning import Tuning
+from jepsen_like.chaos.worker import Worker, WorkerContext
 from jepsen_like.history import OpType
 
 MEMBERS = 3
@@ -36,7 +36,7 @@ _REST_S = 120.0
 class ShareSession:
     """The consumer of one process number."""
 
-    def __init__(self, *, process: int, client: Mapping[str, str], topic: str, recording: Recording, tuning: Tuning) -> None:
+    def __init__(self, *, process: int, client: Mapping[str, str], topic: str, recording: OperationLog, tuning: Tuning) -> None:
         self.process = process
         self._accept_timeout_s = tuning.attempt_timeout_s
         self._topic = topic
@@ -67,7 +67,7 @@ class ShareSession:
             with contextlib.suppress(KafkaException, RuntimeError):
                 self._consumer.close()
 
-        threading.Thread(target=close, daemon=True).start()
+        threading.Thread(target=close, name=CLOSING_THREAD, daemon=True).start()
 
     def _records(self, messages: Iterable[Message] | None) -> Iterable[tuple[str, int, int]]:
         return [record_of(message, self._topic) for message in messages or () if message.error() is None]
@@ -92,24 +92,21 @@ class ShareSession:
 class ShareWorker(Worker):
     """A member of the share group."""
 
-    kind = "share worker"
-
-    def _work(self) -> None:
-        place = self._place
-        interval_s = 1 / place.settings.operations_per_s
-        while not place.stop.is_set():
-            session = _new_session(place.known, place.client, place.topic, place.recording, place.settings.tuning)
-            if place.settings.is_steady:
-                place.recording.join(session.process, group_of(place.topic), place.settings.keys)
+    def run(self) -> None:
+        context = self._context
+        while not context.stop.is_set():
+            session = _new_session(context)
+            if context.settings.is_steady:
+                record_join(context.recording, session.process, group_of(context.topic), context.settings.keys)
             end_s = time.monotonic() + self._rng.uniform(0.5, 1.5) * CRASH_EVERY_S
-            while not place.stop.wait(interval_s) and time.monotonic() < end_s:
+            while not context.stop.wait(context.settings.interval_s) and time.monotonic() < end_s:
                 session.take()
             session.close()
 
 
-def drain_share_group(*, known: SharedState, client: Mapping[str, str], topic: str, recording: Recording) -> bool:
+def drain_share_group(context: WorkerContext) -> bool:
     """Consumes the remaining records with a new member, until none arrives for longer than the lock duration. Returns false on timeout."""
-    session = _new_session(known, client, topic, recording)
+    session = _new_session(context)
     deadline = silent_since = time.monotonic()
     deadline += _REST_S
     try:
@@ -137,7 +134,6 @@ def group_of(topic: str) -> str:
     return f"{topic}-takers"
 
 
-def _new_session(
-    known: SharedState, client: Mapping[str, str], topic: str, recording: Recording, tuning: Tuning = SHORT_TIMEOUTS
-) -> ShareSession:
-    return ShareSession(process=next(known.processes), client=client, topic=topic, recording=recording, tuning=tuning)
+def _new_session(context: WorkerContext) -> ShareSession:
+    process, tuning = next(context.numbers.processes), context.settings.tuning
+    return ShareSession(process=process, client=context.client, topic=context.topic, recording=context.recording, tuning=tuning)

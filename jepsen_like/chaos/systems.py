@@ -152,8 +152,12 @@ class Cluster:
 
     def view(self) -> ClusterView | None:
         """Returns the most up-to-date node's view of the cluster, or None if no node responds."""
+        return best_view(self.views())
+
+    def views(self) -> Mapping[int, ClusterView | None]:
+        """Returns the view of each running node, or None for a node that does not respond."""
         layouts = [_layout(node) for node in self.system.nodes if _runs(node)]
-        return best_view(trio.run(lambda: all_views(layouts)))
+        return trio.run(lambda: all_views(layouts))
 
     def is_healthy(self) -> bool:
         """Whether every node is unfenced, and every partition has a leader and all its replicas in sync."""

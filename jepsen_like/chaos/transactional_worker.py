@@ -1,4 +1,4 @@
-"""The transactional clients of a run. Each thread has one transactional id, and runs a series of sessions with it.
+"""The transactional clients of a run. Each client process has one transactional id, and runs a series of sessions with it.
 
 A session that crashes leaves its transaction open, and its successor aborts it. Some sessions become zombies: they try to commit after
 their successor has taken over, and must be fenced.
@@ -7,12 +7,11 @@ their successor has taken over, and must be fenced.
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
-from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.session import COPIES
 from jepsen_like.chaos.transactions import TransactionalSession
-from jepsen_like.chaos.worker import SharedState, Worker, WorkerContext
+from jepsen_like.chaos.worker import Worker, WorkerContext
 
 CRASH_EVERY_S = 20.0
 COPY_KEYS = tuple(f"{COPIES}-{partition}" for partition in range(2))
@@ -23,18 +22,15 @@ _RETRY_S = 0.2
 class TransactionalWorker(Worker):
     """Runs the sessions of one transactional id."""
 
-    kind = "transactional worker"
+    def __init__(self, context: WorkerContext) -> None:
+        super().__init__(context)
+        self._transactional_id = transactional_id_of(context.topic, context.task.number)
 
-    def __init__(self, number: int, place: WorkerContext) -> None:
-        super().__init__(number, place)
-        self._transactional_id = transactional_id_of(place.topic, number)
-
-    def _work(self) -> None:
+    def run(self) -> None:
         session = self._session()
-        while not self._place.stop.is_set():
+        while not self._context.stop.is_set():
             self._run_session(session)
-            successor = None if session.broken or self._place.stop.is_set() else self._leave_a_zombie(session)
-            self._place.known.note(session.seen)
+            successor = None if session.broken or self._context.stop.is_set() else self._leave_a_zombie(session)
             session.crash()
             session = successor or self._session()
         session.crash()
@@ -43,29 +39,29 @@ class TransactionalWorker(Worker):
         """Returns the next session. Retries until it has initialized the transactional id, or the run ends."""
         while True:
             session = TransactionalSession(
-                process=next(self._place.known.processes),
+                process=next(self._context.numbers.processes),
                 transactional_id=self._transactional_id,
-                client=self._place.client,
-                topic=self._place.topic,
-                protocol=self._place.settings.consumers.protocol,
-                recording=self._place.recording,
-                tuning=self._place.settings.tuning,
+                client=self._context.client,
+                topic=self._context.topic,
+                protocol=self._context.settings.consumers.protocol,
+                recording=self._context.recording,
+                tuning=self._context.settings.tuning,
             )
-            if session.open() or self._place.stop.wait(_RETRY_S):
+            if session.open() or self._context.stop.wait(_RETRY_S):
                 return session
             session.crash()
 
     def _run_session(self, session: TransactionalSession) -> None:
         end_s = time.monotonic() + self._rng.uniform(0.5, 1.5) * CRASH_EVERY_S
-        interval_s = 1 / self._place.settings.operations_per_s
-        while not self._place.stop.is_set() and not session.broken and time.monotonic() < end_s:
+        interval_s = self._context.settings.interval_s
+        while not self._context.stop.is_set() and not session.broken and time.monotonic() < end_s:
             begin = time.monotonic()
             aborts = self._rng.randrange(_ABORT_ONE_IN) == 0
             if self._rng.random() < 0.5:
-                session.write(self._values(self._place.settings.keys, self._rng.randint(1, 4)), aborts=aborts)
+                session.write(self._values(self._context.settings.keys, self._rng.randint(1, 4)), aborts=aborts)
             else:
                 session.copy(self._values(COPY_KEYS, self._rng.randint(1, 2)), aborts=aborts)
-            self._place.stop.wait(max(0.0, interval_s - (time.monotonic() - begin)))
+            self._context.stop.wait(max(0.0, interval_s - (time.monotonic() - begin)))
 
     def _leave_a_zombie(self, session: TransactionalSession) -> TransactionalSession:
         """Runs a session's last transaction, and starts its successor just before the commit. Returns the successor."""
@@ -75,11 +71,11 @@ class TransactionalWorker(Worker):
             successors.append(self._session())
             session.is_fenced = not successors[0].broken
 
-        session.write(self._values(self._place.settings.keys, 2), aborts=False, before_end=take_over)
+        session.write(self._values(self._context.settings.keys, 2), aborts=False, before_end=take_over)
         return successors[0] if successors else self._session()
 
     def _values(self, keys: Sequence[str], count: int) -> list[tuple[str, int]]:
-        return [(self._rng.choice(keys), next(self._place.known.values)) for _ in range(count)]
+        return [(self._rng.choice(keys), next(self._context.numbers.values)) for _ in range(count)]
 
 
 def transactional_id_of(topic: str, number: int) -> str:
@@ -87,18 +83,18 @@ def transactional_id_of(topic: str, number: int) -> str:
     return f"{topic}-{number}"
 
 
-def end_transactions(*, count: int, known: SharedState, client: Mapping[str, str], topic: str, recording: Recording) -> list[str]:
+def end_transactions(context: WorkerContext) -> list[str]:
     """Initializes every worker's transactional id, which completes any open transaction. Returns the ids for which that failed."""
     failed = []
-    for number in range(1, count + 1):
+    for number in range(1, context.settings.transactional_workers + 1):
         session = TransactionalSession(
-            process=next(known.processes),
-            transactional_id=transactional_id_of(topic, number),
-            client=client,
-            topic=topic,
-            recording=recording,
+            process=next(context.numbers.processes),
+            transactional_id=transactional_id_of(context.topic, number),
+            client=context.client,
+            topic=context.topic,
+            recording=context.recording,
         )
         if not session.open():
-            failed.append(transactional_id_of(topic, number))
+            failed.append(transactional_id_of(context.topic, number))
         session.crash()
     return failed

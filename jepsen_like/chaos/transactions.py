@@ -22,8 +22,8 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 
-from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.session import SILENT, key_of, partition_of, record_of, topic_of
+from jepsen_like.chaos.recording import OperationLog
+from jepsen_like.chaos.session import CLOSING_THREAD, SILENT, key_of, partition_of, record_of, topic_of
 from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
 
@@ -43,7 +43,7 @@ class TransactionalSession:
         transactional_id: str,
         client: Mapping[str, str],
         topic: str,
-        recording: Recording,
+        recording: OperationLog,
         protocol: str = "classic",
         tuning: Tuning = SHORT_TIMEOUTS,
     ) -> None:
@@ -51,8 +51,6 @@ class TransactionalSession:
         self.broken = False
         self.is_fenced = False
         """Whether a later session has taken over the transactional id and aborted the open transaction."""
-        self.seen: dict[str, int] = {}
-        """The highest offset plus one that this process knows to be committed, by key."""
         self._topic = topic
         self._protocol = protocol
         self._recording = recording
@@ -130,18 +128,14 @@ class TransactionalSession:
 
     def crash(self) -> None:
         """Abandons this session, and closes its clients in the background."""
-        threading.Thread(target=self._close, daemon=True).start()
+        threading.Thread(target=self._close, name=CLOSING_THREAD, daemon=True).start()
 
     # --- internals
 
     def _complete(self, kind: OpType, done: list[Any], error: str | None) -> None:
         self._recording.complete(kind, self.process, "txn", done, error)
-        if kind is not OpType.OK:
-            return
-        self._rebalanced.clear()
-        for micro in done:
-            if micro[0] == "send" and micro[2][0] is not None:
-                self.seen[micro[1]] = max(self.seen.get(micro[1], 0), micro[2][0] + 1)
+        if kind is OpType.OK:
+            self._rebalanced.clear()
 
     def _send(self, sends: Sequence[Send]) -> list[Any]:
         """Sends the values and waits for the delivery reports. A failed send makes the later commit fail."""

@@ -10,7 +10,7 @@ result types. Each other module checks one kind of anomaly or computes one stati
 Source: docs/chaos/checker.md.
 """
 
-from jepsen_like.checker.values import Anomaly, Availability, Lag, Outcome, Verdict
+from jepsen_like.checker.values import Anomaly, Availability, Lag, Outage, Outcome, Verdict
 from jepsen_like.checker.verdict import check
 
-__all__ = ["Anomaly", "Availability", "Lag", "Outcome", "Verdict", "check"]
+__all__ = ["Anomaly", "Availability", "Lag", "Outage", "Outcome", "Verdict", "check"]

@@ -60,8 +60,8 @@ def _nodes(value: dict[str, object]) -> str:
 
 def availability(history: History, indexed: HistoryIndex) -> tuple[Availability, ...]:
     """Returns a row for the whole run, followed by a row for each fault name."""
-    acks = sorted((each.end_ns, len(each.sends)) for each in indexed.completions if each.ok and each.sends)
-    sends = [each for each in indexed.completions if each.sends]
+    sends = [each for each in indexed.completions if each.sends and each.f != "probe"]
+    acks = sorted((each.end_ns, len(each.sends)) for each in sends if each.ok)
     if not sends:
         return ()
     begin_ns, end_ns = min(each.invoke_ns for each in sends), max(each.invoke_ns for each in sends)

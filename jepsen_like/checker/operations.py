@@ -43,6 +43,10 @@ class Completion:
     """A (key, value) pair for each time that a value was retried because no response arrived."""
     consumed: dict[str, dict[str, int]]
     """The offsets that this transaction commits, by group and key."""
+    producer: int | None
+    """The pipelined producer that this send belongs to."""
+    leaders: list[tuple[str, int, int]]
+    """The key, the node id and the leader epoch of each acknowledgement whose origin is known."""
 
     @property
     def known(self) -> bool:
@@ -89,8 +93,10 @@ def _completion(invoked: Op, ended: Op | None) -> Completion:
     rebalanced: frozenset[str] = frozenset()
     resent: list[tuple[str, int]] = []
     consumed: dict[str, dict[str, int]] = {}
+    producer: int | None = None
+    leaders: list[tuple[str, int, int]] = []
     f = invoked.f
-    if f in ("send", "poll", "txn"):
+    if f in ("send", "poll", "txn", "probe"):
         for micro in value or ():
             kind = micro[0]
             if kind == "send":
@@ -98,6 +104,10 @@ def _completion(invoked: Op, ended: Op | None) -> Completion:
                 sends.append((micro[1], None, result) if isinstance(result, int) else (micro[1], result[0], result[1]))
             elif kind == "resent":
                 resent.append((micro[1], micro[2]))
+            elif kind == "producer":
+                producer = micro[1]
+            elif kind == "leader":
+                leaders.append((micro[1], micro[2], micro[3]))
             elif kind == "offsets":
                 consumed.setdefault(micro[1], {}).update(micro[2])
             elif kind == "poll":
@@ -123,6 +133,8 @@ def _completion(invoked: Op, ended: Op | None) -> Completion:
         rebalanced,
         resent,
         consumed,
+        producer,
+        leaders,
     )
 
 

@@ -52,6 +52,23 @@ class Availability:
 
 
 @attrs.frozen(kw_only=True)
+class Outage:
+    """A period in which `subject`, usually a partition, was unavailable. `fault` names the faults that were active, if any."""
+
+    begin_s: float
+    end_s: float
+    subject: str
+    fault: str
+
+    @property
+    def seconds(self) -> float:
+        return self.end_s - self.begin_s
+
+    def __str__(self) -> str:
+        return f"{self.seconds:.1f} s ({self.subject}, from {self.begin_s:.1f} s, during {self.fault or 'no fault'})"
+
+
+@attrs.frozen(kw_only=True)
 class Lag:
     """The worst lag of a key: at `time_ns`, a poll by `process` missed a value that had been known to exist for `lag_ns`."""
 
@@ -63,7 +80,7 @@ class Lag:
 
 @attrs.frozen(kw_only=True)
 class Verdict:
-    """The result of a check. `reason` explains the outcome in one sentence.
+    """The result of a check. `reason` explains the outcome.
 
     `unseen` is a series of (time in ns, number of acknowledged values not yet read) over all keys. `consume_counts` says how many values
     one group member consumed once, twice, and so on.
@@ -78,3 +95,5 @@ class Verdict:
     unseen: tuple[tuple[int, int], ...]
     lags: tuple[Lag, ...]
     consume_counts: Mapping[int, int]
+    outages: tuple[Outage, ...] = ()
+    """The outages of a second or more. They do not affect the outcome."""

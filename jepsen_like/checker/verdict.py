@@ -10,6 +10,7 @@ Source: docs/chaos/checker.md lists the allowed anomalies.
 from __future__ import annotations
 
 import itertools
+from collections import Counter
 from collections.abc import Iterable
 from typing import NamedTuple
 
@@ -20,8 +21,11 @@ from jepsen_like.checker.external_order import external_polls, external_sends
 from jepsen_like.checker.group_offsets import group_offset_anomalies
 from jepsen_like.checker.group_reads import not_consumed
 from jepsen_like.checker.internal_order import internal_polls, internal_sends
+from jepsen_like.checker.leaders import acknowledging_nodes, two_leaders
 from jepsen_like.checker.lost_writes import lost_writes
 from jepsen_like.checker.operations import HistoryIndex, index_history
+from jepsen_like.checker.outages import outages
+from jepsen_like.checker.pipelined_order import pipelined_sends
 from jepsen_like.checker.processing import processing_anomalies
 from jepsen_like.checker.read_values import aborted_reads, invented_reads, precommitted_reads
 from jepsen_like.checker.realtime import nonmonotonic_realtime, realtime_lags
@@ -35,8 +39,18 @@ from jepsen_like.history import History, OpType
 ALWAYS_ALLOWED = ("int-send-skip", "resent-duplicate", "G0", "G0-process", "G0-realtime")
 ALLOWED_WITH_SUBSCRIBE = ("poll-skip", "nonmonotonic-poll")
 ALLOWED_WITH_WW_DEPS = ("G1c", "G1c-process", "G1c-realtime")
-ALLOWED_WITHOUT_ACKS_ALL = ("lost-write", "unseen", "nonmonotonic-send", "int-nonmonotonic-send", "nonmonotonic-realtime")
+ALLOWED_WITHOUT_ACKS_ALL = (
+    "lost-write",
+    "unseen",
+    "nonmonotonic-send",
+    "int-nonmonotonic-send",
+    "nonmonotonic-pipelined-send",
+    "nonmonotonic-realtime",
+)
 """With acks=1, a leader may acknowledge a record and crash before it is replicated. Another record then gets its offset."""
+ONLY_AFTER_FINAL_READS = ("unseen", "not-consumed", "not-taken")
+"""These anomalies also appear if a history ends before the consumers have read everything."""
+_SHOWN_ERRORS = 3
 
 
 def check(history: History) -> Verdict:
@@ -45,7 +59,7 @@ def check(history: History) -> Verdict:
     orders = version_orders(indexed)
     counts = _counts(history, indexed)
     anomalies, allowed = _findings(indexed, orders, counts)
-    outcome, reason = _outcome(counts, anomalies)
+    outcome, reason = _outcome(history, counts, anomalies)
     return Verdict(
         outcome=outcome,
         reason=reason,
@@ -56,6 +70,7 @@ def check(history: History) -> Verdict:
         unseen=unseen_over_time(indexed),
         lags=realtime_lags(indexed, orders),
         consume_counts=consume_counts(indexed),
+        outages=outages(history, indexed),
     )
 
 
@@ -98,6 +113,7 @@ def _anomalies(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterab
     lost = list(lost_writes(indexed, orders))
     reported: set[tuple[str | None, int]] = {(each.key, each.operations[0]) for each in lost}
     return itertools.chain(
+        two_leaders(indexed),
         by_transaction(indexed, lost),
         inconsistent_offsets(indexed, orders),
         duplicates(indexed, orders),
@@ -109,6 +125,7 @@ def _anomalies(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterab
         internal_polls(indexed, orders),
         external_sends(indexed, orders),
         internal_sends(indexed, orders),
+        pipelined_sends(indexed),
         nonmonotonic_realtime(indexed),
         cycles(indexed, orders),
         processing_anomalies(indexed, orders),
@@ -120,18 +137,37 @@ def _anomalies(indexed: HistoryIndex, orders: dict[str, VersionOrder]) -> Iterab
 
 def _without_reads(indexed: HistoryIndex) -> Iterable[Anomaly]:
     """Runs the checks that are meaningful even if no send or no poll succeeded."""
-    return itertools.chain(aborted_reads(indexed), invented_reads(indexed), nonmonotonic_realtime(indexed), group_offset_anomalies(indexed))
+    return itertools.chain(
+        two_leaders(indexed),
+        aborted_reads(indexed),
+        invented_reads(indexed),
+        nonmonotonic_realtime(indexed),
+        group_offset_anomalies(indexed),
+    )
 
 
-def _outcome(counts: dict[str, int], anomalies: tuple[Anomaly, ...]) -> tuple[Outcome, str]:
+def _outcome(history: History, counts: dict[str, int], anomalies: tuple[Anomaly, ...]) -> tuple[Outcome, str]:
     if anomalies:
         kinds = len({each.kind for each in anomalies})
         return Outcome.INVALID, f"{len(anomalies)} {_s(len(anomalies), 'anomaly', 'anomalies')} of {kinds} {_s(kinds, 'kind', 'kinds')}."
     if not counts["sent ok"]:
-        return Outcome.UNKNOWN, "No send was acknowledged, so the history proves nothing."
+        return Outcome.UNKNOWN, f"No send was acknowledged, so the history proves nothing. {_attempts(history, 'send', 'txn')}"
     if not counts["polls ok"]:
-        return Outcome.UNKNOWN, "No poll succeeded, so the history proves nothing."
+        return Outcome.UNKNOWN, f"No poll succeeded, so the history proves nothing. {_attempts(history, 'poll')}"
     return Outcome.VALID, "Nothing was lost, duplicated, invented or out of order."
+
+
+def _attempts(history: History, f: str, *similar: str) -> str:
+    """Returns a sentence that says what became of the operations of a kind, none of which succeeded."""
+    operations = [op for op in history.operations if op.f in (f, *similar)]
+    begun = sum(op.type is OpType.INVOKE for op in operations)
+    if not begun:
+        return f"No client began a {f}."
+    results = Counter(op.error or f"type {op.type.value}" for op in operations if op.type is not OpType.INVOKE)
+    parts = [f"{count} ended with {result}" for result, count in results.most_common(_SHOWN_ERRORS)]
+    if begun > results.total():
+        parts.append(f"{begun - results.total()} never completed")
+    return f"Of {begun} {_s(begun, 'attempt', 'attempts')}, {', '.join(parts)}."
 
 
 def _s(count: int, one: str, many: str) -> str:
@@ -155,6 +191,7 @@ def _counts(history: History, indexed: HistoryIndex) -> dict[str, int]:
         "values read": read,
         "distinct values read": sum(map(len, indexed.ok_read.values())),
         "keys": len(indexed.writer_of.keys() | indexed.ok_read.keys()),
+        "leader epochs": len(acknowledging_nodes(indexed)),
         "processes": len({each.process for each in indexed.completions}),
         "seconds": round(history.operations[-1].time_ns / 1e9) if history.operations else 0,
     }

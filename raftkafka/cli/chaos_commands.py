@@ -1,4 +1,4 @@
-"""`raftkafka chaos`, which `make chaos` calls. Exit codes: 0 valid, 1 invalid, 2 bad input, 3 unknown."""
+"""`raftkafka chaos`, which `make chaos` calls. Exit codes: 0 passed, 1 failed, 2 bad input, 3 unknown."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from raftkafka.cluster.output_files import writable_folder
 BAD_INPUT = 2
 UNKNOWN = 3
 STEADY_PRODUCERS = 2
+PIPELINED_PRODUCERS = 2
 AFTER_THE_LAST_FAULT_S = 5.0
 
 
@@ -62,6 +63,11 @@ AFTER_THE_LAST_FAULT_S = 5.0
     help="The number of additional transactional clients. Default: 2, or 0 with --name.",
 )
 @click.option(
+    "--pipelined-producers",
+    type=click.IntRange(0, 100),
+    help="The number of additional producers that keep five requests in flight. Default: 2, or 0 without workers.",
+)
+@click.option(
     "--rate", type=click.FloatRange(min=0.1), default=60.0, show_default=True, help="The maximum operations per second of each client."
 )
 @click.option(
@@ -100,6 +106,7 @@ def chaos(
     plan_file: str | None,
     workers: int | None,
     transactional_workers: int | None,
+    pipelined_producers: int | None,
     rate: float,
     consumers: str,
     subscribe: bool,
@@ -130,6 +137,8 @@ def chaos(
         workers = STEADY_PRODUCERS if workers is None else workers
     workers = (0 if cluster else 5) if workers is None else workers
     transactional_workers = (0 if cluster else 2) if transactional_workers is None else transactional_workers
+    if pipelined_producers is None:
+        pipelined_producers = PIPELINED_PRODUCERS if workers and not steady_rate else 0
     options = Options(
         time_s=time_s or (plan_length_s(script) + AFTER_THE_LAST_FAULT_S if script else 120.0),
         cluster=cluster,
@@ -149,6 +158,7 @@ def chaos(
         workload=WorkloadSettings(
             workers=workers,
             transactional_workers=transactional_workers,
+            pipelined_producers=pipelined_producers,
             operations_per_s=rate,
             steady_records_per_s=steady_rate or 0.0,
             consumers=Consumers.CLASSIC if subscribe else Consumers(consumers),
@@ -162,7 +172,7 @@ def chaos(
         click.echo(str(error), err=True)
         sys.exit(BAD_INPUT)
     except ChaosError as error:
-        click.echo(str(error), err=True)
+        click.echo(f"The result is unknown: {error}", err=True)
         sys.exit(UNKNOWN)
     except KeyboardInterrupt:
         click.echo("interrupted before there was anything to report. All processes have been stopped.", err=True)
@@ -174,9 +184,9 @@ def chaos(
 
 def _reject_with_steady_rate(context: click.Context) -> None:
     """Raises a usage error for options that a steady load would ignore."""
-    for name in ("rate", "consumers", "subscribe"):
+    for name in ("rate", "consumers", "subscribe", "pipelined_producers"):
         if context.get_parameter_source(name) is not ParameterSource.DEFAULT:
-            raise click.UsageError(f"--{name} cannot be combined with --steady-rate, which sets the rate and runs all kinds of group.")
+            raise click.UsageError(f"--{name.replace('_', '-')} cannot be combined with --steady-rate, which chooses the clients.")
     if context.params["workers"] == 0:
         raise click.UsageError("--steady-rate needs at least one producer, but --workers is 0.")
 

@@ -13,10 +13,10 @@ from click.testing import CliRunner
 
 from jepsen_like.chaos.busy_loops import busy_loops
 from jepsen_like.chaos.node_events import event_counts, late_fencings, node_events
-from jepsen_like.chaos.report import Report, overall_outcome
-from jepsen_like.chaos.run import Options, RunResult, run_chaos
+from jepsen_like.chaos.run import Options, run_chaos
+from jepsen_like.chaos.verdicts import Finding, Report, Status, verdicts_of
 from jepsen_like.chaos.worker import WorkloadSettings
-from jepsen_like.checker import Outcome, check
+from jepsen_like.checker import check
 from raftkafka.cli.chaos_commands import chaos
 from raftkafka.cluster.faults.plans import faults_named, random_plan
 from raftkafka.cluster.process_table import command_line_of
@@ -66,12 +66,13 @@ def test_events_since_the_start_are_listed_in_order_of_time() -> None:
     assert "fencings 2 (1), controller elections 0 (0), session lapses 1 (0)" in event_counts(events)
 
 
-def test_a_fencing_after_the_warm_up_fails_a_run_with_a_valid_history(tmp_path: Path) -> None:
+def test_a_fencing_after_the_warm_up_fails_a_run_with_a_valid_history() -> None:
     verdict = check(Script().send(0, (0, 7)).poll(1, (0, 7)).history())
     report = Report(options={}, version="", settings={}, notes=[], fault_log=[], crashes=[], seed=1)
     report.unprovoked_fencings = late_fencings(node_events(LOG, start_epoch_s=START_S))
-    assert overall_outcome(report, verdict) == (Outcome.INVALID, "A broker was fenced at 90 s although no fault was injected.")
-    assert RunResult(outcome=verdict.outcome, directory=tmp_path, report=report).exit_code == 1
+    verdicts = verdicts_of(report, verdict)
+    assert verdicts.availability == Finding(Status.FAILED, "A broker was fenced at 90 s although no fault was injected.")
+    assert verdicts.exit_code == 1
 
 
 @pytest.mark.slow

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import re
+import time
 from html.parser import HTMLParser
 from pathlib import Path
 from typing import Any
 
 from jepsen_like.chaos.grouping import grouped
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.report import Report, report_text, write_report
+from jepsen_like.chaos.report import report_page, report_text, write_report
+from jepsen_like.chaos.verdicts import Report
 from jepsen_like.checker import check
 from jepsen_like.history import History, Op, OpType, read_history
 
@@ -73,6 +76,18 @@ def test_page_is_self_contained_and_escapes_text_from_the_run(tmp_path: Path) ->
     assert (tmp_path / "report.txt").read_text().startswith(report_text(report, history, check(history)).rstrip())
 
 
+def test_a_fault_is_at_the_same_place_in_every_chart() -> None:
+    """The final reads go on after the last send, so a chart that ended with the sends would have another scale."""
+    begin, end = fault(2.0, 8.0)
+    last_poll = [(30.0, OpType.INVOKE, 1, "poll", [["poll"]]), (31.0, OpType.OK, 1, "poll", [["poll", {"records-0": [[0, 0], [1, 1]]}]])]
+    history = history_of(*a_send(0.5, 1.0, 0), begin, *a_send(2.1, 7.0, 1), end, *last_poll)
+    verdict = check(history)
+    report = Report(options={}, version="", settings={}, notes=[], fault_log=[], crashes=[], seed=1, outages=verdict.outages)
+    band = r'<svg [^>]*viewBox="0 0 (\d+) (?:(?!</svg>).)*?<rect x="([\d.]+)" y="[\d.]+" width="([\d.]+)"[^>]*><title>pause'
+    places = re.findall(band, report_page(report, history, verdict))
+    assert (len(places), len(set(places))) == (4, 1)
+
+
 def test_anomalies_are_shown_with_their_operations(tmp_path: Path) -> None:
     history = history_of(
         *a_send(0.5, 1.0, 0),
@@ -108,11 +123,12 @@ def test_anomalies_are_grouped_by_kind_and_fault() -> None:
 
 def test_a_recording_is_a_history_with_its_times_in_order(tmp_path: Path) -> None:
     recording = Recording(tmp_path / "history.jsonl", {"acks": "all"})
-    recording.invoke(0, "send", [["send", "records-0", 1]])
+    begin_ns = time.monotonic_ns()
     recording.nemesis("pause", {"fault": "pause", "nodes": [1], "phase": "begin"})
-    recording.complete(OpType.OK, 0, "send", [["send", "records-0", [0, 1]]])
+    recording.add(begin_ns, OpType.INVOKE, 0, "send", [["send", "records-0", 1]])  # it arrives late from the client's process
+    recording.add(time.monotonic_ns(), OpType.OK, 0, "send", [["send", "records-0", [0, 1]]])
     recording.close()
-    recording.invoke(0, "poll", [["poll"]])
+    recording.add(time.monotonic_ns(), OpType.INVOKE, 0, "poll", [["poll"]])
     history = read_history(tmp_path / "history.jsonl")
     assert [op.f for op in history.operations] == ["send", "pause", "send"]
     assert recording.progress.acknowledged == 1

@@ -7,24 +7,25 @@ import io
 import subprocess
 import sys
 import tarfile
-import threading
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
+from jepsen_like.chaos.load import Load as ChaosLoad
+from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.session import TOPIC, copies_of
-from jepsen_like.chaos.share_worker import reset_share_group_to_earliest
-from jepsen_like.chaos.steady import SteadyLoad, history_options
-from jepsen_like.chaos.transactional_worker import COPY_KEYS
-from jepsen_like.chaos.worker import SharedState, WorkerContext, WorkloadSettings
+from jepsen_like.chaos.session import TOPIC
+from jepsen_like.chaos.steady import history_options
+from jepsen_like.chaos.worker import Target, WorkloadSettings
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.launcher import fault_signal_ignored
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.workload import Load
+
+STEADY = WorkloadSettings(workers=2, steady_records_per_s=300)
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -68,25 +69,12 @@ def upgrade(cluster: RealCluster, wait_for_progress: Callable[[], None]) -> None
         wait_for_progress()
 
 
-def steady_context(cluster: RealCluster, history_path: Path) -> WorkerContext:
-    """Creates the topics of a steady load and opens its history."""
-    settings = WorkloadSettings(workers=2, steady_records_per_s=300)
-    client = {"bootstrap.servers": cluster.bootstrap}
-    for topic, partitions in ((TOPIC, settings.partitions), (copies_of(TOPIC), len(COPY_KEYS))):
-        cluster.create_topic(topic, partitions=partitions, replicas=3, config={"min.insync.replicas": "2"})
-    reset_share_group_to_earliest(client, TOPIC)
-    recording = Recording(history_path, history_options(settings))
-    return WorkerContext(
-        seed=1, client=client, topic=TOPIC, settings=settings, known=SharedState(), recording=recording, stop=threading.Event()
-    )
-
-
-def wait_for_every_client(context: WorkerContext) -> None:
+def wait_for_every_client(load: ChaosLoad, recording: Recording) -> None:
     """Waits until a transaction has been committed and each of the three groups has read new records."""
-    recording = context.recording
+    load.check()
 
     def counts() -> dict[str, int]:
-        read = {group: sum(len(recording.values_read(group, key)) for key in context.settings.keys) for group in recording.groups()}
+        read = {group: sum(len(recording.values_read(group, key)) for key in STEADY.keys) for group in recording.groups()}
         return {"transactions": recording.progress.transactions, **read}
 
     eventually(lambda: len(recording.groups()) == 3, what="three groups")
@@ -115,13 +103,15 @@ def test_an_upgrade_from_version_2_under_transactions_and_all_kinds_of_group_los
     with contextlib.ExitStack() as cleanup:
         cleanup.callback(cluster.close)
         cluster.up(start_old)
-        context = steady_context(cluster, tmp_path / "history.jsonl")
-        cleanup.callback(context.recording.close)
-        load = SteadyLoad(context)
-        cleanup.callback(load.stop)
-        for worker in load.workers:
-            worker.start()
-        upgrade(cluster, lambda: wait_for_every_client(context))
-        assert load.finish() == []
+        ports = {node.node_id: node.port for node in cluster.layout.nodes}
+        target = Target(client={"bootstrap.servers": cluster.bootstrap}, ports=ports, directory=str(cluster.layout.directory), topic=TOPIC)
+        load = ChaosLoad(target, STEADY, seed=1, reaper=cleanup.enter_context(Reaper(tmp_path / "scratch")), log=tmp_path / "clients.log")
+        cleanup.callback(load.close)
+        load.prepare()
+        recording = Recording(tmp_path / "history.jsonl", history_options(STEADY))
+        cleanup.callback(recording.close)
+        load.start(recording)
+        upgrade(cluster, lambda: wait_for_every_client(load, recording))
+        assert (load.finish(), load.notes) == (None, [])
     verdict = check(read_history(tmp_path / "history.jsonl"))
     assert verdict.outcome is Outcome.VALID, [anomaly.text for anomaly in verdict.anomalies[:5]]

@@ -166,7 +166,7 @@ def test_chaos_runs_on_apache_kafka(tmp_path: Path) -> None:
             25,
             {"inconsistent-offsets", "nonmonotonic-poll", "duplicate", "poll-skip"},
         ),
-        ("bump-leader-epoch-on-election", "kill leader", 10, {"two-leaders"}),
+        ("bump-leader-epoch-on-election", "kill", 15, {"two-leaders"}),
         ("deduplicate-by-producer-sequence", "one-way", 30, {"duplicate"}),
     ],
 )

@@ -1,5 +1,5 @@
 # The entry point for everyday tasks. `make help` lists the targets, and README.md has examples.
-# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS PYTHON.
+# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS RUN VERIFY FAIL_ON SCENARIO PYTHON.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
@@ -7,8 +7,12 @@ MAKEFLAGS += --no-print-directory
 
 VENV := .venv
 PY := $(VENV)/bin/python
+# `make chaos RUN=... VERIFY=...` takes shell commands. They are quoted as typed, so that make does not expand a $ in them.
+shell_option = $(if $(filter command,$(origin $1)),$2 '$(subst ','\'',$(value $1))')
+application_options := $(call shell_option,RUN,--run) $(call shell_option,VERIFY,--verify)
+unexport RUN VERIFY
 # -P keeps the current directory off sys.path, so that a file such as queue.py cannot shadow a module.
-RUN := $(PY) -P -m raftkafka.cli.main
+override RUN := $(PY) -P -m raftkafka.cli.main
 CLUSTER := $(RUN) cluster
 T ?= tests
 
@@ -105,8 +109,9 @@ wipe: $(VENV)/.runtime ## stop a node and delete its data: NODE=2 | KILL=1 (SIGK
 	$(NEED_NODE)@$(CLUSTER) wipe $(NAMED) $(call option,NODE,--node) $(call flag,KILL,--kill) $(call flag,FORCE,--force)
 
 .PHONY: chaos
-chaos: $(VENV)/.dev ## inject faults under client load and check consistency | TIME=120 FAULTS=kill,pause SEED=1 NODES=3 BREAK=rule | CONSUMERS=classic (or consumer, share) SUT=kafka | NAME=dev (use a running cluster) PLAN=file | LIKE_KAFKA=1 SET="key=value ..." MAX_OUTAGE=seconds
-	@$(RUN) chaos $(call option,TIME,--time) $(call option,FAULTS,--faults) $(call option,SUT,--system) \
+chaos: $(VENV)/.dev ## inject faults under client load and check consistency | RUN=command VERIFY=command FAIL_ON=warning | TIME=120 FAULTS=kill,pause SEED=1 NODES=3 BREAK=rule | CONSUMERS=classic (or consumer, share) SUT=kafka | NAME=dev (use a running cluster) | PLAN=file SCENARIO=name | LIKE_KAFKA=1 SET="key=value ..." MAX_OUTAGE=seconds
+	@MAKEFLAGS= $(RUN) chaos $(application_options) $(call option,FAIL_ON,--fail-on) $(call option,SCENARIO,--scenario) \
+		$(call option,TIME,--time) $(call option,FAULTS,--faults) $(call option,SUT,--system) \
 		$(call option,BREAK,--break) $(call option,NODES,--nodes) $(SIM_SEED) \
 		$(call flag,LIKE_KAFKA,--like-kafka) $(set_options) $(call option,MAX_OUTAGE,--max-outage) \
 		$(call option,CONSUMERS,--consumers) $(if $(filter command,$(origin NAME)),--name $(NAME)) $(call option,PLAN,--plan)

@@ -22,6 +22,7 @@ def accept_orders():
         {
             "bootstrap.servers": BOOTSTRAP,
             "client.id": "checkout",
+            "reconnect.backoff.max.ms": 1000,
             "acks": 1,  # Mistake 1: the leader acknowledges an order before any follower has it.
             "enable.idempotence": False,  # Mistake 2: a retry stores the order again. This is librdkafka's default.
         }

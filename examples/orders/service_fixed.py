@@ -22,6 +22,7 @@ def accept_orders():
         {
             "bootstrap.servers": BOOTSTRAP,
             "client.id": "checkout",
+            "reconnect.backoff.max.ms": 1000,
             "acks": "all",  # Fix 1: the leader acknowledges an order once all in-sync replicas have it.
             "enable.idempotence": True,  # Fix 2: the broker recognizes a retry.
         }

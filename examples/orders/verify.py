@@ -22,6 +22,6 @@ while unread:
 consumer.close()
 
 missing = max(orders, default=1) - len(orders)
-duplicated = sum(count > 1 for count in orders.values())
-print(f"{len(orders)} orders are stored, {missing} are missing, and {duplicated} are duplicated.")
+duplicated = orders.total() - len(orders)
+print(f"{len(orders)} orders are stored, {missing} are missing, and {duplicated} records are duplicates.")
 sys.exit(1 if missing or duplicated else 0)

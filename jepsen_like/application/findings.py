@@ -205,8 +205,8 @@ RETRY_STORM = _warning(
 )
 _NOTICE_ADVICE = Advice(
     text="A client waits for a silent broker until a timeout expires, and then backs off. Shorter timeouts find the new leader sooner.",
-    librdkafka="lower socket.timeout.ms, retry.backoff.ms, fetch.error.backoff.ms and topic.metadata.refresh.interval.ms",
-    java="lower request.timeout.ms, retry.backoff.ms and metadata.max.age.ms",
+    librdkafka="lower reconnect.backoff.max.ms, socket.timeout.ms and topic.metadata.refresh.interval.ms",
+    java="lower request.timeout.ms, reconnect.backoff.max.ms and metadata.max.age.ms",
 )
 SLOW_TO_NOTICE = _warning("slow-to-notice", "leader change", "that the client was slow to notice", _NOTICE_ADVICE)
 OUTAGE = _error("outage-too-long", "stall", "longer than --max-outage", _NOTICE_ADVICE)

@@ -28,7 +28,7 @@ SAME_CHANGE_S = 1.0
 """The partitions that one broker loses within this time count as one leader change."""
 ACTIVE_S = 1.0
 """A consumer that fetched a partition this shortly before its leader was lost was still reading it."""
-MAX_CREATION_DELAY_S = 1.0
+MAX_CREATION_DELAY_S = 2.0
 """If records usually arrive within this time of their timestamp, the timestamp shows when the application sent them."""
 
 
@@ -113,13 +113,14 @@ def _producer_stalls(seen: Observations, leaderships: dict[Partition, list[Leade
 
 
 def _produce_attempts(sends: Sequence[Send]) -> list[_Attempt]:
+    """The usual delay between a record's timestamp and its request, such as `linger.ms`, is not part of a stall."""
     delay_s = statistics.median(each.at_s - each.header.base_timestamp / 1000 for each in sends)
     has_send_times = -0.01 <= delay_s <= MAX_CREATION_DELAY_S
     return [
         _Attempt(
             each.at_s,
             each.connection.broker,
-            min(each.at_s, each.header.base_timestamp / 1000) if has_send_times else each.at_s,
+            min(each.at_s, each.header.base_timestamp / 1000 + delay_s) if has_send_times else each.at_s,
             each.responded_s if each.is_acknowledged else each.at_s if not each.acks and each.offset is not None else None,
         )
         for each in sends

@@ -121,10 +121,10 @@ def run_chaos(options: Options) -> RunResult:
     running = _running(options)
     _check_settings(options)
     nemesis = _nemesis(options, running.node_ids if running is not None else range(1, options.node_count + 1))
-    directory = _report_directory(options)
+    directory = report_directory(options)
     scratch = Path(tempfile.mkdtemp(prefix="raftkafka-chaos-"))
     with ProgressLine() as line:
-        with _interrupts(), Reaper(scratch) as reaper:
+        with interrupts(), Reaper(scratch) as reaper:
             line.say(f"Report: {directory}")
             cluster = running or _make(options, scratch)
             if running is None:
@@ -184,12 +184,18 @@ MakeNemesis = Callable[[Cluster, Recording, threading.Event], Nemesis]
 
 def _nemesis(options: Options, node_ids: Sequence[int]) -> MakeNemesis:
     """Returns a factory for the fault injector, which follows the script or else a random plan from the seed."""
+    plan = checked_plan(options, node_ids)
+    return lambda cluster, recording, stop: Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
+
+
+def checked_plan(options: Options, node_ids: Sequence[int]) -> tuple[Step, ...]:
+    """Returns the faults of a run. Raises `InvalidOptions` if the cluster cannot execute them."""
     try:
         plan = _plan(options)
         require_supported(plan, system=options.system, node_ids=node_ids, is_adopted=bool(options.cluster))
     except InvalidFault as error:
         raise InvalidOptions(str(error)) from None
-    return lambda cluster, recording, stop: Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
+    return plan
 
 
 def _plan(options: Options) -> tuple[Step, ...]:
@@ -209,7 +215,7 @@ def _plan(options: Options) -> tuple[Step, ...]:
     )
 
 
-def _report_directory(options: Options) -> Path:
+def report_directory(options: Options) -> Path:
     stem = f"{time.strftime('%Y%m%d-%H%M%S')}-{options.system}"
     for suffix in ("", *(f"-{number}" for number in range(2, 100))):
         directory = options.directory / (stem + suffix)
@@ -390,10 +396,10 @@ def _close(cluster: Cluster, directory: Path, log_starts: Mapping[int, int], lin
         if cluster.is_adopted:
             line.say("Interrupted. Faults may still be active; check the cluster with `raftkafka cluster status`.")
     finally:
-        _keep_logs(cluster, directory, log_starts)
+        keep_logs(cluster, directory, log_starts)
 
 
-def _keep_logs(cluster: Cluster, directory: Path, log_starts: Mapping[int, int]) -> None:
+def keep_logs(cluster: Cluster, directory: Path, log_starts: Mapping[int, int]) -> None:
     """Copies what the nodes have logged since the start of the run into the report directory."""
     for node_id, path in cluster.log_paths().items():
         if path.exists():
@@ -447,7 +453,7 @@ def _check_and_report(options: Options, directory: Path, report: Report) -> RunR
 
 
 @contextlib.contextmanager
-def _interrupts() -> Iterator[None]:
+def interrupts() -> Iterator[None]:
     """Makes SIGTERM end a run like Ctrl-C. Also makes nodes that other threads launch start with SIGUSR1 ignored."""
 
     def interrupt(_number: int, _frame: object) -> None:

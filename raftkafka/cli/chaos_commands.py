@@ -12,6 +12,7 @@ import click
 from click.core import ParameterSource
 
 from raftkafka.base.advice import own_name
+from raftkafka.cli.application_options import application_options, check_application_options, run_application_test
 from raftkafka.cli.fault_options import fault_list, fixed_plan, overlap_option, scenario_option
 from raftkafka.cli.setting_options import like_kafka_option, set_option
 from raftkafka.cluster.output_files import writable_folder
@@ -24,8 +25,12 @@ AFTER_THE_LAST_FAULT_S = 5.0
 
 
 @click.command("chaos")
+@application_options
 @click.option(
-    "--time", "time_s", type=click.FloatRange(min=1), help="The duration of the test in seconds. Default: 120, or the length of --plan."
+    "--time",
+    "time_s",
+    type=click.FloatRange(min=1),
+    help="The duration in seconds. Default: 120, 25 with --run, or the length of --plan.",
 )
 @click.option(
     "--faults",
@@ -88,6 +93,9 @@ AFTER_THE_LAST_FAULT_S = 5.0
 )
 @click.option("--list", "list_faults", is_flag=True, help="List the faults, their targets and the scenarios, and exit.")
 def chaos(
+    application: str | None,
+    verify: str | None,
+    fail_on: str,
     time_s: float | None,
     faults: str | None,
     scenario: str | None,
@@ -116,6 +124,7 @@ def chaos(
     """Inject faults under client load and check consistency.
 
     The nodes are real processes and the clients are real Kafka clients. The checker then verifies the history that the clients recorded.
+    With --run, the clients are your own application.
     """
     if importlib.util.find_spec("confluent_kafka") is None:
         click.echo(
@@ -131,6 +140,7 @@ def chaos(
     if list_faults:
         click.echo(fault_list())
         return
+    check_application_options(click.get_current_context())
     script = fixed_plan(click.get_current_context())
     if steady_rate:
         _reject_with_steady_rate(click.get_current_context())
@@ -167,6 +177,8 @@ def chaos(
     )
     try:
         rules_named(broken_rules)
+        if application is not None:
+            sys.exit(run_application_test(click.get_current_context(), options))
         done = run_chaos(options)
     except (UnknownRule, InvalidOptions) as error:
         click.echo(str(error), err=True)

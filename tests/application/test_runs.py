@@ -1,0 +1,173 @@
+"""`raftkafka chaos --run` on real processes."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import psutil
+import pytest
+from click.testing import CliRunner
+
+from raftkafka.cli.commands import commands
+from raftkafka.cluster.apache_kafka import java_command
+from raftkafka.cluster.systems import wait_until
+from tests.application.test_process import has_exited
+from tests.chaos.test_runs import TIMEOUT_S, chaos, command, environment, nodes_of, report_folder
+from tests.java.apache_kafka import requires_java
+
+pytestmark = pytest.mark.slow
+
+ROOT = Path(__file__).parents[2]
+ONE_NODE = ("--nodes", "1")
+
+
+def example(name: str) -> str:
+    return shlex.join([sys.executable, str(ROOT / "examples" / "orders" / name)])
+
+
+@contextlib.contextmanager
+def running(directory: Path, *arguments: str, until: str) -> Iterator[subprocess.Popen[str]]:
+    """Starts a run, and enters the block once the run has printed a text."""
+    with subprocess.Popen(command(directory, *arguments), stdout=subprocess.PIPE, text=True, env=environment(directory)) as run:
+        try:
+            assert run.stdout is not None
+            assert any(until in line for line in run.stdout)
+            yield run
+        finally:
+            run.kill()
+
+
+def report_of(directory: Path) -> dict[str, Any]:
+    report: dict[str, Any] = json.loads((report_folder(directory) / "report.json").read_text())
+    return report
+
+
+def errors_of(report: dict[str, Any]) -> dict[tuple[str | None, str], dict[str, Any]]:
+    return {(each["client_id"], each["kind"]): each for each in report["findings"] if each["severity"] == "error"}
+
+
+@pytest.mark.cluster
+@pytest.mark.long
+def test_example_service_is_reported_for_its_three_mistakes(tmp_path: Path) -> None:
+    done = chaos(tmp_path, "--run", example("service.py"), "--time", "8")
+    assert done.returncode == 1, done.stdout + done.stderr
+    errors = errors_of(report_of(tmp_path))
+    assert set(errors) == {
+        ("checkout", "acknowledged-records-lost"),
+        ("checkout", "duplicated-by-retry"),
+        ("billing", "commit-skips-records"),
+    }
+    lost, duplicated = errors["checkout", "acknowledged-records-lost"], errors["checkout", "duplicated-by-retry"]
+    assert (lost["causes"][0]["fault"]["kind"], lost["advice"]["java"]) == ("kill-with-lag", "acks=all")
+    assert duplicated["causes"][0]["fault"]["kind"] == "drop-response"
+    assert "enable.idempotence=true" in duplicated["advice"]["librdkafka"]
+    assert (nodes_of(tmp_path), list((tmp_path / "data").iterdir())) == ([], [])
+
+
+@pytest.mark.cluster
+@pytest.mark.long
+def test_corrected_service_passes(tmp_path: Path) -> None:
+    done = chaos(tmp_path, "--run", example("service_fixed.py"), "--verify", example("verify.py"), "--time", "12", "--seed", "2")
+    assert done.returncode == 0, done.stdout + done.stderr
+    clients = report_of(tmp_path)["clients"]
+    assert list(clients) == ["billing", "checkout"], "the client of --verify is not part of the application"
+    assert clients["checkout"]["totals"]["retries recognized by the broker"] > 0
+    assert max(each["without_leader_s"] for each in clients["checkout"]["stalls"]) > 0
+
+
+@pytest.mark.cluster
+@pytest.mark.long
+@pytest.mark.java
+@requires_java
+def test_apache_console_clients_are_judged_by_their_settings(tmp_path: Path) -> None:
+    def tool(name: str, *settings: str, options: str = "") -> str:
+        properties = " ".join(f"--command-property {each}" for each in settings)
+        return f'{shlex.join(java_command(name))} --bootstrap-server "$KAFKA_BOOTSTRAP_SERVERS" --topic t {properties} {options}'
+
+    def lines(prefix: str) -> str:
+        return f"(i=0; while echo {prefix}$i; do i=$((i + 1)); sleep 0.1; done)"
+
+    # Nothing is produced or fetched before the careless producer runs, so the first faults are aimed at it.
+    output = tmp_path / "consumed"
+    consumed = shlex.quote(str(output))
+    script = f"""
+        {lines("a")} | {tool("kafka-console-producer", "client.id=careless", "acks=1", "enable.idempotence=false")} &
+        {tool("kafka-console-consumer", "allow.auto.create.topics=false", options="--from-beginning")} > {consumed} &
+        (until [ -s {consumed} ]; do sleep 0.1; done; {lines("b")}) | {tool("kafka-console-producer")} &
+        wait
+    """
+    with running(tmp_path, "--run", script, "--time", "600", until="kill-with-lag: over") as run:
+        wait_until(lambda: output.exists() and "b" in output.read_text(), timeout_s=TIMEOUT_S, what="the second producer")
+        run.send_signal(signal.SIGINT)
+        printed, _ = run.communicate(timeout=TIMEOUT_S)
+    assert run.returncode == 1, printed
+    report = report_of(tmp_path)
+    assert set(errors_of(report)) == {("careless", "acknowledged-records-lost"), ("careless", "duplicated-by-retry")}, printed
+    assert report["clients"]["console-producer"]["settings"]["idempotence"] == ["on"]
+    assert report["clients"]["console-consumer"]["settings"]["group protocol"] == ["classic"]
+
+
+@pytest.mark.cluster
+@pytest.mark.parametrize(
+    ("arguments", "exit_code", "text"),
+    [
+        (["--run", "true"], 3, "UNKNOWN. No client produced or fetched"),
+        (["--run", "echo no database; exit 5", "--verify", "exit 4"], 1, "(?s)code 5. Its last output was: no database.*code 4"),
+        (["--run", "./no-such-program"], 2, "could not be started"),
+    ],
+)
+def test_application_that_ends_at_once_never_passes(tmp_path: Path, arguments: list[str], exit_code: int, text: str) -> None:
+    done = chaos(tmp_path, *ONE_NODE, *arguments)
+    assert done.returncode == exit_code, done.stdout + done.stderr
+    assert re.search(text, done.stdout + done.stderr)
+
+
+@pytest.mark.cluster
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_interrupted_run_leaves_no_process_and_no_data(tmp_path: Path, number: signal.Signals) -> None:
+    pid_file = tmp_path / "pid"
+    script = f"sleep 600 & echo $! > {shlex.quote(str(pid_file))}; wait"
+    with running(tmp_path, *ONE_NODE, "--run", script, until="waiting for the application") as run:
+        wait_until(lambda: pid_file.exists() and pid_file.read_text().endswith("\n"), timeout_s=TIMEOUT_S, what="the start")
+        child = psutil.Process(int(pid_file.read_text()))
+        run.send_signal(number)
+        output, _ = run.communicate(timeout=TIMEOUT_S)
+    if number == signal.SIGINT:
+        assert (run.returncode, "UNKNOWN. The run was interrupted" in output) == (3, True), output
+    wait_until(lambda: has_exited(child) and not nodes_of(tmp_path) and not os.listdir(tmp_path / "data"), timeout_s=60, what="the cleanup")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "text"),
+    [
+        (["--verify", "true"], "--verify needs --run"),
+        (["--run", " "], "--run needs a command"),
+        (["--run", "true", "--workers", "2"], "--workers cannot be combined with --run"),
+        (["--run", "true", "--system", "kafka"], "cannot be combined with --name or --system"),
+        (["--run", "true", "--faults", "kil"], "Did you mean kill?"),
+        (["--run", "true", "--set", "no.such.key=1"], "no.such.key"),
+    ],
+)
+def test_invalid_options_exit_2_and_leave_no_report(tmp_path: Path, arguments: list[str], text: str) -> None:
+    result = CliRunner().invoke(commands, ["chaos", "--output", str(tmp_path), *arguments])
+    assert (result.exit_code, text in result.output, os.listdir(tmp_path)) == (2, True, []), result.output
+
+
+def test_make_passes_the_commands_on_unchanged(tmp_path: Path) -> None:
+    python = tmp_path / "python"
+    python.write_text('#!/bin/sh\nprintf "%s\\n" "$@"\n')
+    python.chmod(0o755)
+    text = """echo "$KAFKA_BOOTSTRAP_SERVERS" $(date +%s), 'a  b' | cat # c"""
+    make = ["make", "-o", ".venv/.dev", "chaos", f"PY={python}", f"RUN={text}", f"VERIFY={text}"]
+    words = subprocess.run(make, cwd=ROOT, env={"PATH": os.environ["PATH"]}, capture_output=True, text=True, check=True).stdout.splitlines()
+    assert [words[words.index(option) + 1] for option in ("--run", "--verify")] == [text, text]

@@ -1,6 +1,7 @@
 """Generates monitoring files: a Prometheus configuration, alerting rules and a Grafana dashboard.
 
-Invariant: the nodes export every metric that these files use (`raftkafka.broker.metrics.page`). A test checks this.
+Invariant: the nodes (`raftkafka.broker.metrics.page`) or the console (`raftkafka.console.exporter`) export every metric that these files
+use. A test checks this.
 The output is JSON, which Prometheus accepts as YAML.
 """
 
@@ -50,13 +51,15 @@ ALERTS: tuple[tuple[str, str, str, str], ...] = (
 """Each alert's name, condition, duration and summary."""
 
 PANELS: tuple[tuple[str, str, str, str], ...] = (
-    ("Brokers", "max(kafka_controller_kafkacontroller_activebrokercount)", "", "short"),
-    ("Partitions without a leader", "max(kafka_controller_kafkacontroller_offlinepartitionscount)", "", "short"),
+    ("Brokers", "max(kafka_controller_kafkacontroller_activebrokercount)", "active brokers", "short"),
+    ("Partitions without a leader", "max(kafka_controller_kafkacontroller_offlinepartitionscount)", "offline partitions", "short"),
     ("Under-replicated partitions", "kafka_server_replicamanager_underreplicatedpartitions", "{{instance}}", "short"),
     ("Leaders", "kafka_server_replicamanager_leadercount", "{{instance}}", "short"),
     ("Records in", "sum by (topic) (rate(kafka_server_brokertopicmetrics_messagesin_total{topic!=''}[1m]))", "{{topic}}", "short"),
     ("Bytes in", "sum by (topic) (rate(kafka_server_brokertopicmetrics_bytesin_total{topic!=''}[1m]))", "{{topic}}", "Bps"),
     ("Bytes out", "sum by (topic) (rate(kafka_server_brokertopicmetrics_bytesout_total{topic!=''}[1m]))", "{{topic}}", "Bps"),
+    ("Consumer lag in records", "sum by (consumergroup, topic) (kafka_consumergroup_lag)", "{{consumergroup}} {{topic}}", "short"),
+    ("Consumer lag in time", "max by (group, topic) (kafka_consumergroup_group_lag_seconds)", "{{group}} {{topic}}", "s"),
     ("Maximum follower lag in records", "kafka_server_replicafetchermanager_maxlag", "{{instance}}", "short"),
     ("Replication bytes in", "rate(kafka_server_brokertopicmetrics_replicationbytesin_total[1m])", "{{instance}}", "Bps"),
     ("Requests", f"sum by (request) (rate(kafka_network_requestmetrics_requests_total{{{NO_FETCH_TOTAL}}}[1m]))", "{{request}}", "reqps"),
@@ -78,20 +81,23 @@ PANELS: tuple[tuple[str, str, str, str], ...] = (
         "{{instance}}",
         "percentunit",
     ),
-    ("Quorum epoch", "max(kafka_server_raft_metrics_current_epoch)", "", "short"),
+    ("Quorum epoch", "max(kafka_server_raft_metrics_current_epoch)", "epoch", "short"),
     ("Memory", "process_resident_memory_bytes{job='kafka'}", "{{instance}}", "bytes"),
 )
 """Each panel's title, query, legend and unit."""
 
 
-def prometheus_config(addresses: Sequence[str], *, user: str = "", password: str | None = None) -> str:
-    """Returns a configuration that scrapes these nodes and loads `alerts.yml`. A secured cluster needs the password."""
+def prometheus_config(addresses: Sequence[str], *, console: str | None = None, user: str = "", password: str | None = None) -> str:
+    """Returns a configuration that scrapes these nodes and loads `alerts.yml`. It also scrapes the console at the `host:port` in
+    `console`, which exports consumer lag. A secured cluster needs the password.
+    """
     login = {} if password is None else {"basic_auth": {"username": user, "password": password}}
+    jobs = {"kafka": list(addresses), **({} if console is None else {"kafka-console": [console]})}
     return _text(
         {
             "global": {"scrape_interval": "5s", "evaluation_interval": "5s"},
             "rule_files": ["alerts.yml"],
-            "scrape_configs": [{"job_name": "kafka", **login, "static_configs": [{"targets": list(addresses)}]}],
+            "scrape_configs": [{"job_name": job, **login, "static_configs": [{"targets": targets}]} for job, targets in jobs.items()],
         }
     )
 

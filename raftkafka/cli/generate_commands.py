@@ -21,10 +21,11 @@ def generate() -> None:
 @name_option
 @reports_errors
 def prometheus_config(name: str) -> None:
-    """Print a prometheus.yml that scrapes every node.
+    """Print a prometheus.yml that scrapes every node and the console.
 
     The file expects alerts.yml in the same directory.
     """
+    from raftkafka.cluster.console_process import console_of
     from raftkafka.cluster.layout import existing_layout
     from raftkafka.cluster.monitoring import prometheus_config
     from raftkafka.cluster.node_files import http_address
@@ -32,7 +33,11 @@ def prometheus_config(name: str) -> None:
 
     layout = existing_layout(name)
     addresses = [address for address in map(http_address, layout.nodes) if address]
-    click.echo(prometheus_config(addresses, user=ADMIN_NAME, password=http_password(layout.directory)))
+    running = console_of(layout)
+    if running is None:
+        click.echo("The cluster's console is not running, so Prometheus will have no consumer lag.", err=True)
+    console = None if running is None else running.address.removeprefix("http://")
+    click.echo(prometheus_config(addresses, console=console, user=ADMIN_NAME, password=http_password(layout.directory)))
 
 
 @generate.command("alerts")

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.cluster import commands, monitoring
+from raftkafka.cluster.console_process import start_console
 from raftkafka.cluster.layout import existing_layout
 from raftkafka.cluster.ports import free_range
 from tests.cluster.real_cluster import eventually
@@ -24,16 +25,16 @@ pytestmark = [
 ]
 
 
-def written(folder: Path, addresses: list[str]) -> Path:
+def written(folder: Path, addresses: list[str], console: str) -> Path:
     """Writes the Prometheus configuration and its alert rules, and returns the path of the configuration."""
     config = folder / "prometheus.yml"
-    config.write_text(monitoring.prometheus_config(addresses))
+    config.write_text(monitoring.prometheus_config(addresses, console=console))
     (folder / "alerts.yml").write_text(monitoring.alerts())
     return config
 
 
 def test_promtool_accepts_the_generated_files(tmp_path: Path) -> None:
-    config = written(tmp_path, ["127.0.0.1:9404"])
+    config = written(tmp_path, ["127.0.0.1:9404"], "127.0.0.1:9080")
     done = subprocess.run(["promtool", "check", "config", str(config)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
@@ -43,7 +44,11 @@ def test_every_node_is_scraped_and_no_alert_fires(tmp_path: Path, monkeypatch: p
     try:
         commands.up(name="test", node_count=3, first_port=free_range(3))
         port = free_range(1)
-        config = written(tmp_path, [f"127.0.0.1:{node.http_port}" for node in existing_layout("test").nodes])
+        console = start_console(existing_layout("test"))
+        assert console is not None
+        config = written(
+            tmp_path, [f"127.0.0.1:{node.http_port}" for node in existing_layout("test").nodes], console.removeprefix("http://")
+        )
         options = [f"--config.file={config}", f"--storage.tsdb.path={tmp_path}/series", f"--web.listen-address=127.0.0.1:{port}"]
         with subprocess.Popen(["prometheus", *options], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
             try:

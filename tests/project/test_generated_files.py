@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from pathlib import Path
 from typing import Any
 
 from grafana_foundation_sdk.cog.encoder import JSONEncoder
@@ -12,6 +13,7 @@ from grafana_foundation_sdk.models.dashboard import Dashboard
 
 from raftkafka.broker.metrics.page import metrics_page
 from raftkafka.cluster import monitoring
+from raftkafka.console import exporter
 from raftkafka.server.metrics_page import process_metrics
 from tests.broker.one_node import OneNode
 
@@ -23,7 +25,20 @@ def test_every_queried_metric_exists() -> None:
     there = set(re.findall(r"(?m)^# TYPE (\S+)", page))
     named = set(re.findall(r"\b(?:kafka|process)_\w+", monitoring.alerts() + monitoring.grafana_dashboard()))
     assert len(named) > 10
-    assert named <= there
+    exporter_source = Path(exporter.__file__).read_text(encoding="utf-8")
+    assert named <= there | {f"kafka_{name}" for name in re.findall(r'page.add\("(\w+)"', exporter_source)}
+
+
+def test_every_panel_has_a_legend_and_consumer_lag_is_shown() -> None:
+    targets = [target for panel in json.loads(monitoring.grafana_dashboard())["panels"] for target in panel["targets"]]
+    assert all(target["legendFormat"] for target in targets)
+    assert any("kafka_consumergroup_lag" in target["expr"] for target in targets)
+
+
+def test_prometheus_config_scrapes_the_console_with_the_same_password() -> None:
+    config = monitoring.prometheus_config(["127.0.0.1:9404"], console="127.0.0.1:9080", user="admin", password="secret")
+    nodes, console = json.loads(config)["scrape_configs"]
+    assert console == {"job_name": "kafka-console", "basic_auth": nodes["basic_auth"], "static_configs": [{"targets": ["127.0.0.1:9080"]}]}
 
 
 def test_prometheus_config_targets_the_nodes() -> None:

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from raftkafka.client.security import ClientSecurity
 
 PASSWORD_VARIABLE = "RAFTKAFKA_CONSOLE_PASSWORD"
+REGISTRY_VARIABLE = "RAFTKAFKA_SCHEMA_REGISTRY"
 
 
 @click.command("console")
@@ -37,6 +38,12 @@ PASSWORD_VARIABLE = "RAFTKAFKA_CONSOLE_PASSWORD"
     "--allow-host", "allowed_hosts", multiple=True, metavar="NAME", help="An additional host name that browsers may use for the console."
 )
 @click.option("--read-only", is_flag=True, help="Disable all actions that change the cluster.")
+@click.option(
+    "--schema-registry",
+    metavar="URL",
+    envvar=REGISTRY_VARIABLE,
+    help=f"Decode Avro, Protobuf and JSON Schema records through this schema registry. Default: ${REGISTRY_VARIABLE}.",
+)
 @click.option("--listen-fd", type=int, hidden=True, help="An inherited listening socket, which `make cluster` passes.")
 @reports_errors
 def console(
@@ -47,6 +54,7 @@ def console(
     host: str,
     allowed_hosts: tuple[str, ...],
     read_only: bool,
+    schema_registry: str | None,
     listen_fd: int | None,
 ) -> None:
     """Serve the web console of a running cluster.
@@ -61,6 +69,7 @@ def console(
     from raftkafka.client.bootstrap import parse_bootstrap
     from raftkafka.cluster.console_process import PORTS, address_of, listen
     from raftkafka.cluster.layout import ClusterError, existing_layout
+    from raftkafka.console.schemas import open_registry
     from raftkafka.console.server import Options, run
     from raftkafka.console.target import Target
 
@@ -76,9 +85,12 @@ def console(
     target = (
         Target(name=name)
         if bootstrap is None
-        else Target(bootstrap=bootstrap, given=_security(command_config), given_file=command_config or "")
+        else Target(
+            bootstrap=bootstrap, given=_security(command_config), given_file=os.path.abspath(command_config) if command_config else ""
+        )
     )
     target.own_password = os.environ.get(PASSWORD_VARIABLE) or target.own_password
+    registry = open_registry(schema_registry) if schema_registry else None
     if listen_fd is not None:
         listener = socket.socket(fileno=listen_fd)
     else:
@@ -92,7 +104,7 @@ def console(
     if target.password() == target.own_password and not os.environ.get(PASSWORD_VARIABLE):
         print(f"password {target.own_password}   (with any user name; set {PASSWORD_VARIABLE} to choose one)", flush=True)
     hosts = (*allowed_hosts, *([host] if host not in ("0.0.0.0", "::") else []))
-    run(listener, Options(target=target, read_only=read_only, allowed_hosts=hosts))
+    run(listener, Options(target=target, read_only=read_only, allowed_hosts=hosts, registry=registry))
     sys.exit(0)
 
 

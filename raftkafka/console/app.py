@@ -7,12 +7,27 @@ from importlib import resources
 from starlette.applications import Starlette
 from starlette.routing import Route
 
-from raftkafka.console import balance, exporter, faults, groups, messages, settings, topics, trace, workload
+from raftkafka.console import (
+    acls,
+    balance,
+    brokers,
+    exporter,
+    faults,
+    groups,
+    messages,
+    quotas,
+    settings,
+    topics,
+    trace,
+    transactions,
+    users,
+    workload,
+)
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import json_handler
 from raftkafka.console.page_files import PageFiles, own_pages
 
-MODULES = (topics, messages, settings, groups, faults, workload, trace, balance, exporter)
+MODULES = (topics, messages, settings, groups, transactions, brokers, acls, users, quotas, faults, workload, trace, balance, exporter)
 """Each of these modules has a function `routes(console)`."""
 
 

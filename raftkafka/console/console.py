@@ -5,9 +5,8 @@ Each feature has its own module (`topics`, `groups`, ...) with a function `route
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable
 from importlib import metadata
-from pathlib import Path
 from typing import Any
 
 from starlette.requests import Request
@@ -15,12 +14,14 @@ from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.snapshot import PartitionView
+from raftkafka.console.commands import command_prefixes
 from raftkafka.console.event_log import EventLog
 from raftkafka.console.handlers import json_handler, read_json_body
+from raftkafka.console.health import effective_min_isr, node_state, partition_state, serving_nodes
 from raftkafka.console.latencies import LatencyPoller
 from raftkafka.console.live_state import LiveState
 from raftkafka.console.open_pages import OpenPages
+from raftkafka.console.schemas import SchemaRegistry
 from raftkafka.console.target import Target
 from raftkafka.console.topic_stats import TopicStats
 from raftkafka.console.watcher import Snapshot, Watcher
@@ -32,8 +33,9 @@ Change = Callable[[ClusterClient, dict[str, Any]], Awaitable[object]]
 class Console:
     """The console of one cluster: its live state, event log and background tasks."""
 
-    def __init__(self, target: Target, *, read_only: bool = False, token: str = "") -> None:
+    def __init__(self, target: Target, *, read_only: bool = False, token: str = "", registry: SchemaRegistry | None = None) -> None:
         self.target = target
+        self.registry = registry
         self.live_state = LiveState()
         self.open_pages = OpenPages()
         self.watcher = Watcher(target, self._on_snapshot)
@@ -41,9 +43,8 @@ class Console:
         volumes, latencies = TopicStats(target, self.live_state, lambda: self.watcher.partitions), LatencyPoller(target, self.live_state)
         self.background_tasks: list[Callable[[], Awaitable[None]]] = [self._follow, volumes.run, latencies.run]
         """The background tasks that run while a page is open. Modules add their tasks before `run` is called."""
-        self._published_partitions: Sequence[PartitionView] | None = None
-        """The partitions that were last published to the pages."""
-        self._tools = "bin/" if Path("bin/kafka-topics.sh").exists() else ""
+        self._published: tuple[object, ...] = ()
+        """The inputs from which the partition states were last computed."""
         self._read_only = read_only
         self._token = token
 
@@ -53,7 +54,11 @@ class Console:
 
     async def _follow(self) -> None:
         self.event_log.reset()
-        await self.watcher.run()
+        self._published = ()
+        try:
+            await self.watcher.run()
+        finally:
+            self.live_state.forget(keep=("story",))
 
     # --- helpers for defining routes
 
@@ -93,7 +98,9 @@ class Console:
             "version": metadata.version("raftkafka"),
             "readOnly": self._read_only,
             "token": "" if self._read_only else self._token,
-            "tools": self._tools,
+            "commandConfig": self.target.client_file(),
+            "hasRegistry": self.registry is not None,
+            **command_prefixes(),
         }
 
     async def live(self, _: Request) -> Response:
@@ -109,6 +116,7 @@ class Console:
     def _on_snapshot(self, snapshot: Snapshot) -> None:
         self.event_log.observe(snapshot)
         quorum = snapshot.quorum
+        has_quorum = quorum.leader_id >= 0
         self.live_state.put(
             "nodes",
             {
@@ -124,6 +132,7 @@ class Console:
                         "address": node.address,
                         "roles": node.roles,
                         "process": node.process.value if node.process is not None else None,
+                        "state": node_state(node, has_quorum=has_quorum),
                         "answers": node.is_responsive,
                         "fenced": node.fenced,
                         "cut": node.cut,
@@ -133,13 +142,19 @@ class Console:
                 ],
             },
         )
-        if snapshot.partitions is self._published_partitions:
+        serving = serving_nodes(snapshot)
+        inputs = (snapshot.partitions, snapshot.min_isr, serving, has_quorum)
+        if inputs == self._published:
             return
-        self._published_partitions = snapshot.partitions
+        self._published = inputs
         by_topic: dict[str, list[list[object]]] = {}
         for each in snapshot.partitions:
-            state = [each.leader_id, each.leader_epoch, each.replicas, each.isr, *([each.awaited] if each.leader_id < 0 else [])]
-            by_topic.setdefault(each.topic, []).append(state)
+            min_isr = effective_min_isr(snapshot, each)
+            state = partition_state(each, min_isr=min_isr, serving=serving, has_quorum=has_quorum)
+            awaited = each.awaited if each.leader_id < 0 else ()
+            by_topic.setdefault(each.topic, []).append(
+                [each.leader_id, each.leader_epoch, each.replicas, each.isr, awaited, min_isr, state]
+            )
         self.live_state.put("topics", by_topic)
 
 

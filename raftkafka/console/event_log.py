@@ -3,12 +3,15 @@
 Invariants
 - An entry is a key and its values. The page turns it into a sentence in the user's language.
 - Related changes are merged into one entry. For example, leaders that move in quick succession are counted, not listed.
+- A leader move is timed from a fault only if that fault hit the former leader and removed it from the ISR.
+- Counts leave out internal topics, which the page hides.
 - A duration is only as precise as the interval between snapshots, which is about 0.1 s during a fault.
 """
 
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
@@ -16,6 +19,7 @@ from typing import Any
 import attrs
 
 from raftkafka.cluster.processes import ProcessState
+from raftkafka.console.topic_stats import is_internal
 from raftkafka.console.watcher import NodeSnapshot, Snapshot
 
 KEPT = 300
@@ -52,6 +56,10 @@ class EventLog:
         self._count = 0
         self._before: Snapshot | None = None
         self._cause_ms = 0
+        self._failed_ms: dict[int, int] = {}
+        """The time at which a fault last hit each node."""
+        self._moves_cause_ms: int | None = None
+        """The time of the fault that caused the latest leader moves, if any did."""
         self._unhealthy_since_ms: int | None = None
 
     @contextmanager
@@ -59,9 +67,13 @@ class EventLog:
         """Logs a user action when the block succeeds, with the time at which the block began. A failed action is not logged."""
         at_ms = time.time_ns() // 1_000_000
         cause_before_ms, self._cause_ms = self._cause_ms, at_ms
+        failed_before_ms = dict(self._failed_ms)
+        if what.startswith("cut"):  # the snapshots show when any other fault takes effect
+            self._failed_ms |= {each: at_ms for key in ("from", "to") for each in values.get(key) or () if isinstance(each, int)}
         try:
             yield
         except BaseException:
+            self._failed_ms = failed_before_ms
             if self._cause_ms == at_ms:
                 self._cause_ms = cause_before_ms
             raise
@@ -96,7 +108,7 @@ class EventLog:
             return
         found = self._mergeable_entry("gap", at_ms)
         if found is None or longest > found.values["seconds"]:
-            self._merge_or_append("gap", at_ms, {"partition": f"{topic}-{gaps.index(longest)}", "seconds": round(longest, 2)})
+            self._merge_or_append(at_ms, "gap", {"partition": f"{topic}-{gaps.index(longest)}", "seconds": round(longest, 2)})
             self._publish()
 
     # --- comparing snapshots
@@ -109,6 +121,10 @@ class EventLog:
                 self._append(after.at_ms, "node.added", {"node": node.node_id})
             elif _condition(old) != _condition(node):
                 self._cause_ms = before.at_ms
+                if _condition(node) == "up":
+                    self._failed_ms.pop(node.node_id, None)
+                elif _condition(old) == "up" and (_condition(node) != "fenced" or self._recent_fault_ms(node.node_id, after) is None):
+                    self._failed_ms[node.node_id] = before.at_ms
                 self._append(after.at_ms, f"node.{_condition(node)}", {"node": node.node_id})
         for node_id in known.keys() - {node.node_id for node in after.nodes}:
             self._append(after.at_ms, "node.removed", {"node": node_id})
@@ -124,30 +140,42 @@ class EventLog:
         if after.partitions is before.partitions:
             return
         known = {(each.topic, each.partition): each for each in before.partitions}
-        moved, offline, left, joined = 0, 0, set(), set()
+        offline, left, joined = 0, set(), set()
+        moves: Counter[int | None] = Counter()
         for each in after.partitions:
             old = known.get((each.topic, each.partition))
             if old is None:
                 continue
-            moved += each.leader_id != old.leader_id and each.leader_id >= 0
-            offline += each.leader_id < 0 <= old.leader_id
             left |= set(old.isr) - set(each.isr)
             joined |= set(each.isr) - set(old.isr)
-        if moved:
-            since_ms = self._cause_ms if after.at_ms - self._cause_ms < _CAUSE_MS else before.at_ms
-            mergeable = self._mergeable_entry("leaders.moved", after.at_ms)
-            count = moved + (mergeable.values["count"] if mergeable is not None else 0)
-            began_ms = mergeable.values["since"] if mergeable is not None else since_ms
-            self._merge_or_append(
-                "leaders.moved", after.at_ms, {"count": count, "since": began_ms, "seconds": round((after.at_ms - began_ms) / 1000, 2)}
-            )
+            if is_internal(each.topic):
+                continue
+            offline += each.leader_id < 0 <= old.leader_id
+            if each.leader_id != old.leader_id and each.leader_id >= 0:
+                moves[None if old.leader_id in each.isr else self._recent_fault_ms(old.leader_id, after)] += 1
+        for cause_ms, count in moves.items():
+            self._leaders_moved(count, cause_ms=cause_ms, before=before, after=after)
         if offline:
-            self._merge_or_append("partitions.offline", after.at_ms, {"count": offline}, adding="count")
+            self._merge_or_append(after.at_ms, "partitions.offline", {"count": offline}, adding="count")
         for key, nodes in (("isr.left", left), ("isr.joined", joined)):
             if nodes:
                 mergeable = self._mergeable_entry(key, after.at_ms)
                 all_nodes = nodes | set(mergeable.values["nodes"] if mergeable is not None else ())
-                self._merge_or_append(key, after.at_ms, {"nodes": sorted(all_nodes)})
+                self._merge_or_append(after.at_ms, key, {"nodes": sorted(all_nodes)})
+
+    def _recent_fault_ms(self, node_id: int, snapshot: Snapshot) -> int | None:
+        failed_ms = self._failed_ms.get(node_id)
+        return failed_ms if failed_ms is not None and snapshot.at_ms - failed_ms < _CAUSE_MS else None
+
+    def _leaders_moved(self, count: int, *, cause_ms: int | None, before: Snapshot, after: Snapshot) -> None:
+        """Logs leader moves. They are merged only with moves that have the same cause."""
+        mergeable = self._mergeable_entry("leaders.moved", after.at_ms) if cause_ms == self._moves_cause_ms else None
+        self._moves_cause_ms = cause_ms
+        since_ms = before.at_ms if cause_ms is None else cause_ms
+        if mergeable is not None:
+            count, since_ms = count + mergeable.values["count"], mergeable.values["since"]
+        values = {"count": count, "since": since_ms, "seconds": round((after.at_ms - since_ms) / 1000, 2)}
+        (self._append if mergeable is None else self._merge_or_append)(after.at_ms, "leaders.moved", values)
 
     def _track_recovery(self, snapshot: Snapshot) -> None:
         """Logs the recovery time, from the first under-replicated partition until all partitions are fully replicated again."""
@@ -173,7 +201,7 @@ class EventLog:
         last = self._latest.get(key)
         return last if last is not None and at_ms - last.changed_ms <= MERGE_WINDOW_MS else None
 
-    def _merge_or_append(self, key: str, at_ms: int, values: dict[str, Any], *, adding: str = "") -> None:
+    def _merge_or_append(self, at_ms: int, key: str, values: dict[str, Any], *, adding: str = "") -> None:
         mergeable = self._mergeable_entry(key, at_ms)
         if mergeable is None:
             self._append(at_ms, key, values)

@@ -17,7 +17,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
 from raftkafka.console.console import Console
-from raftkafka.console.handlers import BadRequest, string_field
+from raftkafka.console.handlers import BadRequest, integer_field, integers_field, string_field
 from raftkafka.console.live_state import LiveState
 from raftkafka.console.records import read
 from raftkafka.console.share_groups import describe_share_group, share_lags, supports_share_groups
@@ -30,6 +30,7 @@ from raftkafka.tools.consumer_groups.groups import EMPTY, committed_offsets, des
 from raftkafka.tools.consumer_groups.log_offsets import LATEST
 from raftkafka.tools.consumer_groups.options import PARSER
 from raftkafka.tools.consumer_groups.resetting import commit_offsets, planned_offsets
+from raftkafka.tools.errors import ToolError
 
 INTERVAL_S = 2.0
 _PAUSE_FACTOR = 25
@@ -119,22 +120,26 @@ async def oldest_unread(cluster: ClusterClient, behind: Mapping[TopicPartition, 
 
 
 async def reset(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
-    """Resets the offsets of an empty group, for one topic or for all its topics. This is a dry run unless `execute` is true.
+    """Resets the offsets of an empty group, for all its topics, one `topic`, or some `partitions` of that topic. This is a dry run
+    unless `execute` is true.
 
-    `to` names one of the reset options of kafka-consumer-groups, and `value` is the argument of that option if it takes one.
+    `to` names one of the reset options of kafka-consumer-groups, and `value` is the argument of that option if it takes one. With
+    `plan`, the result of a dry run, exactly those offsets are committed, even if the logs have grown since.
     """
     group_id, to = string_field(body, "group"), string_field(body, "to")
     if to not in RESETS:
         raise BadRequest(f"`to` must be one of {', '.join(RESETS)}.")
     value = [] if to in _WITHOUT_VALUE else [string_field(body, "value")]
     topic = string_field(body, "topic", "")
-    scope = ["--topic", topic] if topic else ["--all-topics"]
-    options = PARSER.read(["--reset-offsets", "--group", group_id, *scope, f"--{to}", *value])
+    if topic and body.get("partitions"):
+        topic += ":" + ",".join(map(str, integers_field(body, "partitions")))
+    scope = [f"--topic={topic}"] if topic else ["--all-topics"]
+    options = PARSER.read(["--reset-offsets", f"--group={group_id}", *scope, f"--{to}", *value])
     group = await described_group(cluster, group_id)
     if group is not None and group.state != EMPTY:
         raise BadRequest(f"Cannot reset the offsets of group {group_id} while it has active members. Stop its consumers first.")
     before = await committed_offsets(cluster, group_id)
-    plan = await planned_offsets(cluster, options, group_id)
+    plan = _previewed_plan(body["plan"]) if "plan" in body else await planned_offsets(cluster, options, group_id)
     if body.get("execute") is True:
         await commit_offsets(cluster, group_id, plan)
     return {
@@ -143,6 +148,12 @@ async def reset(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
             for each, offset in sorted(plan.items())
         ]
     }
+
+
+def _previewed_plan(rows: object) -> dict[TopicPartition, int]:
+    if not isinstance(rows, list) or not all(isinstance(row, dict) for row in rows):
+        raise BadRequest("`plan` must be the list that a dry run returned.")
+    return {TopicPartition(string_field(row, "topic"), integer_field(row, "partition")): integer_field(row, "to", bits=64) for row in rows}
 
 
 async def delete(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
@@ -168,8 +179,10 @@ class LagPoller:
                     while True:
                         began = trio.current_time()
                         self._live_state.put("groups", await lags(cluster))
+                        self._live_state.put("groupsFailure", "")
                         await trio.sleep(max(INTERVAL_S, _PAUSE_FACTOR * (trio.current_time() - began)))
-            except (RequestFailed, PeerError, CommandFailed):
+            except (RequestFailed, PeerError, CommandFailed, ToolError) as error:
+                self._live_state.put("groupsFailure", str(error).rpartition("Exception: ")[2])
                 await trio.sleep(_RETRY_S)
 
 

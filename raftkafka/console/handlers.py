@@ -80,11 +80,31 @@ def string_field(body: dict[str, Any], key: str, default: str | None = None) -> 
     return value
 
 
-def integer_field(body: dict[str, Any], key: str, default: int | None = None) -> int:
-    """Returns an integer field of a request body, which may be given as a string. Raises `BadRequest` if it is not an integer."""
+def integer_field(body: dict[str, Any], key: str, default: int | None = None, *, bits: int = 32) -> int:
+    """Returns an integer field of a request body, which may be given as a string. Raises `BadRequest` if it is not an integer
+    that fits into a protocol field of this size.
+    """
     value = body.get(key, default)
-    if isinstance(value, str) and value.lstrip("-").isdecimal() and len(value) < 20:
+    if isinstance(value, str) and value.removeprefix("-").isdecimal() and len(value) <= 20:
         value = int(value)
     if not isinstance(value, int) or isinstance(value, bool):
         raise BadRequest(f"`{key}` must be an integer.")
+    if not -(1 << bits - 1) <= value < 1 << bits - 1:
+        raise BadRequest(f"`{key}` is out of range: {value}.")
+    return value
+
+
+def integers_field(body: dict[str, Any], key: str) -> list[int]:
+    """Returns a field of a request body that is a list of 32-bit integers. Raises `BadRequest` for anything else."""
+    values = body.get(key)
+    if not isinstance(values, list):
+        raise BadRequest(f"`{key}` must be a list of integers.")
+    return [integer_field({key: value}, key) for value in values]
+
+
+def object_field(body: dict[str, Any], key: str) -> dict[str, Any]:
+    """Returns a field of a request body that is a JSON object, or an empty one if it is missing. Raises `BadRequest` for anything else."""
+    value = body.get(key, {})
+    if not isinstance(value, dict):
+        raise BadRequest(f"`{key}` must be a JSON object.")
     return value

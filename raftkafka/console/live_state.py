@@ -6,7 +6,7 @@ Invariant: memory and traffic are bounded. Only the latest state of each subject
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Collection
 
 import trio
 
@@ -32,6 +32,10 @@ class LiveState:
         self._texts[subject] = (self._version, text)
         self._changed.set()
         self._changed = trio.Event()
+
+    def forget(self, *, keep: Collection[str]) -> None:
+        """Drops all other subjects, so that a page that opens later does not show outdated state."""
+        self._texts = {subject: known for subject, known in self._texts.items() if subject in keep}
 
     async def stream(self) -> AsyncIterator[str]:
         """Yields server-sent events of the form `{subject: state}`: first every subject, then each subject that changes."""

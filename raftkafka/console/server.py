@@ -22,6 +22,7 @@ from hypercorn.trio import serve
 from raftkafka.console.app import application
 from raftkafka.console.console import Console
 from raftkafka.console.guard import LOOPBACK_NAMES, AccessPolicy, Guard
+from raftkafka.console.schemas import SchemaRegistry
 from raftkafka.console.target import Target
 
 _CLUSTER_DELETED_S = 3.0
@@ -34,6 +35,7 @@ class Options:
     target: Target
     read_only: bool = False
     allowed_hosts: Sequence[str] = ()
+    registry: SchemaRegistry | None = None
     token: str = attrs.field(factory=lambda: secrets.token_urlsafe(24))
 
 
@@ -43,7 +45,7 @@ def run(listener: socket.socket, options: Options) -> None:
 
 
 async def _serve(listener: socket.socket, options: Options) -> None:
-    console = Console(options.target, read_only=options.read_only, token=options.token)
+    console = Console(options.target, read_only=options.read_only, token=options.token, registry=options.registry)
     hosts = LOOPBACK_NAMES | {host.lower() for host in options.allowed_hosts}
     app = Guard(
         application(console), AccessPolicy(token=options.token, read_only=options.read_only, hosts=hosts, password=options.target.password)

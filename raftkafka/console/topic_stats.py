@@ -24,7 +24,7 @@ from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.console.live_state import LiveState
 from raftkafka.console.target import Target
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
-from raftkafka.protocol.messages.list_offsets import ListOffsetsResponse
+from raftkafka.protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, offsets_request
 
 INTERVAL_S = 1.0
@@ -40,15 +40,25 @@ Offsets = Mapping[TopicPartition, int]
 Sizes = Mapping[tuple[TopicPartition, int], int]
 
 
-async def log_offsets(cluster: ClusterClient, partitions: Sequence[TopicPartition], timestamp: int) -> Offsets:
+def is_internal(topic: str) -> bool:
+    """Returns whether the page hides a topic by default and leaves it out of its counts."""
+    return topic.startswith("__")
+
+
+async def log_offsets(cluster: ClusterClient, partitions: Sequence[TopicPartition], timestamp: int, *, committed: bool = False) -> Offsets:
     """Returns the offset of each partition at a timestamp, or at `EARLIEST` or `LATEST`. Omits partitions that have no leader or no record
-    at or after the timestamp.
+    at or after the timestamp. With `committed`, `LATEST` is the last stable offset.
     """
+
+    def build(its: Sequence[TopicPartition]) -> ListOffsetsRequest:
+        request = offsets_request(its, timestamp)
+        request.isolation_level = int(committed)
+        return request
 
     if not partitions:
         return {}
     try:
-        responses = await cluster.send_to_leaders(partitions, lambda its: offsets_request(its, timestamp), _OFFSETS_TIMEOUT_S)
+        responses = await cluster.send_to_leaders(partitions, build, _OFFSETS_TIMEOUT_S)
     except PartitionsUnavailable as error:
         responses = list(error.responses)
     return {partition: offset for _, response in responses for partition, offset in _offsets_in(response)}
@@ -66,7 +76,7 @@ async def disk_sizes(cluster: ClusterClient, brokers: Sequence[int]) -> Sizes:
     sizes: dict[tuple[TopicPartition, int], int] = {}
     for node_id in brokers:
         try:
-            response = await cluster.send(DescribeLogDirsRequest(topics=None), node_id, _DISK_TIMEOUT_S)
+            response = await cluster.send(DescribeLogDirsRequest(topics=None), node_id, _DISK_TIMEOUT_S, once=True)
         except RequestFailed:
             continue
         for result in response.results:
@@ -112,13 +122,16 @@ class TopicStats:
         now = time.time()
         if with_all or not ends.keys() <= self._starts.keys():
             self._starts = await _offsets_from_leaders(cluster, partitions, EARLIEST)
-            self._sizes = await disk_sizes(cluster, sorted({node_id for each in partitions for node_id in each.replicas}))
+            self._sizes = await disk_sizes(cluster, sorted({node_id for each in partitions for node_id in each.isr}))
         self._note_rates(now, ends)
         topics: dict[str, dict[str, float]] = {
             name: {"records": 0, "bytes": 0, "rate": self._rates.get(name, 0)} for name in dict.fromkeys(each.topic for each in partitions)
         }
         for partition, end in ends.items():
             topics[partition.topic]["records"] += end - self._starts.get(partition, end)
+        for each in partitions:
+            if each.id not in ends:
+                topics[each.topic]["unavailable"] = topics[each.topic].get("unavailable", 0) + 1
         for (partition, _), size_bytes in self._sizes.items():
             if partition.topic in topics:
                 topics[partition.topic]["bytes"] += size_bytes
@@ -134,7 +147,7 @@ class TopicStats:
         for partition in ends.keys() & before.keys():
             rate = max(0, ends[partition] - before[partition]) / (now - at)
             self._rates[partition.topic] = self._rates.get(partition.topic, 0.0) + rate
-        self._history.append((round(now, 1), round(sum(self._rates.values()), 1)))
+        self._history.append((round(now, 1), round(sum(rate for topic, rate in self._rates.items() if not is_internal(topic)), 1)))
 
 
 async def _offsets_from_leaders(cluster: ClusterClient, partitions: Sequence[PartitionView], timestamp: int) -> Offsets:

@@ -2,6 +2,7 @@
 
 Invariants
 - A node that hangs delays neither the other nodes nor the snapshot. It is shown as not responding.
+- The first snapshot waits until every node has responded or failed once, so that a healthy node is never shown as failed.
 - Polling takes at most `1 / _PAUSE_FACTOR` of a node's time, however many partitions there are.
 - Brokers and partitions are rarely requested while the metadata is unchanged. Snapshots then share them, so `is` detects that nothing
   changed.
@@ -10,7 +11,7 @@ Invariants
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 
 import attrs
 import trio
@@ -19,8 +20,12 @@ from raftkafka.base.errors import PeerError
 from raftkafka.client.connection import BrokerConnection, RequestFailed, connect
 from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout, read_state
 from raftkafka.cluster.processes import ProcessState, process_state
-from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, best_view, quorum_over, view_over
+from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, best_view, parse_partitions, quorum_over, view_over
 from raftkafka.console.target import CLIENT_ID, Target
+from raftkafka.metadata.configs import ResourceType
+from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest
+from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
+from raftkafka.protocol.messages.metadata import MetadataRequest
 
 INTERVAL_S = 0.25
 FAST_INTERVAL_S = 0.08
@@ -38,6 +43,8 @@ connections and session.
 _DISCOVERY_S = 3.0
 _NODE_TIMEOUT_S = 1.5
 _RETRY_S = 0.1
+_MIN_ISR = "min.insync.replicas"
+_NO_VIEW = ClusterView(fenced={}, quorum=QuorumView(leader_id=-1, leader_epoch=-1, high_watermark=-1, end_offsets={}))
 
 
 @attrs.frozen(kw_only=True)
@@ -50,6 +57,10 @@ class NodeSnapshot:
     roles: tuple[str, ...] = ()
     process: ProcessState | None = None
     is_responsive: bool = False
+    """Whether the node describes the cluster. It forwards that request to the controller, so an isolated node does not."""
+    accepts_connections: bool = False
+    is_starting: bool = False
+    """Whether the node has not accepted a connection since the console last saw its process stopped."""
     fenced: bool | None = None
     cut: tuple[int, ...] = ()
     """The nodes from which an injected network partition separates it, in either direction. `late` has the nodes to which its traffic is
@@ -70,6 +81,8 @@ class Snapshot:
     nodes: tuple[NodeSnapshot, ...]
     quorum: QuorumView
     partitions: tuple[PartitionView, ...]
+    min_isr: Mapping[str, int] = attrs.field(factory=dict)
+    """The `min.insync.replicas` of each topic whose configs the console may read."""
 
     @property
     def is_fully_replicated(self) -> bool:
@@ -87,6 +100,9 @@ class Watcher:
         self._views: dict[int, ClusterView | None] = {}
         self.partitions: tuple[PartitionView, ...] = ()
         """The partitions as last reported by the most up-to-date node."""
+        self._min_isr: Mapping[str, int] = {}
+        self._accepting: set[int] = set()
+        self._seen_stopped: set[int] = set()
         self._followed: set[tuple[int, str, int]] = set()
         self._external_nodes: list[NodeSnapshot] = []
         self._fast_polling_until = 0.0
@@ -108,7 +124,10 @@ class Watcher:
                 nursery.start_soon(self._build_snapshots, nursery)
                 nursery.start_soon(self._discover)
         finally:
+            self.snapshot, self.partitions = None, ()
             self._views.clear()
+            self._accepting.clear()
+            self._seen_stopped.clear()
             self._followed.clear()
 
     async def _build_snapshots(self, nursery: trio.Nursery) -> None:
@@ -120,13 +139,8 @@ class Watcher:
                 if key not in self._followed:
                     self._followed.add(key)
                     nursery.start_soon(self._follow, key)
-            view = best_view(self._views)
-            if view is not None:
-                self.snapshot = self._snapshot(nodes, view)
-            elif nodes:
-                away = QuorumView(leader_id=-1, leader_epoch=-1, high_watermark=-1, end_offsets={})
-                self.snapshot = self._snapshot(nodes, ClusterView(fenced={}, quorum=away))
-            if self.snapshot is not None:
+            if nodes and (self.snapshot is not None or all(node.node_id in self._views for node in nodes)):
+                self.snapshot = self._snapshot(nodes, best_view(self._views) or _NO_VIEW)
                 self._on_snapshot(self.snapshot)
             await trio.sleep(_MIN_INTERVAL_S)
             self._fresh = trio.Event()
@@ -134,14 +148,23 @@ class Watcher:
                 await self._fresh.wait()
 
     def _snapshot(self, nodes: list[NodeSnapshot], view: ClusterView) -> Snapshot:
+        self._seen_stopped -= self._accepting
+        self._seen_stopped |= {node.node_id for node in nodes if node.process is ProcessState.STOPPED}
         return Snapshot(
             at_ms=time.time_ns() // 1_000_000,
             nodes=tuple(
-                attrs.evolve(node, is_responsive=self._views.get(node.node_id) is not None, fenced=view.fenced.get(node.node_id))
+                attrs.evolve(
+                    node,
+                    is_responsive=self._views.get(node.node_id) is not None,
+                    accepts_connections=node.node_id in self._accepting,
+                    is_starting=node.node_id in self._seen_stopped,
+                    fenced=view.fenced.get(node.node_id),
+                )
                 for node in nodes
             ),
             quorum=view.quorum,
             partitions=self.partitions,
+            min_isr=self._min_isr,
         )
 
     def _nodes(self) -> list[NodeSnapshot]:
@@ -157,14 +180,17 @@ class Watcher:
         )
 
     async def _discover(self) -> None:
-        """Discovers the nodes of an external cluster from its metadata."""
+        """Discovers the nodes of an external cluster, including the fenced ones."""
         while self._target.name is None:
             try:
                 async with self._target.client(preferred=self.responsive_addresses) as cluster:
-                    brokers = await cluster.brokers()
-                    self._external_nodes = [NodeSnapshot(node_id=each.node_id, host=each.host, port=each.port) for each in brokers]
+                    brokers = (await cluster.send(DescribeClusterRequest(include_fenced_brokers=True))).brokers
+                    found = [NodeSnapshot(node_id=each.broker_id, host=each.host, port=each.port) for each in brokers]
+                    self._external_nodes = sorted(found, key=lambda node: node.node_id) or self._external_nodes
+                    self._fresh.set()
             except (RequestFailed, PeerError):
-                pass
+                if not self._external_nodes:
+                    self._on_snapshot(self._snapshot([], _NO_VIEW))
             await trio.sleep(_DISCOVERY_S)
 
     def _is_most_up_to_date(self, node_id: int) -> bool:
@@ -184,26 +210,45 @@ class Watcher:
         """Polls one node until it is removed from the cluster."""
         node_id, host, port = key
         while any((node.node_id, node.host, node.port) == key for node in self._nodes()):
+            was_responsive, has_connected = False, False
             try:
                 security = self._target.security()
                 async with connect(host, port, client_id=CLIENT_ID, timeout_s=_NODE_TIMEOUT_S, security=security) as connection:
-                    known = CachedNodeView(connection)
-                    while True:
-                        began = trio.current_time()
-                        with_partitions = self._is_most_up_to_date(node_id)
-                        view = await known.view(with_partitions=with_partitions)
-                        self._views[node_id] = view
-                        if with_partitions:
-                            self.partitions = view.partitions
-                        self._fresh.set()
-                        await trio.sleep(self._pause_s(trio.current_time() - began))
+                    has_connected = True
+                    self._accepting.add(node_id)
+                    await self._poll(node_id, connection)
             except (RequestFailed, PeerError):
-                if self._views.get(node_id) is not None:
-                    self._fresh.set()
-                self._views[node_id] = None
+                was_responsive = self._views.get(node_id) is not None
+            if was_responsive or not has_connected:
+                self._accepting.discard(node_id)
+            if was_responsive or node_id not in self._views:
+                self._fresh.set()
+            self._views[node_id] = None
             await trio.sleep(_RETRY_S)
         self._views.pop(node_id, None)
+        self._accepting.discard(node_id)
         self._followed.discard(key)
+
+    async def _poll(self, node_id: int, connection: BrokerConnection) -> None:
+        """Polls a node until a request fails."""
+        if node_id in self._views and not any(self._views.values()):
+            # No node reaches a controller, so the request for the quorum will probably fail. A node still knows its partitions.
+            await self._adopt(parse_partitions(await connection.request(MetadataRequest(topics=None))), connection)
+        known = CachedNodeView(connection)
+        while True:
+            began = trio.current_time()
+            with_partitions = self._is_most_up_to_date(node_id)
+            view = await known.view(with_partitions=with_partitions)
+            if with_partitions and view.partitions is not self.partitions:
+                await self._adopt(view.partitions, connection)
+            self._views[node_id] = view
+            self._fresh.set()
+            await trio.sleep(self._pause_s(trio.current_time() - began))
+
+    async def _adopt(self, partitions: tuple[PartitionView, ...], connection: BrokerConnection) -> None:
+        """Replaces the partitions together with their `min.insync.replicas`, so that no snapshot has one without the other."""
+        self._min_isr = await _min_isr_of(connection, sorted({each.topic for each in partitions}))
+        self.partitions = partitions
 
 
 class CachedNodeView:
@@ -229,6 +274,17 @@ class CachedNodeView:
             self._changed_at = now
         self._has_partitions, self._refreshed_at = with_partitions, now
         return view
+
+
+async def _min_isr_of(connection: BrokerConnection, topics: Sequence[str]) -> dict[str, int]:
+    """Returns the `min.insync.replicas` of these topics. Omits topics whose configs the console may not read."""
+    if not topics:
+        return {}
+    resources = [
+        DescribeConfigsResource(resource_type=ResourceType.TOPIC, resource_name=name, configuration_keys=[_MIN_ISR]) for name in topics
+    ]
+    response = await connection.request(DescribeConfigsRequest(resources=resources))
+    return {result.resource_name: int(each.value) for result in response.results for each in result.configs if each.value}
 
 
 def _network_faults(node: NodeLayout) -> tuple[tuple[int, ...], tuple[int, ...]]:

@@ -66,7 +66,7 @@ def test_leader_failure_and_recovery_are_logged() -> None:
         {"at": 2_100, "key": "leaders.moved", "count": 2, "seconds": 0.3},
         {"at": 2_100, "key": "isr.left", "nodes": [2]},
         {"at": 9_000, "key": "node.up", "node": 2},
-        {"at": 9_500, "key": "leaders.moved", "count": 2, "seconds": 0.6},
+        {"at": 9_500, "key": "leaders.moved", "count": 2, "seconds": 0.5},
         {"at": 9_500, "key": "isr.joined", "nodes": [2]},
         {"at": 9_500, "key": "whole", "seconds": 7.4},
     ]
@@ -82,6 +82,27 @@ def test_leader_move_time_is_measured_from_the_previous_snapshot() -> None:
     gone = node(HEALTHY, 2, process=ProcessState.STOPPED, is_responsive=False)
     both = attrs.evolve(gone, at_ms=1_200, partitions=(partition(0, 3, [1, 3]), partition(1, 1, [1, 3]), partition(2, 3, [1, 3])))
     assert logged(HEALTHY, both)[1] == {"at": 1_200, "key": "leaders.moved", "count": 2, "seconds": 0.2}
+
+
+def test_leader_move_is_not_timed_from_a_fault_of_another_node() -> None:
+    fault = attrs.evolve(node(HEALTHY, 1, process=ProcessState.STOPPED, is_responsive=False), at_ms=1_100)
+    quiet = attrs.evolve(fault, at_ms=6_000)
+    balanced = attrs.evolve(fault, at_ms=6_100, partitions=(partition(0, 3), *HEALTHY.partitions[1:]))
+    assert logged(HEALTHY, fault, quiet, balanced)[-1] == {"at": 6_100, "key": "leaders.moved", "count": 1, "seconds": 0.1}
+
+
+def test_failover_is_timed_from_its_fault_and_not_merged_with_other_moves() -> None:
+    paused = attrs.evolve(node(HEALTHY, 3, process=ProcessState.PAUSED), at_ms=1_100)
+    quiet = attrs.evolve(paused, at_ms=3_900)
+    failover = attrs.evolve(paused, at_ms=4_000, partitions=(*HEALTHY.partitions[:2], partition(2, 1, [1, 2])))
+    balanced = attrs.evolve(paused, at_ms=4_200, partitions=(partition(0, 1), *failover.partitions[1:]))
+    moves = [each for each in logged(HEALTHY, paused, quiet, failover, balanced) if each["key"] == "leaders.moved"]
+    assert [(each["count"], each["seconds"]) for each in moves] == [(1, 3.0), (1, 0.2)]
+
+
+def test_leaders_of_internal_topics_are_not_counted() -> None:
+    before, after = (attrs.evolve(partition(0, leader), topic="__consumer_offsets") for leader in (1, 2))
+    assert logged(attrs.evolve(HEALTHY, partitions=(before,)), attrs.evolve(HEALTHY, at_ms=2_000, partitions=(after,))) == []
 
 
 def test_short_acknowledgement_gap_is_logged_only_after_a_fault() -> None:

@@ -91,10 +91,12 @@ def _broker_of(entity_type: str, name: str) -> int | None:
     return int(name) if name and entity_type in (BROKERS, BROKER_LOGGERS) else None
 
 
-async def settings_of(cluster: ClusterClient, entity_type: str, name: str, *, with_all: bool) -> list[DescribeConfigsResourceResult]:
+async def settings_of(
+    cluster: ClusterClient, entity_type: str, name: str, *, with_all: bool, with_documentation: bool = False
+) -> list[DescribeConfigsResourceResult]:
     """Returns the dynamic configs of an entity, or with `with_all` all its effective configs, sorted by name."""
     resource = DescribeConfigsResource(resource_type=_RESOURCE_TYPES[entity_type], resource_name=name, configuration_keys=None)
-    request = DescribeConfigsRequest(resources=[resource], include_synonyms=True)
+    request = DescribeConfigsRequest(resources=[resource], include_synonyms=True, include_documentation=with_documentation)
     response = await cluster.send(request, _broker_of(entity_type, name))
     found: list[DescribeConfigsResourceResult] = []
     for result in response.results:

@@ -1,0 +1,101 @@
+"""Converts records to JSON, for the page and for downloads.
+
+Invariants
+- No byte is replaced or dropped silently. Data that is not printable UTF-8 is given in hexadecimal.
+- The page gets the beginning of a long key or value, marked as `truncated`. A download is never truncated.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Any
+
+import attrs
+
+from raftkafka.console.records import Outcome
+from raftkafka.console.schemas import Decoded, schema_id_of
+from raftkafka.storage.record_batch import Record
+
+SHOWN_CHARACTERS = 20_000
+_CONTROL_CHARACTERS = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f]")
+
+
+@attrs.frozen(kw_only=True)
+class FoundRecord:
+    """A record with its partition, the outcome of its transaction if it has one, and its decoded key and value."""
+
+    partition: int
+    record: Record
+    outcome: Outcome | None = None
+    decoded: Mapping[bytes, Decoded] = attrs.field(factory=dict)
+
+
+def for_page(found: FoundRecord) -> dict[str, Any]:
+    """Converts a record for the page."""
+    record = found.record
+    return {
+        "partition": found.partition,
+        "offset": record.offset,
+        "time": record.timestamp,
+        "transaction": found.outcome,
+        "key": _with_schema(record.key, found.decoded),
+        "value": _with_schema(record.value, found.decoded),
+        "headers": [[name, None if value is None else _shown(value)] for name, value in record.headers],
+    }
+
+
+def as_json_line(topic: str, found: FoundRecord) -> str:
+    """Converts a record to one line of a JSON Lines file."""
+    record = found.record
+    line: dict[str, Any] = {"topic": topic, "partition": found.partition, "offset": record.offset, "timestamp": record.timestamp}
+    for name, data in (("key", record.key), ("value", record.value)):
+        line |= _encoded(name, data)
+        if data is not None and (schema_id := schema_id_of(data)) is not None:
+            line[f"{name}SchemaId"] = schema_id
+            if data in found.decoded:
+                decoded = found.decoded[data]
+                line |= {f"{name}Decoded": decoded.text} if decoded.error is None else {f"{name}Error": decoded.error}
+    line["headers"] = [{"key": name, **_encoded("value", value)} for name, value in record.headers]
+    if found.outcome is not None:
+        line["transaction"] = found.outcome
+    return json.dumps(line, ensure_ascii=False) + "\n"
+
+
+def _printable(data: bytes) -> str | None:
+    try:
+        text = data.decode()
+    except UnicodeDecodeError:
+        return None
+    return None if _CONTROL_CHARACTERS.search(text) else text
+
+
+def _encoded(name: str, data: bytes | None) -> dict[str, str | None]:
+    if data is None:
+        return {name: None}
+    text = _printable(data)
+    return {name: data.hex(), f"{name}Encoding": "hex"} if text is None else {name: text}
+
+
+def _shown(data: bytes) -> dict[str, Any]:
+    printable = _printable(data)
+    text = data[:SHOWN_CHARACTERS].hex() if printable is None else printable
+    return {"text": text[:SHOWN_CHARACTERS], "hex": printable is None, "size": len(data), "truncated": len(text) > SHOWN_CHARACTERS}
+
+
+def _with_schema(data: bytes | None, decoded: Mapping[bytes, Decoded]) -> dict[str, Any] | None:
+    if data is None:
+        return None
+    schema_id = schema_id_of(data)
+    if schema_id is None:
+        return _shown(data)
+    result = decoded.get(data, Decoded())
+    schema = {
+        "id": schema_id,
+        "format": result.format,
+        "text": None if result.text is None else result.text[:SHOWN_CHARACTERS],
+        "truncated": len(result.text or "") > SHOWN_CHARACTERS,
+        "error": result.error,
+    }
+    return {**_shown(data), "schema": schema}

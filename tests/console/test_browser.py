@@ -1,124 +1,20 @@
-"""Tests the console of a real cluster in a real browser."""
+"""Tests the Cluster, Topics, Brokers and Consumer groups views of a real cluster in a real browser."""
 
 from __future__ import annotations
 
-import os
 import re
-import shutil
 import subprocess
 import time
-from collections.abc import Iterator
-from pathlib import Path
 
-import attrs
 import pytest
 from confluent_kafka import Consumer, ShareConsumer
-from confluent_kafka.admin import AdminClient, NewTopic
 
-from raftkafka.base.program import program
-from raftkafka.cluster.ports import free_range
+from tests.console.browser import NEEDS_BROWSER, TIMEOUT_MS, Running, click, dialog_of, expect, playwright, row_of, submit
 
-playwright = pytest.importorskip("playwright.sync_api", reason="playwright is not installed")
-CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
-
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.cluster,
-    pytest.mark.skipif(CHROMIUM is None, reason="Chromium is not installed: `apt install chromium`"),
-]
-
-NAME = "browsed"
-TIMEOUT_MS = 15_000
-
-
-@attrs.frozen
-class Running:
-    """The addresses of a running cluster and its console."""
-
-    address: str
-    bootstrap: str
-
-
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
-    home = {**os.environ, "RAFTKAFKA_HOME": str(tmp_path_factory.mktemp("clusters"))}
-
-    def command(*words: str) -> str:
-        done = subprocess.run(
-            program("cluster", *words, "--name", NAME), env=home, capture_output=True, text=True, timeout=120, check=False
-        )
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
-
-    try:
-        output = command("up", "--port", str(free_range(3)))
-        found = re.search(r"console +(http://\S+)", output), re.search(r"bootstrap +(\S+)", output)
-        assert found[0] is not None and found[1] is not None, output
-        admin = AdminClient({"bootstrap.servers": found[1][1]})
-        admin.create_topics([NewTopic("orders", num_partitions=1, replication_factor=3)])["orders"].result(20)
-        yield Running(found[0][1], found[1][1])
-    finally:
-        command("clean")
-
-
-@pytest.fixture
-def page(cluster: Running) -> Iterator[playwright.Page]:
-    """Opens the console in a browser, and fails the test if the page raises a JavaScript error."""
-    errors: list[str] = []
-    with playwright.sync_playwright() as starter:
-        browser = starter.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
-        page = browser.new_context(locale="en", viewport={"width": 1280, "height": 900}, accept_downloads=True).new_page()
-        page.on("pageerror", lambda error: errors.append(str(error)))
-        page.set_default_timeout(TIMEOUT_MS)
-        page.goto(cluster.address)
-        yield page
-        browser.close()
-    assert errors == []
-
-
-def test_killed_leader_appears_in_event_log_and_trace_can_be_rewound_and_saved(page: playwright.Page, tmp_path: Path) -> None:
-    expect = playwright.expect
-    page.get_by_role("link", name="Live replication").click()
-    viewer = page.frame_locator("iframe")
-    expect(viewer.locator("#save")).to_be_visible(timeout=TIMEOUT_MS)
-    second = page.context.new_page()
-    second.set_default_timeout(TIMEOUT_MS)
-    second.goto(page.url.partition("#")[0])
-
-    row = second.locator(".partition", has_text="orders-0")
-    leader = row.locator(".chip.lead").inner_text()
-    card = second.locator(".node", has_text=f"Node {leader}")
-    card.get_by_role("button", name="Kill").click()
-    event_log = second.locator(".story")
-    expect(event_log).to_contain_text(f"You killed node {leader}.", timeout=TIMEOUT_MS)
-    expect(event_log).to_contain_text(f"Node {leader} is down.", timeout=TIMEOUT_MS)
-    expect(row.locator(".chip.out")).to_have_text(leader, timeout=TIMEOUT_MS)
-    expect(row.locator(".chip.lead")).not_to_have_text(leader, timeout=TIMEOUT_MS)
-    successor = row.locator(".chip.lead").inner_text()
-    card.get_by_role("button", name="Start").click()
-    expect(event_log).to_contain_text("All replicas are in sync again", timeout=2 * TIMEOUT_MS)
-
-    viewer.locator("#search").fill(f"orders-0 LEADS n{successor}")
-    line = viewer.locator("#events li", has_text="LEADS in epoch").last
-    expect(line).to_contain_text(re.compile(r"LEADS in epoch [1-9]"), timeout=TIMEOUT_MS)
-    moment = f"{line.locator('span').first.inner_text()} s"
-    line.click()
-    expect(viewer.locator("#clock")).to_have_text(moment, timeout=TIMEOUT_MS)
-    page.wait_for_timeout(1_000)  # the live trace keeps growing meanwhile
-    expect(viewer.locator("#clock")).to_have_text(moment)
-
-    with page.expect_download() as download:
-        viewer.locator("#save").click()
-    saved = tmp_path / "film.html"
-    download.value.save_as(saved)
-    page.goto(saved.as_uri())
-    expect(page.locator("#verdict")).to_have_text("recorded")
-    page.locator("#search").fill("orders-0 LEADS")
-    expect(page.locator("#events li", has_text="LEADS in epoch").first).to_be_visible(timeout=TIMEOUT_MS)
+pytestmark = NEEDS_BROWSER
 
 
 def test_topic_is_created_and_configured_and_its_messages_are_escaped(page: playwright.Page) -> None:
-    expect = playwright.expect
     page.get_by_role("link", name="Topics").click()
     page.get_by_role("button", name="Create topic").click()
     page.locator("dialog input").first.fill("notes")
@@ -127,34 +23,37 @@ def test_topic_is_created_and_configured_and_its_messages_are_escaped(page: play
     page.get_by_role("button", name="Produce").click()
     page.locator("dialog textarea").fill('<img src=x onerror="window.broken=1">')
     page.locator("dialog button.primary").click()
-    expect(page.locator("td pre")).to_have_text('<img src=x onerror="window.broken=1">', timeout=TIMEOUT_MS)
+    expect(page.locator("td pre")).to_have_text('<img src=x onerror="window.broken=1">')
     assert page.evaluate("window.broken") is None
     page.get_by_role("link", name="Configs").click()
-    setting = page.locator("tr", has_text="retention.ms").first
+    setting = row_of(page, "retention.ms")
     setting.get_by_role("button", name="Edit").click()
     page.locator("dialog input").fill("soon")
     page.locator("dialog button.primary").click()
-    expect(page.locator("dialog .failure")).to_contain_text("retention.ms", timeout=TIMEOUT_MS)
+    expect(page.locator("dialog .failure")).to_contain_text("retention.ms")
     page.locator("dialog input").fill("60000")
     page.locator("dialog button.primary").click()
-    expect(setting).to_contain_text("60000", timeout=TIMEOUT_MS)
+    expect(setting).to_contain_text("60000")
 
 
+@pytest.mark.long
 def test_demo_clients_report_counters_and_their_offsets_can_be_reset(page: playwright.Page) -> None:
-    expect = playwright.expect
     page.get_by_role("button", name="Start clients").click()
-    figures = page.locator(".figures").first
-    expect(figures).to_contain_text(re.compile(r"[1-9]\d*\s*consumed|consumed\s*[1-9]"), timeout=2 * TIMEOUT_MS)
-    page.wait_for_timeout(6_000)  # until offsets are committed
+    figures = page.locator(".figures", has_text="consumed")
+    expect(figures).to_contain_text(re.compile(r"[1-9]\d*\s*consumed|consumed\s*[1-9]"))
+    page.goto("/#/groups/console-demo")
+    expect(page.locator('td[data-label="Committed offset"]').first).to_have_text(re.compile("[1-9]"))
+    page.goto("/#/overview")
     page.get_by_role("button", name="Stop clients").click()
     page.get_by_role("link", name="Consumer groups").click()
     page.get_by_role("link", name="console-demo").first.click()
+    expect(page.locator(".tag", has_text="Empty")).to_be_visible()
     page.get_by_role("button", name="Reset offsets").click()
     page.get_by_role("button", name="Preview").click()
-    expect(page.locator("dialog tbody tr").first).to_contain_text("console-demo", timeout=TIMEOUT_MS)
+    expect(page.locator("dialog tbody tr").first).to_contain_text("console-demo")
     page.get_by_role("button", name="Apply").click()
-    expect(page.locator("dialog")).to_have_count(0, timeout=TIMEOUT_MS)
-    expect(page.locator("tbody td:nth-child(2)").first).to_have_text("0", timeout=TIMEOUT_MS)
+    expect(page.locator("dialog")).to_have_count(0)
+    expect(page.locator("tbody td:nth-child(2)").first).to_have_text("0")
 
 
 def test_consumer_protocol_group_is_shown_with_its_members(page: playwright.Page, cluster: Running) -> None:
@@ -166,8 +65,8 @@ def test_consumer_protocol_group_is_shown_with_its_members(page: playwright.Page
         consumer.poll(0.1)
     page.get_by_role("link", name="Consumer groups").click()
     page.get_by_role("link", name="modern").click()
-    playwright.expect(page.locator(".tag", has_text="consumer protocol")).to_be_visible(timeout=TIMEOUT_MS)
-    playwright.expect(page.locator("tr", has_text="reader")).to_contain_text("orders-0", timeout=TIMEOUT_MS)
+    expect(page.locator(".tag", has_text="consumer protocol")).to_be_visible()
+    expect(page.locator("tr", has=page.locator("td .mono"))).to_contain_text("orders-0")
     consumer.close()
 
 
@@ -177,6 +76,101 @@ def test_a_share_group_is_shown_with_its_members(page: playwright.Page, cluster:
     consumer.poll(1.0)
     page.get_by_role("link", name="Consumer groups").click()
     page.get_by_role("link", name="workers").click()
-    playwright.expect(page.locator(".tag", has_text="share protocol")).to_be_visible(timeout=TIMEOUT_MS)
-    playwright.expect(page.locator("tr", has_text="worker")).to_contain_text("orders-0", timeout=TIMEOUT_MS)
+    expect(page.locator(".tag", has_text="share protocol")).to_be_visible()
+    described = subprocess.run(page.locator(".command code").inner_text(), shell=True, capture_output=True, text=True, check=False)
+    assert described.returncode == 0 and "workers" in described.stdout, described.stderr
+    expect(page.locator("tr", has=page.locator("td .mono"))).to_contain_text("orders-0")
     consumer.close()
+
+
+def test_counts_leave_out_internal_topics(page: playwright.Page, cluster: Running) -> None:
+    cluster.commit("counted", "orders", {0: 0})
+    page.goto("/#/topics")
+    page.get_by_label("Show internal topics").check()
+    expect(row_of(page, "__consumer_offsets")).to_be_visible()
+    visible = sum(len(topic.partitions) for name, topic in cluster.admin.list_topics(timeout=30).topics.items() if name[0] != "_")
+    page.goto("/#/overview")
+    expect(page.locator(".counts .total")).to_have_text(str(visible))
+    led = re.findall(r"(\d+) partitions?", page.locator(".nodes").inner_text())
+    assert sum(map(int, led)) == visible
+
+
+def test_long_topic_name_does_not_hide_the_partition_number(page: playwright.Page, cluster: Running) -> None:
+    cluster.create_topic("a-very-long-name" * 8)
+    row = page.locator(".partition", has_text="a-very-long-name")
+    link, number = row.locator(".place").bounding_box(), row.get_by_text("-0", exact=True).bounding_box()
+    assert number["width"] > 0 and number["x"] + number["width"] <= link["x"] + link["width"] + 1
+    page.set_viewport_size({"width": 400, "height": 800})
+    assert page.evaluate("document.documentElement.scrollWidth") == 400
+
+
+def test_page_shows_a_loading_state_and_remembers_the_language(page: playwright.Page) -> None:
+    page.route("**/api/live", lambda route: None)  # the request stays unanswered
+    page.goto("/?lang=en#/topics")
+    expect(page.locator("#view .loading")).to_be_visible()
+    expect(page.locator("#view")).not_to_contain_text("no topics")
+    page.get_by_label("Language").select_option("ko")
+    expect(page.get_by_role("link", name="토픽")).to_be_visible()
+    page.reload()
+    expect(page.get_by_role("link", name="토픽")).to_be_visible()
+
+
+def test_topic_gets_configs_at_creation_and_its_partition_is_reassigned_and_emptied(page: playwright.Page, cluster: Running) -> None:
+    page.goto("/#/topics")
+    click(page, "Create topic")
+    dialog_of(page).get_by_label("Topic", exact=True).fill("moving")
+    dialog_of(page).get_by_label("Partitions").fill("1")
+    click(page, "Add config")
+    dialog_of(page).get_by_label("Config", exact=True).fill("retention.ms")
+    dialog_of(page).get_by_label("Value").fill("7200000")
+    submit(page)
+    click(page, "Reassign")
+    dialog_of(page).get_by_label("Broker 2").uncheck()
+    submit(page)
+    expect(page.locator(".chips .chip")).to_have_count(2)
+    assert sorted(page.locator(".chips .chip").all_inner_texts()) == ["1", "3"]
+    cluster.produce("moving", *(b"x" for _ in range(5)))
+    click(page, "Delete records")
+    dialog_of(page).get_by_label("First offset to keep").fill("9")
+    dialog_of(page).locator("button.danger").click()
+    expect(dialog_of(page).locator(".failure")).to_contain_text("moving-0: The requested offset is not within the range")
+    dialog_of(page).get_by_label("First offset to keep").fill("3")
+    submit(page)
+    expect(page.locator('td[data-label="Start offset"]')).to_have_text("3")
+    page.get_by_role("link", name="Configs").click()
+    expect(row_of(page, "retention.ms")).to_contain_text(re.compile("7200000.*2 hours.*topic override"))
+
+
+def test_offsets_of_one_partition_are_reset_to_exactly_the_preview(page: playwright.Page, cluster: Running) -> None:
+    cluster.create_topic("rewound", partitions=2)
+    for partition in (0, 1):
+        cluster.produce("rewound", b"a", b"b", b"c", partition=partition)
+    cluster.commit("rewinder", "rewound", {0: 1, 1: 1})
+    page.goto("/#/groups/rewinder")
+    click(row_of(page, "rewound-1"), "Reset")
+    apply = dialog_of(page).get_by_role("button", name="Apply")
+    click(page, "Preview")
+    expect(apply).to_be_enabled()
+    dialog_of(page).get_by_label("Reset to").select_option("to-latest")
+    expect(apply).to_be_disabled()
+    click(page, "Preview")
+    expect(dialog_of(page).locator("tbody td")).to_have_text(["rewound-1", "1", "3"])
+    cluster.produce("rewound", b"after the preview", partition=1)
+    submit(page)
+    expect(page.locator('td[data-label="Committed offset"]')).to_have_text(["1", "3"])
+
+
+def test_broker_shows_its_configs_and_directories_and_a_failed_reset_keeps_its_error(page: playwright.Page) -> None:
+    page.goto("/#/brokers")
+    page.get_by_role("link", name="Broker 2").click()
+    expect(row_of(page, "node.id")).to_contain_text("server.properties")
+    expect(row_of(page, "log.segment.bytes")).to_contain_text(re.compile("segment.*[MG]iB"))
+    click(row_of(page, "min.insync.replicas"), "Edit")
+    dialog_of(page).get_by_label("Apply to").select_option("")
+    submit(page)
+    click(row_of(page, "min.insync.replicas"), "Reset")
+    dialog_of(page).locator("button.primary").click()
+    expect(dialog_of(page).locator(".failure")).to_contain_text("cannot be removed")
+    click(page, "Cancel")
+    page.get_by_role("link", name="Log directories").click()
+    expect(page.locator(".directory")).to_contain_text(re.compile("online.*orders-0"))

@@ -64,7 +64,8 @@ function update(element, properties) {
   const before = element.described.properties;
   for (const name of Object.keys(before)) if (!(name in properties)) set(element, name, null);
   for (const [name, value] of Object.entries(properties)) {
-    if (name === "value" ? element.value !== String(value) : before[name] !== value) set(element, name, value);
+    // The user edits the value of a field. An option without its own value would take its text.
+    if (name === "value" && element.localName !== "option" ? element.value !== String(value) : before[name] !== value) set(element, name, value);
   }
 }
 

@@ -1,8 +1,7 @@
 // The fault buttons of a node, and a compact row with the buttons of all nodes that any view can embed.
 
 import { h, show } from "./dom.js";
-import { injectFault, openFaultDialog } from "./faults.js";
-import { stateOf } from "./health.js";
+import { faultCommand, injectFault, openFaultDialog } from "./faults.js";
 import { chip } from "./parts.js";
 import { follow, live, session } from "./server.js";
 import { t } from "./texts.js";
@@ -14,7 +13,7 @@ const BUTTONS = { starting: ["kill"], paused: ["resume", "kill"], down: ["start"
 export function faultButtons(node) {
   if (!node.process || session.readOnly) return [];
   return [
-    (BUTTONS[stateOf(node)] || RUNNING).map((what) => h("button", { key: what, onclick: () => injectFault(what, { node: node.id }) }, t(`fault.${what}`))),
+    (BUTTONS[node.state] || RUNNING).map((what) => h("button", { key: what, title: faultCommand({ what, node: node.id }), onclick: () => injectFault(what, { node: node.id }) }, t(`fault.${what}`))),
     h("button", { key: "more", onclick: () => openFaultDialog(node), title: t("fault.more"), "aria-label": t("fault.more") }, "…"),
   ];
 }
@@ -30,7 +29,7 @@ export function mountFaultBar(element) {
     const nodes = session.readOnly ? [] : (live.nodes?.nodes || []).filter((node) => node.process);
     show(
       element,
-      nodes.map((node) => h("span", { key: node.id, class: "fault-group", role: "group", "aria-label": t("node.title", { id: node.id }) }, chip(node.id), h("span", { class: stateOf(node) === "up" ? "good" : "bad" }, t(`node.${stateOf(node)}`)), faultButtons(node))),
+      nodes.map((node) => h("span", { key: node.id, class: "fault-group", role: "group", "aria-label": t("node.title", { id: node.id }) }, chip(node.id), h("span", { class: node.state === "up" ? "good" : "bad" }, t(`node.${node.state}`)), faultButtons(node))),
       nodes.length > 0 && hasNetworkFault() && h("button", { key: "heal", class: "primary", onclick: () => injectFault("heal") }, t("fault.heal")),
     );
   };

@@ -1,55 +1,89 @@
-// Derives the cluster's health, node states and partition lists from the live state.
+// Derives the cluster's health statement from the node and partition states that the console publishes (see health.py).
 
 import { live } from "./server.js";
 import { listed, t } from "./texts.js";
 
 const NODE_COLOURS = ["#2f6fdb", "#e07a1f", "#2a9d5b", "#8e5bd0", "#c2408f", "#0f9aa8", "#9a8b2c", "#6b7280", "#b4532a"];
 
+/** The states of an unhealthy partition from the worst to the best, with the level at which each is shown. */
+export const PARTITION_LEVELS = { offline: "bad", underMin: "bad", atMin: "warn", short: "warn" };
+
 /** Returns the colour of a node. It is the same in every view and in the trace viewer. */
 export function nodeColour(id) {
   return NODE_COLOURS[(((id - 1) % NODE_COLOURS.length) + NODE_COLOURS.length) % NODE_COLOURS.length];
 }
 
-let known = { topics: null, partitions: [] }; // Cached, because one render reads the partition list many times.
+/** Returns whether a topic is hidden by default and left out of the counts. */
+export function isInternal(topic) {
+  return topic.startsWith("__");
+}
 
-/** Returns all partitions as {topic, index, leader, epoch, replicas, isr, awaited}. The same list is returned until a partition changes. */
-export function partitions() {
+let known = { topics: null, all: [], visible: [] }; // Cached, because one render reads the partition lists many times.
+
+function lists() {
   if (known.topics !== live.topics) {
-    known = { topics: live.topics, partitions: Object.entries(live.topics || {}).flatMap(([topic, states]) => partitionsOf(topic, states)) };
+    const all = Object.keys(live.topics || {}).flatMap(partitionsOf);
+    known = { topics: live.topics, all, visible: all.filter((each) => !isInternal(each.topic)) };
   }
-  return known.partitions;
+  return known;
 }
 
-export function partitionsOf(topic, states = live.topics?.[topic] || []) {
-  return states.map(([leader, epoch, replicas, isr, awaited], index) => ({ topic, index, leader, epoch, replicas, isr, awaited }));
+/** Returns the partitions of all topics that are not internal. The same list is returned until a partition changes. */
+export function partitions() {
+  return lists().visible;
 }
 
-/** Returns the state of a node: up, fenced, starting, paused, down or silent (not responding). */
-export function stateOf(node) {
-  if (node.process === "stopped") return "down";
-  if (node.process === "paused") return "paused";
-  if (node.fenced === false) return node.answers ? "up" : "silent";
-  if (!node.answers) return node.process === "running" ? "starting" : "silent";
-  return node.fenced ? "fenced" : "up";
+export function topicExists(topic) {
+  return Object.hasOwn(live.topics || {}, topic);
 }
 
-/** Returns the cluster's health as {level: good|warn|bad|unknown, word, sentence, detail}. */
+export function partitionsOf(topic) {
+  return topicExists(topic) ? live.topics[topic].map(([leader, epoch, replicas, isr, awaited, minIsr, state], index) => ({ topic, index, leader, epoch, replicas, isr, awaited, minIsr, state })) : [];
+}
+
+/** Counts partitions by state. As in Kafka's metric, `short` (under-replicated) includes those at and under their minimum ISR. */
+export function countStates(all) {
+  const count = (state) => all.filter((each) => each.state === state).length;
+  return { offline: count("offline"), underMin: count("underMin"), atMin: count("atMin"), short: count("short") + count("atMin") + count("underMin") };
+}
+
+/** Returns the cluster's health as {level: good|warn|bad|unknown, word, sentence, details}. */
 export function health() {
-  const nodes = live.nodes?.nodes;
-  if (!nodes) return { level: "unknown", word: t("health.asking"), sentence: t("health.asking"), detail: "" };
-  const responsive = nodes.filter((node) => node.answers);
-  const away = nodes.filter((node) => stateOf(node) !== "up");
-  const all = partitions();
-  const offline = all.filter((each) => each.leader < 0);
-  const short = all.filter((each) => each.isr.length < each.replicas.length);
-  const absent = away.length
-    ? t("health.away", { nodes: listed(away.map((node) => node.id)), count: away.length, state: t(`node.${stateOf(away[0])}`) })
-    : "";
-  const say = (level, word, sentence, detail) => ({ level, word, sentence, detail });
-  if (!responsive.length) return say("bad", t("health.bad"), t("health.nobody"), "");
-  if (live.nodes.quorum.leader < 0) return say("bad", t("health.bad"), t("health.noQuorum"), absent);
-  if (offline.length) return say("bad", t("health.bad"), t("health.offline", { count: offline.length }), absent);
-  if (short.length) return say("warn", t("health.warn"), t("health.short", { count: short.length }), absent || t("health.catchingUp"));
-  if (away.length) return say("warn", t("health.warn"), absent, t("health.allLed"));
-  return say("good", t("health.good"), t("health.well", { count: nodes.length }), "");
+  if (!live.nodes || !live.topics) return { level: "unknown", word: t("health.asking"), sentence: t("health.asking"), details: [] };
+  const { nodes, quorum } = live.nodes;
+  const say = (level, [sentence, ...details]) => ({ level, word: t(`health.${level}`), sentence, details });
+  const away = nodeSentences(nodes);
+  if (nodes.every((node) => ["down", "paused", "silent", "starting"].includes(node.state))) return say("bad", [t("health.nobody"), ...away]);
+  const counts = countStates(partitions());
+  const internal = countStates(lists().all.filter((each) => isInternal(each.topic)));
+  const failures = [
+    counts.offline > 0 && t("health.offline", { count: counts.offline }),
+    counts.underMin > 0 && t("health.underMin", { count: counts.underMin }),
+    quorum.leader < 0 && t("health.noQuorum"),
+    internal.offline + internal.underMin > 0 && t("health.internalDown"),
+  ].filter(Boolean);
+  const atMinimum = counts.atMin > 0 ? [t("health.atMin", { count: counts.atMin })] : [];
+  if (failures.length) return say("bad", [...failures, ...atMinimum, ...away, ...(hasIsolatedLastReplica(nodes) ? [t("health.lastReplica")] : [])]);
+  if (counts.short) {
+    const isKnown = partitions().every((each) => each.state !== "short" || each.minIsr !== null);
+    const sentence = `${t("health.short", { count: counts.short })} ${t(isKnown ? "health.writable" : "health.minUnknown")}`;
+    return say("warn", [sentence, ...atMinimum, ...away]);
+  }
+  if (internal.short) return say("warn", [t("health.internalShort"), ...away]);
+  if (away.length) return say("warn", [...away, t("health.allLed")]);
+  return say("good", [t("health.well", { count: nodes.length })]);
+}
+
+/** Returns one sentence for each state that a node other than a healthy one is in. */
+function nodeSentences(nodes) {
+  const states = new Set(nodes.map((node) => node.state).filter((state) => state !== "up"));
+  return [...states].map((state) => {
+    const ids = nodes.filter((node) => node.state === state).map((node) => node.id);
+    return t("health.away", { nodes: listed(ids), count: ids.length, state: t(`node.${state}`) });
+  });
+}
+
+function hasIsolatedLastReplica(nodes) {
+  const isolated = nodes.filter((node) => ["isolated", "noController"].includes(node.state)).map((node) => node.id);
+  return partitions().some((each) => each.awaited.length === 1 && isolated.includes(each.awaited[0]));
 }

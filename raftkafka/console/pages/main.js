@@ -1,9 +1,10 @@
 // The page's entry point: the navigation bar, the health indicator, routing and keyboard shortcuts.
 
+import { optionsOf } from "./dialogs.js";
 import { h, show } from "./dom.js";
 import { health } from "./health.js";
 import { follow, listen, openSession, setUnreachableMessage, session } from "./server.js";
-import { loadTexts, t } from "./texts.js";
+import { LANGUAGES, chooseLanguage, language, loadTexts, t } from "./texts.js";
 import { VIEWS } from "./views.js";
 
 const THEMES = ["auto", "light", "dark"];
@@ -28,9 +29,11 @@ function shell() {
       ),
       session.readOnly && h("span", { class: "tag" }, t("shell.readOnly")),
       h("span", { class: `state ${state.level}`, role: "status" }, h("i"), state.word),
+      h("select", { class: "language", "aria-label": t("shell.language"), onchange: (event) => chooseLanguage(event.target.value) }, optionsOf(Object.entries(LANGUAGES), language)),
       h("button", { class: "quiet", title: t("shell.theme"), "aria-label": t("shell.theme"), onclick: nextTheme }, { auto: "◐", light: "☀", dark: "☾" }[theme()]),
     ),
-    h("main", { id: "view", tabindex: -1, foreign: true }),
+    h("div", null, !connected && h("p", { class: "disconnected", role: "alert" }, `${t("shell.unreachable")} ${t("shell.outdated")}`)),
+    h("main", { id: "view", class: connected ? null : "outdated", tabindex: -1, foreign: true }),
     h("div", { id: "notes", role: "log", "aria-live": "polite", foreign: true }),
   );
 }
@@ -67,6 +70,7 @@ async function go() {
   const module = await import(`./views/${name}.js`);
   if (ownGeneration !== generation) return;
   close();
+  document.querySelector("dialog")?.close();
   const box = document.getElementById("view");
   const root = document.createElement("div");
   root.className = `view ${name}`;

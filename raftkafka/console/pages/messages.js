@@ -1,158 +1,157 @@
-// The Messages tab: browses, searches and tails the records of a topic, and produces single records.
+// The Messages tab: browses, searches, tails and downloads the records of a topic, and produces single records.
 
+import { command, tool } from "./commands.js";
+import { openDialog, optionsOf, wholeNumber } from "./dialogs.js";
 import { h } from "./dom.js";
 import { partitionsOf } from "./health.js";
-import { openDialog, command, field, note, tool } from "./parts.js";
-import { get, post, session } from "./server.js";
-import { bytes, clock, number, t } from "./texts.js";
+import { action, attempt, empty, failureText, loading, note } from "./parts.js";
+import { keyOf, recordTable } from "./record_view.js";
+import { get, post, urlOf } from "./server.js";
+import { listed, number, t } from "./texts.js";
 
 const STARTS = ["newest", "oldest", "offset", "time", "live"];
+const FORMATS = ["text", "json", "hex"];
+const ISOLATION_LEVELS = ["read_uncommitted", "read_committed"];
 const MAX_LIVE_RECORDS = 500;
 const LIVE_MS = 400;
 
-export function messages(topic) {
-  const requested = { from: "newest", at: "", partition: "all", text: "", key: "" };
+/** Formats offsets by partition for a request: `0:120,1:98`. */
+function places(offsets) {
+  return Object.entries(offsets).map(([partition, offset]) => `${partition}:${offset}`).join(",");
+}
+
+export function messages(topic, draw) {
+  const form = { from: "newest", offset: "", time: "", partition: "all", text: "", key: "", isolation: ISOLATION_LEVELS[0] };
+  const expanded = new Set();
+  let searched = {}; // The query of the shown records. Editing the form does not change it until the next search.
   let found = [];
-  let next = {};
-  let state = "";
+  let result = null;
+  let isBusy = false;
   let failure = "";
-  let format = "text";
+  let format = FORMATS[0];
   let generation = 0;
-  let redraw = () => {};
 
-  /** Formats offsets by partition for a request: `0:120,1:98`. */
-  const places = (offsets) => Object.entries(offsets).map(([partition, offset]) => `${partition}:${offset}`).join(",");
+  const lacksStart = () => (form.from === "offset" || form.from === "time") && !form[form.from];
 
-  const query = (values) => get("api/messages", { topic, partition: requested.partition, text: requested.text, key: requested.key, ...values });
-
-  async function search(more = false) {
+  function search() {
     generation += 1;
-    const ownGeneration = generation;
-    state = "asking";
-    failure = "";
-    redraw();
-    try {
-      if (requested.from === "live") return await listen(ownGeneration);
-      const at = requested.from === "time" ? String(new Date(requested.at).getTime()) : requested.at;
-      const on = !more ? {} : requested.from === "newest" ? { before: places(next) } : { from: "after", after: places(next) };
-      const result = await query({ from: requested.from, at, ...on });
-      if (ownGeneration !== generation) return undefined;
-      found = more ? [...found, ...result.records] : result.records;
-      next = result.next;
-      state = t("messages.scanned", { count: result.scanned });
-    } catch (error) {
-      if (ownGeneration !== generation) return undefined;
-      failure = error.message;
-      state = "";
-    }
-    return redraw();
+    const { from, partition, text, key, isolation } = form;
+    searched = { topic, from, partition, text, key, isolation, at: from === "time" ? new Date(form.time).getTime() : from === "offset" ? form.offset : null };
+    [found, result, isBusy, failure] = [[], null, false, ""];
+    expanded.clear();
+    if (lacksStart()) draw();
+    else if (from === "live") tail(generation);
+    else load({});
   }
 
-  /** Polls for new records until another search starts or the tab closes. */
-  async function listen(ownGeneration) {
-    found = [];
-    let offsets = places((await get("api/topic", { name: topic }).then(({ partitions }) => Object.fromEntries(Object.entries(partitions).map(([partition, { end }]) => [partition, end ?? 0])))));
-    while (ownGeneration === generation) {
-      const result = await query({ from: "after", after: offsets });
-      if (ownGeneration !== generation) return;
-      found = [...result.records.reverse(), ...found].slice(0, MAX_LIVE_RECORDS);
-      offsets = places(result.reached);
-      state = t("messages.listening");
-      redraw();
+  /** Sends one request and adds its records. Returns false if another search has started meanwhile. */
+  async function load(position, merge = (records) => [...found, ...records]) {
+    const own = generation;
+    isBusy = true;
+    queueMicrotask(draw);
+    const response = await get("api/messages", { ...searched, ...position }).catch((error) => error);
+    if (own !== generation) return false;
+    isBusy = false;
+    failure = response instanceof Error ? response.message : "";
+    if (!failure) {
+      const shown = new Set(found.map(keyOf));
+      found = merge(response.records.filter((each) => !shown.has(keyOf(each))));
+      result = { ...response, scanned: response.scanned + (result?.scanned ?? 0), reached: { ...result?.reached, ...response.reached } };
+    }
+    draw();
+    return true;
+  }
+
+  const loadMore = () => load(searched.from === "newest" ? { before: places(result.next) } : { from: "after", after: places(result.next) });
+
+  /** Polls for new records, also through failures, until another search starts or the tab closes. */
+  async function tail(own) {
+    while (own === generation) {
+      const position = result ? { from: "after", after: places(result.reached) } : { from: "end" };
+      if (!(await load(position, (records) => [...records.reverse(), ...found].slice(0, MAX_LIVE_RECORDS)))) return;
       await new Promise((resolve) => setTimeout(resolve, LIVE_MS));
     }
   }
 
-  const set = (name) => (event) => {
-    requested[name] = event.target.value;
-    redraw();
-    if (event.type === "change") search();
-  };
+  const download = () =>
+    attempt(async () => {
+      const query = { ...searched, from: ["newest", "live"].includes(searched.from) ? "oldest" : searched.from };
+      const { unavailable } = await get("api/messages", { ...query, from: "end" });
+      if (unavailable.length) throw new Error(t("messages.unavailable", { partitions: listed(unavailable), count: unavailable.length }));
+      Object.assign(document.createElement("a"), { href: urlOf("api/messages/download", query), download: `${topic}.jsonl` }).click();
+    });
 
-  const view = () => [
+  const select = (label, name, options) => h("select", { key: name, "aria-label": label, onchange: (event) => { form[name] = event.target.value; search(); } }, optionsOf(options, form[name]));
+  const input = (label, name, properties) => h("input", { key: name, "aria-label": label, placeholder: label, value: form[name], oninput: (event) => (form[name] = event.target.value), ...properties });
+
+  const controls = () =>
     h(
       "form",
       { class: "bar", onsubmit: (event) => { event.preventDefault(); search(); } },
-      h("select", { "aria-label": t("messages.from"), onchange: set("from") }, STARTS.map((each) => h("option", { value: each, selected: each === requested.from }, t(`messages.${each}`)))),
-      requested.from === "offset" && h("input", { inputmode: "numeric", placeholder: t("messages.offset"), value: requested.at, oninput: set("at"), size: 9 }),
-      requested.from === "time" && h("input", { type: "datetime-local", step: 1, value: requested.at, oninput: set("at") }),
-      h("select", { "aria-label": t("topics.partition"), onchange: set("partition") }, h("option", { value: "all" }, t("messages.everywhere")), partitionsOf(topic).map(({ index }) => h("option", { value: index, selected: String(index) === requested.partition }, `${t("topics.partition")} ${index}`))),
-      h("input", { type: "search", placeholder: t("messages.text"), "aria-label": t("messages.text"), value: requested.text, oninput: set("text") }),
-      h("input", { type: "search", placeholder: t("messages.key"), "aria-label": t("messages.key"), value: requested.key, oninput: set("key"), size: 10 }),
+      select(t("messages.from"), "from", STARTS.map((each) => [each, t(`messages.start.${each}`)])),
+      h("span", { class: "optional" }, form.from === "offset" && input(t("messages.column.offset"), "offset", { ...wholeNumber(), size: 9 }), form.from === "time" && input(t("messages.column.time"), "time", { type: "datetime-local", step: 1, required: true })),
+      select(t("topics.partition"), "partition", [["all", t("messages.everywhere")], ...partitionsOf(topic).map(({ index }) => [index, `${t("topics.partition")} ${index}`])]),
+      select(t("messages.isolation"), "isolation", ISOLATION_LEVELS),
+      input(t("messages.text"), "text", { type: "search", class: "grow" }),
+      input(t("messages.key"), "key", { type: "search", size: 10 }),
       h("button", { class: "primary" }, t("messages.look")),
-      h("span", { class: "spacer" }),
-      h("select", { "aria-label": t("messages.format"), onchange: (event) => { format = event.target.value; redraw(); } }, ["text", "json", "hex"].map((each) => h("option", { value: each, selected: each === format }, t(`messages.as.${each}`)))),
-      !session.readOnly && h("button", { type: "button", onclick: () => write(topic, () => search()) }, t("messages.write")),
-    ),
-    failure ? h("p", { class: "failure", role: "alert" }, failure) : h("p", { class: "quiet" }, state === "asking" ? t("health.asking") : state),
-    found.length
-      ? h(
-          "div",
-          { class: "wide" },
-          h(
-            "table",
-            null,
-            h("thead", null, h("tr", null, ["time", "place", "key", "value"].map((each) => h("th", null, t(`messages.column.${each}`))))),
-            h("tbody", null, found.map((each) => row(each, format))),
-          ),
-        )
-      : state !== "asking" && !failure && h("p", { class: "empty" }, t("messages.none")),
-    requested.from !== "live" && Object.keys(next).length > 0 && h("p", null, h("button", { onclick: () => search(true) }, t("messages.more"))),
-    h("p", null, command(tool("kafka-console-consumer", "--topic", topic, ...(requested.from === "oldest" ? ["--from-beginning"] : [])))),
-  ];
-  return {
-    view,
-    begin(draw) {
-      redraw = draw;
-      search();
-    },
-    end() {
-      generation += 1;
-    },
+    );
+
+  const summary = () => (!result ? "" : searched.from === "live" ? t("messages.listening") : t("messages.scanned", { shown: found.length, count: result.scanned }));
+
+  const toggle = (key) => {
+    if (!expanded.delete(key)) expanded.add(key);
+    draw();
   };
+
+  const records = () => {
+    if (found.length) return recordTable(found, format, expanded, toggle);
+    if (lacksStart()) return empty(t("messages.enterStart"));
+    return !failure && (result ? empty(t("messages.none")) : isBusy ? loading() : null);
+  };
+
+  const view = () => [
+    controls(),
+    h(
+      "div",
+      { class: "bar" },
+      h("span", { class: "quiet", role: "status" }, summary()),
+      h("span", { class: "spacer" }),
+      h("select", { "aria-label": t("messages.format"), onchange: (event) => { format = event.target.value; draw(); } }, optionsOf(FORMATS.map((each) => [each, t(`messages.as.${each}`)]), format)),
+      h("button", { disabled: !result, title: t("messages.download.what"), onclick: download }, t("messages.download")),
+      action(t("messages.write"), () => write(topic, () => form.from !== "live" && search())),
+    ),
+    h("div", null, failure && failureText(failure), result?.unavailable.length > 0 && failureText(t("messages.unavailable", { partitions: listed(result.unavailable), count: result.unavailable.length }))),
+    h("div", null, records()),
+    h("div", null, searched.from !== "live" && result && Object.keys(result.next).length > 0 && h("p", null, h("button", { disabled: isBusy, onclick: loadMore }, t("messages.more")))),
+    command(consumerCommand(searched)),
+  ];
+  search();
+  return { view, refresh: search, end: () => (generation += 1) };
 }
 
-function row(each, format) {
-  return h(
-    "tr",
-    { key: `${each.partition}-${each.offset}` },
-    h("td", { title: new Date(each.time).toISOString() }, clock(each.time)),
-    h("td", { class: "mono" }, `${each.partition}:${each.offset}`),
-    h("td", { class: "value" }, shown(each.key, "text")),
-    h("td", { class: "value" }, shown(each.value, format), each.headers.length > 0 && h("p", { class: "quiet" }, each.headers.map(([name, value]) => h("code", null, `${name}=${value?.text ?? "null"}  `)))),
-  );
-}
-
-function shown(data, format) {
-  if (data === null) return h("span", { class: "quiet" }, "null");
-  let text = data.text;
-  if (format === "json" && !data.hex) {
-    try {
-      text = JSON.stringify(JSON.parse(text), null, 2);
-    } catch {
-      // The value is not JSON, so it is shown as text.
-    }
-  } else if (format === "hex" && !data.hex) {
-    text = [...new TextEncoder().encode(text)].map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
-  }
-  const cut = data.size > new TextEncoder().encode(data.text).length && !data.hex;
-  return [h("pre", null, text), (data.hex || cut) && h("small", { class: "quiet" }, data.hex ? `hex, ${bytes(data.size)}` : t("messages.cut", { size: bytes(data.size) }))];
+/** Returns the command that reads the same partitions. The tool cannot filter, and starts at an offset only in a single partition. */
+function consumerCommand({ topic, from, at, partition, isolation }) {
+  const isSingle = partition !== "all";
+  const start = from === "live" ? false : isSingle && from === "offset" && at ? ["--offset", at] : "--from-beginning";
+  return tool("kafka-console-consumer", ["--topic", topic], isSingle && ["--partition", partition], start, isolation === "read_committed" && ["--isolation-level", isolation]);
 }
 
 function write(topic, done) {
   openDialog({
     title: t("messages.write"),
-    values: { key: "", value: "", partition: "", headers: "" },
+    values: { key: "", value: "", isTombstone: false, partition: "", headers: "" },
     button: t("messages.write"),
-    describe: (values, change) => [
-      field(t("messages.column.key"), "key", values, change),
-      h("label", { class: "field" }, h("span", null, t("messages.column.value")), h("textarea", { rows: 5, autofocus: true, value: values.value, oninput: (event) => change("value", event.target.value) })),
-      field(t("messages.headers"), "headers", values, change, { placeholder: "trace=1, source=console" }),
-      field(t("messages.partitionOrKey"), "partition", values, change, { inputmode: "numeric" }),
+    describe: (form) => [
+      form.input(t("messages.column.key"), "key"),
+      form.textarea(t("messages.column.value"), "value", { rows: 5, autofocus: true, disabled: form.values.isTombstone }),
+      form.checkbox(t("messages.tombstone"), "isTombstone"),
+      form.input(t("messages.headers"), "headers", { placeholder: "trace=1, source=console" }),
+      form.select(t("topics.partition"), "partition", [["", t("messages.byKey")], ...partitionsOf(topic).map(({ index }) => index)]),
     ],
     act: async (values) => {
       const headers = values.headers.split(",").filter((each) => each.trim()).map((each) => { const [name, ...rest] = each.split("="); return [name.trim(), rest.join("=")]; });
-      const { partition, offset } = await post("api/messages", { topic, key: values.key || null, value: values.value, partition: values.partition, headers });
+      const { partition, offset } = await post("api/messages", { topic, key: values.key || null, value: values.isTombstone ? null : values.value, partition: values.partition, headers });
       note(t("messages.written", { partition: number(partition), offset: number(offset) }));
       done();
     },

@@ -1,42 +1,84 @@
-// Components that several views share: commands, node chips, notifications and dialogs.
+// Components that several views share: cards, tables, links, node chips, loading states and notifications.
 
-import { h, show } from "./dom.js";
+import { h } from "./dom.js";
 import { nodeColour } from "./health.js";
-import { session } from "./server.js";
+import { get, session } from "./server.js";
 import { t } from "./texts.js";
 
-const COPY = h("svg", { viewBox: "0 0 16 16", width: 14, height: 14, fill: "none", stroke: "currentColor", "aria-hidden": "true" }, h("rect", { x: 5.5, y: 5.5, width: 9, height: 9, rx: 1.5 }), h("path", { d: "M3 10.5h-.5a1 1 0 0 1-1-1v-7a1 1 0 0 1 1-1h7a1 1 0 0 1 1 1V3" }));
+/** Returns a card with a title, the controls beside it, and its content. */
+export function card(title, controls, ...content) {
+  return h("section", { class: "card" }, h("div", { class: "bar" }, h("h2", null, title), h("span", { class: "spacer" }), controls), content);
+}
 
-/** Shows a terminal command with a copy button. */
-export function command(text) {
+/** Returns the links to the tabs of a page. Each tab is [name, text]. */
+export function tabs(place, all, current) {
+  return h("nav", { class: "tabs" }, all.map(([name, text]) => h("a", { href: `${place}/${name}`, "aria-current": name === current ? "page" : null }, text)));
+}
+
+/** Returns a table. A column is [heading, cell(row), class]. On a narrow screen each row becomes a block with labelled values. */
+export function table(columns, rows, keyOf = () => null) {
+  const shown = columns.filter(Boolean);
   return h(
-    "span",
-    { class: "command" },
-    h("code", null, text),
-    h("button", { type: "button", class: "quiet", title: t("shell.copy"), "aria-label": t("shell.copy"), onclick: () => copy(text) }, COPY),
+    "div",
+    { class: "wide" },
+    h(
+      "table",
+      { class: "grid" },
+      h("thead", null, h("tr", null, shown.map(([heading, , kind]) => h("th", { class: kind }, heading)))),
+      h("tbody", null, rows.map((row) => h("tr", { key: keyOf(row) }, shown.map(([heading, cell, kind]) => h("td", { class: kind, "data-label": heading || null }, cell(row)))))),
+    ),
   );
 }
 
-async function copy(text) {
-  await navigator.clipboard.writeText(text);
-  note(t("shell.copied"));
+/** Returns the column with the buttons of each row, unless the console is read-only. */
+export function actions(buttons) {
+  return !session.readOnly && ["", buttons, "actions"];
 }
 
-/** Returns the command line of an Apache Kafka tool for this cluster. */
-export function tool(name, ...words) {
-  const program = session.tools ? `${session.tools}${name}.sh` : name;
-  return [program, "--bootstrap-server", session.bootstrap.split(",")[0], ...words.map(quoted)].join(" ");
+/** Returns a button for an action that changes the cluster, unless the console is read-only. */
+export function action(label, onclick, kind = null) {
+  return !session.readOnly && h("button", { key: label, type: "button", class: kind, onclick }, label);
 }
 
-/** Returns a make command line for this cluster. */
-export function make(target, variables = {}) {
-  const named = session.cluster === "dev" ? {} : { NAME: session.cluster };
-  return ["make", target, ...Object.entries({ ...variables, ...named }).map(([name, value]) => `${name}=${value}`)].join(" ");
+export function filterField(value, onInput) {
+  return h("input", { key: "filter", type: "search", placeholder: t("shell.filter"), "aria-label": t("shell.filter"), value, oninput: (event) => onInput(event.target.value) });
 }
 
-/** Quotes a word for the shell if necessary. */
-export function quoted(word) {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${String(word).replaceAll("'", "'\\''")}'`;
+export function contains(text, wanted) {
+  return text.toLowerCase().includes(wanted.toLowerCase());
+}
+
+export function tag(text, level = "", title = null) {
+  return h("span", { class: `tag ${level}`, title }, text);
+}
+
+export function figure(name, value, level = "", title = null) {
+  return h("div", { title }, h("dt", null, name), h("dd", { class: level }, value));
+}
+
+export function empty(...content) {
+  return h("p", { class: "empty" }, content);
+}
+
+export function loading() {
+  return h("p", { class: "empty loading", role: "status" }, h("span", { class: "spinner" }), t("health.asking"));
+}
+
+export function failureText(message) {
+  return h("p", { class: "failure", role: "alert" }, message);
+}
+
+export function topicLink(topic) {
+  return h("a", { href: `#/topics/${encodeURIComponent(topic)}` }, topic);
+}
+
+export function groupLink(group) {
+  return h("a", { href: `#/groups/${encodeURIComponent(group)}` }, group);
+}
+
+/** Links to a partition's topic. A long topic name is shortened, but never the partition number. */
+export function partitionLink(topic, index) {
+  return h("a", { class: "place", href: `#/topics/${encodeURIComponent(topic)}`, title: `${topic}-${index}` }, h("span", null, topic), h("span", null, `-${index}`));
 }
 
 /** Shows a node's id in its colour. `how` is lead, insync or out. */
@@ -44,9 +86,48 @@ export function chip(id, how = "lead", title = "") {
   return h("span", { class: `chip ${how}`, style: { "--node": nodeColour(id) }, title: title || t("node.title", { id }) }, id);
 }
 
-/** Returns the properties of a table whose last column moves below its row on a narrow screen. */
-export function folded(columns) {
-  return { class: "folded", style: { "--columns": columns - 1 } };
+/** Shows the replicas of a partition as chips. */
+export function replicaChips({ leader, replicas, isr }) {
+  const how = (id) => (id === leader ? "lead" : isr.includes(id) ? "insync" : "out");
+  return h("span", { class: "chips" }, replicas.map((id) => chip(id, how(id), t(`legend.${how(id)}`))));
+}
+
+/** Loads data from the console, and again at an interval while the page is visible. `draw` is called after each response.
+ *
+ * `view(render)` shows the loading state, the error or the data. After an error the last data stays, marked as outdated. */
+export function polled(path, query, draw, intervalMs) {
+  let timer = 0;
+  let generation = 0;
+  let hasEnded = false;
+  const source = {
+    data: null,
+    failure: "",
+    async refresh() {
+      clearTimeout(timer);
+      generation += 1;
+      const own = generation;
+      if (!document.hidden || !source.data) {
+        const result = await get(path, query).then((data) => ({ data, failure: "" }), (error) => ({ failure: error.message }));
+        if (hasEnded || own !== generation) return;
+        Object.assign(source, result);
+        draw();
+      }
+      timer = setTimeout(source.refresh, intervalMs);
+    },
+    end() {
+      hasEnded = true;
+      clearTimeout(timer);
+    },
+    view: (render) => dataView(source.data, source.failure, render),
+  };
+  source.refresh();
+  return source;
+}
+
+/** Shows the loading state, an error, or the data. Data that could not be refreshed is shown below its error. */
+export function dataView(data, failure, render) {
+  if (!data) return failure ? failureText(failure) : loading();
+  return [h("div", null, failure && failureText(`${failure} ${t("shell.outdated")}`)), h("div", { class: failure ? "outdated" : null }, render(data))];
 }
 
 /** Shows a temporary notification in the corner. */
@@ -66,60 +147,4 @@ export async function attempt(work) {
   } catch (error) {
     note(error.message, "bad");
   }
-}
-
-/** Opens a form dialog. `describe(values, change)` renders its content whenever a value changes, and `act(values)` submits it. The dialog
- * stays open if `act` throws, or returns false to continue with another step. `button` is a label, or a function that returns one. */
-export function openDialog({ title, values, describe, act, button, dangerous = false }) {
-  const dialog = document.createElement("dialog");
-  let failure = "";
-  let busy = false;
-  const draw = () =>
-    show(
-      dialog,
-      h(
-        "form",
-        {
-          method: "dialog",
-          onsubmit: async (event) => {
-            event.preventDefault();
-            if (busy) return;
-            busy = true;
-            failure = "";
-            draw();
-            try {
-              const isDone = (await act(values)) !== false;
-              busy = false;
-              if (isDone) dialog.close();
-              else draw();
-            } catch (error) {
-              failure = error.message;
-              busy = false;
-              draw();
-            }
-          },
-        },
-        h("h2", null, title),
-        describe(values, (name, value) => {
-          values[name] = value;
-          draw();
-        }),
-        failure && h("p", { class: "failure", role: "alert" }, failure),
-        h(
-          "p",
-          { class: "buttons" },
-          h("button", { type: "button", onclick: () => dialog.close() }, t("shell.cancel")),
-          h("button", { class: dangerous ? "danger" : "primary", disabled: busy }, typeof button === "function" ? button() : button),
-        ),
-      ),
-    );
-  dialog.onclose = () => dialog.remove();
-  document.body.append(dialog);
-  draw();
-  dialog.showModal();
-}
-
-/** Returns a labelled input field for a dialog. */
-export function field(label, name, values, change, properties = {}) {
-  return h("label", { class: "field" }, h("span", null, label), h("input", { value: values[name], oninput: (event) => change(name, event.target.value), ...properties }));
 }

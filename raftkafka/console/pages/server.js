@@ -1,6 +1,6 @@
 // The client of the console's HTTP API, and the live state that the console pushes to the page.
 
-/** The session data that was loaded at startup: cluster, bootstrap, readOnly, token and tools. */
+/** The session data that was loaded at startup: cluster, bootstrap, readOnly, token, and what the commands need. */
 export let session = {};
 
 export async function openSession() {
@@ -9,8 +9,13 @@ export async function openSession() {
 
 /** Sends a GET request and returns its JSON response. Throws an `Error` with the console's message if the request fails. */
 export async function get(path, values = {}) {
+  return readJson(await reach(fetch(urlOf(path, values))));
+}
+
+/** Returns a URL with a query. Null values are omitted. */
+export function urlOf(path, values) {
   const query = new URLSearchParams(Object.entries(values).filter(([, value]) => value != null)).toString();
-  return readJson(await reach(fetch(query ? `${path}?${query}` : path)));
+  return query ? `${path}?${query}` : path;
 }
 
 /** Sends a POST request with the CSRF token and returns its JSON response. */
@@ -23,7 +28,7 @@ async function reach(response) {
   try {
     return await response;
   } catch {
-    throw new Error(unreachable());
+    throw new Error(unreachable);
   }
 }
 
@@ -33,7 +38,7 @@ async function readJson(response) {
   return result;
 }
 
-let unreachable = () => "The console is not responding.";
+let unreachable = "The console is not responding.";
 
 /** Sets the translated error message for an unreachable console. */
 export function setUnreachableMessage(sentence) {

@@ -1,17 +1,26 @@
 // Translation and formatting. texts/en.json and texts/ko.json have the same keys. The Korean texts are model-translated.
 
-const LANGUAGES = ["en", "ko"];
+export const LANGUAGES = { en: "English", ko: "한국어" };
 
 let texts = {};
 export let language = "en";
 
-/** Loads the texts of the browser's first supported language. `?lang=ko` overrides the choice. */
+/** Loads the texts. The language is that of `?lang=ko`, else the one that the user chose last, else the browser's. */
 export async function loadTexts() {
   const requested = new URLSearchParams(location.search).get("lang");
-  const wanted = [requested, ...navigator.languages].filter(Boolean).map((each) => each.slice(0, 2).toLowerCase());
-  language = wanted.find((each) => LANGUAGES.includes(each)) || "en";
+  const wanted = [requested, localStorage.getItem("language"), ...navigator.languages].filter(Boolean).map((each) => each.slice(0, 2).toLowerCase());
+  language = wanted.find((each) => each in LANGUAGES) || "en";
   document.documentElement.lang = language;
   texts = await (await fetch(`texts/${language}.json`)).json();
+}
+
+/** Remembers a language and reloads the page in it. */
+export function chooseLanguage(chosen) {
+  localStorage.setItem("language", chosen);
+  const url = new URL(location);
+  url.searchParams.delete("lang");
+  history.replaceState(null, "", url);
+  location.reload();
 }
 
 /** Returns the text for a key, with the values substituted. */
@@ -63,6 +72,24 @@ export function bytes(value) {
   return `${number(value, power && value < 10 ? 1 : 0)} ${units[power]}`;
 }
 
+/** Formats a size in the binary units in which configs are usually chosen. */
+export function binaryBytes(value) {
+  const power = Math.max(0, [1, 2, 3, 4].findLast((each) => value >= 1024 ** each) ?? 0);
+  return `${number(value / 1024 ** power, 2)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
+}
+
+/** Formats a value that may be unknown. */
+export function known(value, format = number) {
+  return value == null ? "–" : format(value);
+}
+
+/** Formats a timestamp as a local date and time. A producer may send any number, so one that is no date is shown as it is. */
+export function dateTime(ms) {
+  const at = new Date(ms);
+  if (ms < 0 || Number.isNaN(at.getTime())) return String(ms);
+  return `${at.getFullYear()}-${String(at.getMonth() + 1).padStart(2, "0")}-${String(at.getDate()).padStart(2, "0")} ${clock(ms)}`;
+}
+
 /** Formats the time of day with milliseconds. */
 export function clock(ms) {
   const at = new Date(ms);
@@ -80,4 +107,10 @@ export function listed(values) {
 export function duration(ms) {
   const [value, unit] = ms < 1000 ? [0, "second"] : ms < 90_000 ? [ms / 1000, "second"] : ms < 5_400_000 ? [ms / 60_000, "minute"] : ms < 129_600_000 ? [ms / 3_600_000, "hour"] : [ms / 86_400_000, "day"];
   return Math.floor(value).toLocaleString(language, { style: "unit", unit, unitDisplay: "short" });
+}
+
+/** Formats a configured duration in the largest unit that it fills. */
+export function exactDuration(ms) {
+  const [unit, size] = [["day", 86_400_000], ["hour", 3_600_000], ["minute", 60_000], ["second", 1000]].find(([, each]) => ms >= each) ?? ["millisecond", 1];
+  return (ms / size).toLocaleString(language, { style: "unit", unit, unitDisplay: "long", maximumFractionDigits: 2 });
 }

@@ -1,76 +1,45 @@
 // The Load balance view: the load of each broker, the planned moves with their reasons, and the log end offset of each quorum voter.
 
 import { translate } from "../balance_words.js";
+import { balanceCommand, command, tool } from "../commands.js";
 import { h, show } from "../dom.js";
-import { attempt, chip, command, folded, make, note, tool } from "../parts.js";
-import { follow, get, live, post, session } from "../server.js";
+import { action, attempt, card, chip, loading, note, polled, table } from "../parts.js";
+import { follow, live, post } from "../server.js";
 import { number, t } from "../texts.js";
 
 const POLL_INTERVAL_MS = 2000;
 
 export function open(root) {
-  let sections = null;
-  let failure = "";
-  let timer = 0;
-  const draw = () => show(root, h("div", { class: "cards" }, quorum(), load(sections, failure, move)));
-  const poll = async () => {
-    try {
-      sections = await get("api/balance");
-      failure = "";
-    } catch (error) {
-      failure = error.message;
-    }
-    if (timer === null) return;
-    draw();
-    timer = setTimeout(poll, POLL_INTERVAL_MS);
-  };
   const move = () => attempt(async () => note(translate((await post("api/balance"))[1].sentence)));
+  const draw = () => show(root, h("div", { class: "cards" }, card(t("balance.load"), action(t("balance.move"), move), source.view(load)), quorum()));
+  const source = polled("api/balance", {}, draw, POLL_INTERVAL_MS);
   const end = follow(["nodes"], draw);
-  poll();
   return () => {
-    clearTimeout(timer);
-    timer = null;
+    source.end();
     end();
   };
 }
 
 function quorum() {
   const now = live.nodes?.quorum;
-  if (!now) return null;
+  if (!now) return card(t("balance.quorum"), null, loading());
   const ends = Object.entries(now.ends).map(([id, end]) => [Number(id), end]);
-  return h(
-    "section",
-    { class: "card" },
-    h("h2", null, t("balance.quorum")),
+  return card(
+    t("balance.quorum"),
+    null,
     h("p", null, now.leader < 0 ? t("story.quorum.none") : t("balance.leads", { node: now.leader, epoch: now.epoch, offset: now.highWatermark })),
-    h("div", { class: "bar" }, ends.map(([id, end]) => h("span", { key: id }, chip(id, id === now.leader ? "lead" : "insync"), ` ${end < 0 ? "–" : t("balance.has", { offset: number(end) })}  `))),
-    h("p", null, command(tool("kafka-metadata-quorum", "describe", "--status"))),
+    h("div", { class: "legend" }, ends.map(([id, end]) => h("span", { key: id }, chip(id, id === now.leader ? "lead" : "insync"), ` ${end < 0 ? "–" : t("balance.has", { offset: number(end) })}`))),
+    command(tool("kafka-metadata-quorum", "describe", "--status")),
   );
 }
 
-function load(sections, failure, move) {
-  return h(
-    "section",
-    { class: "card" },
-    h("div", { class: "bar" }, h("h2", null, t("balance.load")), h("span", { class: "spacer" }), !session.readOnly && h("button", { onclick: move }, t("balance.move"))),
-    failure && h("p", { class: "failure" }, failure),
-    !sections && !failure && h("p", { class: "empty" }, t("health.asking")),
-    (sections || []).map((section, index) => h("div", { key: index }, h("p", null, translate(section.sentence)), section.rows.length > 0 && table(section))),
-    session.clusterId && h("p", null, command(make("balance"))),
-  );
+function load(sections) {
+  return [sections.map((section, index) => h("div", { key: index }, h("p", null, translate(section.sentence)), section.rows.length > 0 && sectionTable(section))), command(balanceCommand())];
 }
 
-function table({ headings, rows }) {
-  return h(
-    "div",
-    { class: "wide" },
-    h(
-      "table",
-      headings.at(-1).isNumber ? null : folded(headings.length),
-      h("thead", null, h("tr", null, headings.map((each) => h("th", { class: each.isNumber ? "number" : null }, translate(each.text))))),
-      h("tbody", null, rows.map((row) => h("tr", null, row.map((cell, index) => h("td", { class: headings[index].isNumber ? "number" : null }, typeof cell === "string" ? translate(cell) : bar(cell)))))),
-    ),
-  );
+function sectionTable({ headings, rows }) {
+  const cell = (value) => (typeof value === "string" ? translate(value) : bar(value));
+  return table(headings.map(({ text, isNumber }, index) => [translate(text), (row) => cell(row[index]), isNumber ? "number" : index === headings.length - 1 ? "full name" : "name"]), rows);
 }
 
 /** Draws a broker's load as a bar, with a mark at the mean load. */

@@ -1,92 +1,80 @@
 // The Cluster view: the nodes with their fault buttons, the partition leaders, and the event log. It is meant to be readable on a projector.
 
 import { chart } from "../chart.js";
+import { command } from "../commands.js";
 import { h, show } from "../dom.js";
-import { chip, attempt, make } from "../parts.js";
-import { health, nodeColour, partitions, stateOf } from "../health.js";
-import { openFaultDialog, injectFault } from "../faults.js";
-import { follow, live, post, session } from "../server.js";
-import { bytes, clock, listed, number, rounded, t } from "../texts.js";
+import { faultButtons, hasNetworkFault } from "../fault_bar.js";
+import { faultCommand, injectFault } from "../faults.js";
+import { PARTITION_LEVELS, countStates, health, isInternal, nodeColour, partitions } from "../health.js";
+import { action, attempt, card, chip, empty, figure, loading, partitionLink, replicaChips } from "../parts.js";
+import { follow, live, post } from "../server.js";
+import { bytes, clock, known, listed, number, rounded, t } from "../texts.js";
 
 const MAP_LIMIT = 60;
 
 export function open(root) {
-  const draw = () => show(root, banner(), h("div", { class: "columns" }, h("div", { class: "cards" }, nodes(), map()), h("div", { class: "cards" }, eventLog(), load(), traffic())));
+  const draw = () => show(root, live.nodes && live.topics ? [banner(), h("div", { class: "columns" }, h("div", { class: "cards" }, nodes(), map(), traffic()), h("div", { class: "cards" }, eventLog(), load()))] : h("section", { class: "card" }, loading()));
   return follow(["nodes", "topics", "volumes", "rates", "story", "load", "latencies"], draw);
 }
 
 function banner() {
-  const { level, sentence, detail } = health();
-  return h("p", { class: `card banner ${level}`, role: "status" }, h("b", null, sentence), detail && h("span", null, detail));
+  const { level, sentence, details } = health();
+  return h("p", { class: `card banner ${level}`, role: "status" }, h("b", null, sentence), h("span", null, details.join(" ")));
 }
 
 function nodes() {
-  const all = live.nodes?.nodes || [];
-  const disturbed = all.some((node) => node.cut.length || node.late.length);
   return h(
     "section",
     { "aria-label": t("overview.nodes") },
-    disturbed &&
-      h("p", { class: "bar" }, h("span", { class: "warn" }, t("overview.disturbed")), h("button", { onclick: () => injectFault("heal") }, t("fault.heal")), h("code", null, make("heal"))),
-    h("div", { class: "nodes" }, all.map(node)),
+    h("div", null, hasNetworkFault() && h("div", { class: "bar" }, h("span", { class: "warn" }, t("overview.disturbed")), action(t("fault.heal"), () => injectFault("heal")), command(faultCommand({ what: "heal" })))),
+    h("div", { class: "nodes" }, live.nodes.nodes.map(node)),
   );
 }
 
 function node(each) {
-  const state = stateOf(each);
-  const quorum = live.nodes.quorum;
+  const { quorum } = live.nodes;
   const leads = quorum.leader === each.id;
   const isVoter = leads || each.id in quorum.ends;
-  const isRunning = state === "up" || state === "fenced";
-  const led = partitions().filter((partition) => partition.leader === each.id).length;
-  const buttons = { up: ["kill", "pause", "stop"], fenced: ["kill", "pause", "stop"], silent: ["kill", "pause", "stop"], starting: ["kill"], paused: ["resume", "kill"], down: ["start"] }[state];
+  const led = partitions().filter((partition) => partition.leader === each.id && partition.state !== "offline").length;
   return h(
     "article",
-    { key: each.id, class: `node ${state}`, style: { "--node": nodeColour(each.id) } },
-    h("header", null, h("b", null, t("node.title", { id: each.id })), h("span", { class: state === "up" ? "good" : "bad" }, t(`node.${state}`))),
-    h("dl", null, isVoter && [h("dt", null, t("node.quorum")), h("dd", null, leads ? t("node.quorumLeader", { epoch: quorum.epoch }) : isRunning ? t("node.quorumFollower") : "–")], h("dt", null, t("node.address")), h("dd", { class: "mono" }, each.address), h("dt", null, t("node.leads")), h("dd", null, t("count.partitions", { count: led }))),
-    (each.cut.length > 0 || each.late.length > 0) &&
-      h("p", { class: "warn" }, each.cut.length > 0 && t("node.cutFrom", { nodes: listed(each.cut) }), " ", each.late.length > 0 && t("node.lateTo", { nodes: listed(each.late) })),
-    each.process && !session.readOnly && h("footer", null, buttons.map((what) => h("button", { onclick: () => injectFault(what, { node: each.id }), title: make(what, { NODE: each.id }) }, t(`fault.${what}`))), h("button", { onclick: () => openFaultDialog(each), "aria-label": t("fault.more") }, "…")),
+    { key: each.id, class: `node ${each.state}`, style: { "--node": nodeColour(each.id) } },
+    h("header", null, h("a", { href: `#/brokers/${each.id}` }, h("b", null, t("node.title", { id: each.id }))), h("span", { class: each.state === "up" ? "good" : "bad" }, t(`node.${each.state}`))),
+    h("dl", null, isVoter && [h("dt", null, t("node.quorum")), h("dd", null, leads ? t("node.quorumLeader", { epoch: quorum.epoch }) : each.answers ? t("node.quorumFollower") : "–")], h("dt", null, t("node.address")), h("dd", { class: "mono" }, each.address), h("dt", null, t("node.leads")), h("dd", null, t("count.partitions", { count: led }))),
+    h("p", { class: "warn" }, each.cut.length > 0 && `${t("node.cutFrom", { nodes: listed(each.cut) })} `, each.late.length > 0 && t("node.lateTo", { nodes: listed(each.late) })),
+    h("footer", null, faultButtons(each)),
   );
 }
 
+const STATE_ORDER = [...Object.keys(PARTITION_LEVELS), "healthy"];
 let ranked = { of: null, all: [] };
 
-/** Returns the partitions, unhealthy ones first and then by name. Partitions of internal topics are included only if they are offline. */
+/** Returns the partitions, unhealthy ones first and then by name. */
 function unhealthyFirst() {
-  const known = partitions();
-  if (ranked.of !== known) {
-    const rank = (each) => (each.leader < 0 ? 0 : each.isr.length < each.replicas.length ? 1 : 2);
-    const all = known.filter((each) => each.leader < 0 || !each.topic.startsWith("__"));
-    ranked = { of: known, all: all.sort((a, b) => rank(a) - rank(b) || (a.topic < b.topic ? -1 : a.topic > b.topic ? 1 : a.index - b.index)) };
-  }
+  const all = partitions();
+  if (ranked.of !== all) ranked = { of: all, all: [...all].sort((a, b) => STATE_ORDER.indexOf(a.state) - STATE_ORDER.indexOf(b.state) || (a.topic < b.topic ? -1 : a.topic > b.topic ? 1 : a.index - b.index)) };
   return ranked.all;
 }
 
 function map() {
   const all = unhealthyFirst();
+  if (!all.length) return card(t("overview.partitions"), null, empty(t("overview.noTopics"), " ", h("a", { href: "#/topics" }, t("topics.create"))));
   const shown = all.slice(0, MAP_LIMIT);
-  return h(
-    "section",
-    { class: "card" },
-    h("h2", null, t("overview.partitions")),
-    !all.length && h("p", { class: "empty" }, t("overview.noTopics"), " ", h("a", { href: "#/topics" }, t("topics.create"))),
+  const counts = countStates(all);
+  const figures = ["short", "atMin", "underMin", "offline"].map((state) => figure(t(`partition.state.${state}`), number(counts[state]), `${state} ${counts[state] ? PARTITION_LEVELS[state] : ""}`, t(`partition.state.${state}.what`)));
+  return card(
+    t("overview.partitions"),
+    h("span", { class: "legend" }, ["lead", "insync", "out"].map((how) => h("span", null, chip(1, how), " ", t(`legend.${how}`)))),
+    h("dl", { class: "figures counts" }, figure(t("overview.total"), number(all.length), "total", t("shell.withoutInternal")), figures),
     h("div", { class: "map" }, shown.map(partition)),
     all.length > shown.length && h("p", null, h("a", { href: "#/topics" }, t("overview.more", { count: all.length - shown.length }))),
-    all.length > 0 && h("p", { class: "quiet" }, chip(1, "lead"), " ", t("legend.leads"), "  ", chip(1, "insync"), " ", t("legend.insync"), "  ", chip(1, "out"), " ", t("legend.out")),
   );
 }
 
 function partition(each) {
-  const trouble = each.leader < 0 ? "offline" : each.isr.length < each.replicas.length ? "short" : "";
-  const how = (id) => (id === each.leader ? "lead" : each.isr.includes(id) ? "insync" : "out");
-  return h(
-    "div",
-    { key: `${each.topic}-${each.index}`, class: `partition ${trouble}`, title: trouble === "offline" ? t("partition.awaits", { nodes: listed(each.awaited) }) : t("partition.epoch", { epoch: each.epoch }) },
-    h("a", { href: `#/topics/${encodeURIComponent(each.topic)}` }, `${each.topic}-${each.index}`),
-    each.replicas.map((id) => chip(id, how(id), t(`legend.${how(id)}`))),
-  );
+  const detail = each.awaited.length ? t("partition.awaits", { nodes: listed(each.awaited) }) : t("partition.epoch", { epoch: each.epoch });
+  const isShort = each.state === "atMin" || each.state === "underMin";
+  return h("div", { key: `${each.topic}-${each.index}`, class: `partition ${isShort ? "short " : ""}${each.state}`, title: `${t(`partition.state.${each.state}`)}, ${detail}` }, partitionLink(each.topic, each.index), replicaChips(each));
 }
 
 const ERROR_EVENTS = ["node.down", "quorum.none", "partitions.offline", "isr.left"];
@@ -119,10 +107,9 @@ function entryText(line) {
 function load() {
   const now = live.load;
   const change = (rate) => attempt(() => post("api/load", { rate }));
-  return h(
-    "section",
-    { class: "card" },
-    h("div", { class: "bar" }, h("h2", null, t("load.title")), h("span", { class: "spacer" }), !session.readOnly && (now ? h("button", { onclick: () => change(null) }, t("load.stop")) : h("button", { class: "primary", onclick: () => change(100) }, t("load.start")))),
+  return card(
+    t("load.title"),
+    now ? action(t("load.stop"), () => change(null)) : action(t("load.start"), () => change(100), "primary"),
     !now && h("p", { class: "quiet" }, t("load.what")),
     now && now.sent === undefined && h("p", { class: "quiet" }, t("load.begins")),
     now?.sent !== undefined && [
@@ -132,18 +119,15 @@ function load() {
   );
 }
 
-function figure(name, value, level = "") {
-  return h("div", null, h("dt", null, name), h("dd", { class: level }, value));
-}
-
 function traffic() {
-  const volumes = Object.values(live.volumes || {});
+  const volumes = Object.entries(live.volumes || {}).filter(([name]) => !isInternal(name)).map(([, volume]) => volume);
+  const total = (name) => (live.volumes ? volumes.reduce((sum, each) => sum + (each[name] ?? 0), 0) : null);
   const points = live.rates || [];
   return h(
     "section",
     { class: "card" },
     h("h2", null, t("overview.traffic")),
-    h("dl", { class: "figures" }, figure(t("overview.rate"), points.length ? rounded(points.at(-1)[1]) : "…"), figure(t("overview.records"), number(volumes.reduce((sum, each) => sum + each.records, 0))), figure(t("overview.size"), bytes(volumes.reduce((sum, each) => sum + each.bytes, 0)))),
+    h("dl", { class: "figures" }, figure(t("overview.rate"), known(points.at(-1)?.[1], rounded)), figure(t("overview.records"), `${total("unavailable") ? "≥ " : ""}${known(total("records"))}`), figure(t("overview.size"), known(total("bytes"), bytes))),
     h("div", { class: "chart", foreign: true, drawn: (box) => chart(box, points) }),
     latencies(),
   );

@@ -1,0 +1,134 @@
+"""Tests the message browser and the Transactions view of a real cluster in a real browser."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import pytest
+from confluent_kafka import Producer
+
+from raftkafka.base.program import program
+from raftkafka.cluster.ports import unused_ports
+from raftkafka.console.record_formats import SHOWN_CHARACTERS
+from tests.console.browser import MARKUP, NAME, NEEDS_BROWSER, TIMEOUT_S, Running, click, expect, row_of
+
+pytestmark = NEEDS_BROWSER
+
+
+def downloaded(page: Any) -> list[dict[str, Any]]:
+    with page.expect_download() as download:
+        click(page, "Download")
+    return [json.loads(line) for line in Path(download.value.path()).read_bytes().splitlines()]
+
+
+def test_json_and_binary_data_are_shown_exactly(page: Any, cluster: Running) -> None:
+    value = '{"id":1234567890123456789,"price":1.10,"huge":1e999,"id":"a, \\"b\\": {","2":[],"1":{}}'
+    cluster.create_topic("exact")
+    cluster.produce("exact", value.encode(), key=(42).to_bytes(8), timestamp=1_700_000_000_000, headers=[(MARKUP, b"\xff")])
+    page.goto("/#/topics/exact/messages")
+    key, shown = page.locator("td.of-key pre"), page.locator("td.of-value pre")
+    expect(key).to_have_text("00 00 00 00 00 00 00 2a")
+    expect(page.locator("td.of-time")).to_contain_text("2023-11-1")
+    page.get_by_label("Format").select_option("json")
+    expect(shown).to_contain_text('"id": 1234567890123456789')
+    lines = ['"id": 1234567890123456789,', '"price": 1.10,', '"huge": 1e999,', '"id": "a, \\"b\\": {",', '"2": [],', '"1": {}']
+    assert shown.text_content() == "{\n  " + "\n  ".join(lines) + "\n}"
+    page.get_by_label("Format").select_option("hex")
+    expect(shown).to_have_text(value.encode().hex(" "))
+    click(page, "Show details")
+    expect(page.locator(".details")).to_contain_text(f"Header {MARKUP} 1 Bff")
+    (line,) = downloaded(page)
+    assert line == {
+        "topic": "exact",
+        "partition": 0,
+        "offset": 0,
+        "timestamp": 1_700_000_000_000,
+        "key": "000000000000002a",
+        "keyEncoding": "hex",
+        "value": value,
+        "headers": [{"key": MARKUP, "value": "ff", "valueEncoding": "hex"}],
+    }
+
+
+def test_paging_and_download_cover_every_record_once(page: Any, cluster: Running) -> None:
+    cluster.create_topic("paged", partitions=2, config={"message.timestamp.after.max.ms": str(2**63 - 1)})
+    cluster.produce("paged", b"y" * (SHOWN_CHARACTERS + 1), b"few", partition=1, timestamp=2**62)
+    cluster.produce("paged", *(b"record %d" % number for number in range(150)), partition=0)
+    page.goto("/#/topics/paged/messages")
+    expect(page.locator("td.of-value", has_text="truncated")).to_have_count(1)
+    click(page, "Load more")
+    expect(page.locator(".records tbody")).to_have_count(152)
+    lines = downloaded(page)
+    assert (len(lines), max(len(line["value"]) for line in lines)) == (152, SHOWN_CHARACTERS + 1)
+    page.get_by_label("Contains text").fill("RECORD 14")
+    click(page, "Search")
+    expect(page.locator(".records tbody")).to_have_count(11)
+    assert len(downloaded(page)) == 11
+    for start in ("offset", "time"):
+        page.get_by_label("Start position").select_option(start)
+        click(page, "Search")
+        expect(page.locator("#view .empty")).to_have_text("Enter where to start, then select Search.")
+    page.get_by_label("Start position").select_option("live")
+    expect(page.locator("#view")).to_contain_text("Waiting for new records.")
+    cluster.produce("paged", b"record 14 again", partition=1)
+    expect(page.locator("td.of-value pre")).to_have_text("record 14 again")
+
+
+def test_aborted_and_open_transactions_are_marked_and_hold_back_consumers(page: Any, cluster: Running) -> None:
+    cluster.create_topic("ledger")
+    producer = Producer(cluster.settings({"transactional.id": MARKUP, "transaction.timeout.ms": 600_000}))
+    producer.init_transactions(TIMEOUT_S)
+    # The aborted record fills a fetch, so that its marker is not in the same response.
+    for value, end in ((b"kept", producer.commit_transaction), (b"gone" + b" " * 300_000, producer.abort_transaction), (b"open", None)):
+        producer.begin_transaction()
+        producer.produce("ledger", value)
+        assert producer.flush(TIMEOUT_S) == 0
+        if end is not None:
+            end(TIMEOUT_S)
+    cluster.produce("ledger", b"plain")
+    cluster.commit(f"waiting {MARKUP}", "ledger", {0: 4})
+    cluster.commit("passed", "ledger", {0: 6})
+    page.goto("/#/topics/ledger/messages")
+    values = page.locator("td.of-value")
+    expect(values).to_have_text(["plain", "pendingopen", re.compile("^abortedgone"), "kept"])
+    page.get_by_label("Isolation level").select_option("read_committed")
+    expect(values).to_have_text(["kept"])
+    assert [(line["value"], line["transaction"]) for line in downloaded(page)] == [("kept", "committed")]
+
+    page.goto("/#/transactions")
+    expect(page.locator(".transaction .bar")).to_contain_text(re.compile(f"{re.escape(MARKUP)}Ongoingopen for .*timeout 10 minutes"))
+    expect(page.locator(".transaction td")).to_have_text(["ledger-0", "4", "2", f"waiting {MARKUP}"])
+    expect(row_of(page, "open from offset 4")).to_contain_text("ledger-0")
+    producer.commit_transaction(TIMEOUT_S)
+    expect(page.locator("#view")).to_contain_text("No transaction is open.")
+    expect(row_of(page, "CompleteCommit")).to_contain_text(MARKUP)
+
+
+def test_records_with_a_schema_are_decoded_only_with_a_registry(page: Any, cluster: Running) -> None:
+    pytest.importorskip("fastavro", reason="the extra schema-registry is not installed")
+    from tests.console.mock_registry import avro_order, mock_registry
+
+    with mock_registry() as url:
+        data = avro_order(url, {"id": 2**63 - 1, "note": MARKUP})
+        cluster.create_topic("typed")
+        cluster.produce("typed", data)
+        page.goto("/#/topics/typed/messages")
+        expect(page.locator("td.of-value")).to_have_text(f"schema id 1hex{data.hex(' ')}")
+        (port,) = unused_ports(1)
+        command = program("console", "--name", NAME, "--port", str(port), "--schema-registry", url, "--read-only")
+        with subprocess.Popen(command, env=cluster.environment, stdout=subprocess.PIPE, text=True) as console:
+            try:
+                assert console.stdout is not None and f":{port}" in console.stdout.readline()
+                page.goto(f"http://127.0.0.1:{port}/#/topics/typed/messages")
+                page.get_by_label("Contains text").fill(str(2**63 - 1))
+                click(page, "Search")
+                decoded = json.dumps({"id": 2**63 - 1, "note": MARKUP})
+                expect(page.locator("td.of-value")).to_have_text(f"Avro schema id 1{decoded}")
+                assert {"value": data.hex(), "valueSchemaId": 1, "valueDecoded": decoded}.items() <= downloaded(page)[0].items()
+                expect(page.get_by_role("button", name=re.compile("Produce|Delete|Add"))).to_have_count(0)
+            finally:
+                console.terminate()

@@ -1,39 +1,43 @@
 """Runs a node: executes its effects, calls it at its deadlines, and runs its fsyncs in worker threads.
 
 Invariants
-- The node is called only from the Trio thread, and never reentrantly. A consequence of an effect, such as a closed link or a broken
-  connection, reaches the node from another task.
+- The node is called only from the poller's thread, and never reentrantly. A consequence of an effect, such as a closed link or a broken
+  connection, reaches the node from another callback or task.
 - Effects are executed in order. None is executed after a `Halt` or after the node has raised an exception.
-- The timer sleeps until `next_deadline_ms`. When `process_pending` finds an earlier deadline, it moves the timer without waking it.
+- The timer follows `next_deadline_ms`, so a deadline that an event postpones causes no wake-up. An overdue timer is not postponed.
 """
 
 from __future__ import annotations
 
 import resource
-import time
+from collections import deque
 from collections.abc import Callable
-from typing import Protocol, assert_never
+from functools import partial
+from typing import Any, Protocol, assert_never
 
 import trio
 
 from raftkafka.base.disk import Disk, Persist
 from raftkafka.base.errors import DiskError
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.broker.effects import CloseConnection, CloseLink, Flush, Halt, LinkId, NodeEffect, OpenLink, SendOnLink
 from raftkafka.broker.node_port import NodePort
 from raftkafka.server.clock import NodeClock
+from raftkafka.server.poller import Poller
 from raftkafka.server.stream import FrameStream
 
 PERSIST_THREADS = 16
 """The number of `Persist` effects that run concurrently. Further ones wait for a thread."""
 
 STALL_MS = 50
-CATCH_UP_SECONDS = 0.01
+CATCH_UP_MS = 10
 LOGGED_STALL_MS = 500
 """A stall longer than this may make other nodes suspect this one, so it is logged with figures that hint at the cause."""
 
 LONGEST_SLEEP_MS = 1_000
-"""The timer reads the wall clock at least this often, even if the node has no deadline."""
+"""The driver reads the wall clock and notices a stall within about this time, even if the node has no deadline."""
+PERSIST_POLL_SECONDS = 0.005
 
 
 class LinkPort(Protocol):
@@ -53,11 +57,10 @@ class NodeHalted(Exception):
 class Usage:
     """Measures the CPU time and major page faults of the process since this object was created."""
 
-    __slots__ = ("_cpu_s", "_page_faults")
+    __slots__ = ("_before",)
 
     def __init__(self) -> None:
-        self._cpu_s = time.process_time()
-        self._page_faults = resource.getrusage(resource.RUSAGE_SELF).ru_majflt
+        self._before = resource.getrusage(resource.RUSAGE_SELF)
 
     def stall_event(self, late_ms: int) -> ObservedEvent:
         """Returns the event that reports a stall.
@@ -65,23 +68,23 @@ class Usage:
         Low CPU time means that the process was paused, was not scheduled, or waited for the disk. Page faults mean that it waited for its
         own memory.
         """
+        before, now = self._before, resource.getrusage(resource.RUSAGE_SELF)
         return observed(
             "event-loop-stalled",
             late_ms=late_ms,
-            cpu_ms=int((time.process_time() - self._cpu_s) * 1000),
-            page_faults=resource.getrusage(resource.RUSAGE_SELF).ru_majflt - self._page_faults,
+            cpu_ms=int((now.ru_utime + now.ru_stime - before.ru_utime - before.ru_stime) * 1000),
+            page_faults=now.ru_majflt - before.ru_majflt,
         )
 
 
 class NodeDriver:
     """Owns the node. Every input to the node goes through `deliver`, or is followed by a call of `process_pending`."""
 
-    def __init__(
-        self, *, node: NodePort, disk: Disk, clock: NodeClock, nursery: trio.Nursery, observe: Callable[[ObservedEvent], None]
-    ) -> None:
+    def __init__(self, *, node: NodePort, disk: Disk, clock: NodeClock, poller: Poller, observe: Callable[[ObservedEvent], None]) -> None:
         self.node = node
         self.clock = clock
         self.now_ms = clock.now_ms
+        self.poller = poller
         self.failed = False
         self.stopping = trio.Event()
         self.stopped = trio.Event()
@@ -89,16 +92,22 @@ class NodeDriver:
         self.persisted_count = 0
         """The number of completed `Persist` effects. A slow shutdown uses it as a sign of progress."""
         self._disk = disk
-        self._nursery = nursery
         self._observe = observe
-        self._persist_limiter = trio.CapacityLimiter(PERSIST_THREADS)
-        self._sleep = trio.CancelScope()
-        self._wakes_ms = 0
+        self._waiting_persists: deque[Persist] = deque()
+        self._running_persists: set[int] = set()
+        """The tokens of the `Persist` effects that a thread is working on. That thread removes its token."""
+        self._due_ms = NEVER_MS
+        self._is_catching_up = False
+        self._usage = Usage()
 
     def start(self) -> None:
         """Starts the node. Raises `DiskError` or `CorruptRecord` if the node does."""
         now_ms = self.now_ms()
-        self.node.wall_offset_ms = self.clock.wall_offset_ms()
+        self._due_ms = now_ms + LONGEST_SLEEP_MS
+        self.poller.on_timer = self._timer_expired
+        self.poller.set_timer(self._due_ms)
+        self.poller.every(LONGEST_SLEEP_MS, self._read_clocks)
+        self._read_clocks()
         self.node.start(now_ms, now_ms + self.node.wall_offset_ms)
         self.process_pending(now_ms)
 
@@ -110,21 +119,23 @@ class NodeDriver:
         self.process_pending(now_ms)
 
     def process_pending(self, now_ms: int) -> None:
-        """Lets the node process its pending work and executes the resulting effects. Moves the timer if the node's next deadline is now
-        earlier.
-        """
+        """Lets the node process its pending work and executes the resulting effects. Moves the timer to the node's next deadline."""
         if self.failed:
             return
         node = self.node
         try:
-            for effect in node.process_pending(now_ms):
+            effects = node.process_pending(now_ms)
+            if len(effects) > 1 and type(effects[0]) is SendOnLink:
+                effects = _joined_sends(effects)
+            for effect in effects:
                 if type(effect) is Flush:
                     connection = effect.connection
                     stream = connection.handle
                     assert type(stream) is FrameStream
                     stream.send(connection.out)
-                    stream.resume()
                     connection.out.clear()
+                    if stream.paused:
+                        stream.resume()
                 elif type(effect) is SendOnLink:
                     assert self.links is not None
                     self.links.send(effect)
@@ -134,31 +145,37 @@ class NodeDriver:
         except BaseException:
             self.failed = True
             raise
-        if deadline_ms < self._wakes_ms:
-            self._wakes_ms = max(deadline_ms, now_ms)
-            self._sleep.deadline = trio.current_time() + (deadline_ms - now_ms) / 1000
+        if deadline_ms != self._due_ms and now_ms < self._due_ms:
+            self._due_ms = min(deadline_ms, now_ms + LONGEST_SLEEP_MS) if deadline_ms > now_ms else now_ms
+            self.poller.set_timer(self._due_ms)
         if node.stopped:
             self.stopped.set()
 
-    async def run_timer(self) -> None:
-        """Calls the node's `tick` at each of its deadlines."""
-        while True:
-            now_ms = self.now_ms()
-            # Sleep for at least 1 ms, so that a deadline that stays in the past cannot starve the other tasks.
-            self._wakes_ms = min(max(self.node.next_deadline_ms(), now_ms + 1), now_ms + LONGEST_SLEEP_MS)
-            usage = Usage()
-            with trio.CancelScope(deadline=trio.current_time() + (self._wakes_ms - now_ms) / 1000) as self._sleep:
-                await trio.sleep_forever()
-            self.node.wall_offset_ms = self.clock.wall_offset_ms()
-            now_ms = self.now_ms()
-            if now_ms - self._wakes_ms > STALL_MS:
-                if now_ms - self._wakes_ms > LOGGED_STALL_MS:
-                    self._observe(usage.stall_event(now_ms - self._wakes_ms))
-                # The event loop was stalled. Read the messages that arrived in the meantime before the node checks its peers for timeouts.
-                await trio.sleep(CATCH_UP_SECONDS)
-                now_ms = self.now_ms()
-            if self.node.next_deadline_ms() <= now_ms:
-                self.deliver(self.node.tick)
+    def _timer_expired(self) -> None:
+        """Calls the node's `tick`, or first lets the poller catch up after a stall."""
+        if self.failed:
+            return
+        now_ms = self.now_ms()
+        late_ms = now_ms - self._due_ms
+        if late_ms > STALL_MS and not self._is_catching_up:
+            if late_ms > LOGGED_STALL_MS:
+                self._observe(self._usage.stall_event(late_ms))
+            # Read the messages that arrived in the meantime before the node checks its peers for timeouts.
+            self._is_catching_up = True
+            self.poller.set_timer(now_ms + CATCH_UP_MS)
+            return
+        self._is_catching_up = False
+        self._read_clocks()
+        if self.node.next_deadline_ms() <= now_ms:
+            self.deliver(self.node.tick)
+        # Wait for at least 1 ms, so that a deadline that stays in the past cannot use all of the CPU.
+        now_ms = self.now_ms()
+        self._due_ms = min(max(self.node.next_deadline_ms(), now_ms + 1), now_ms + LONGEST_SLEEP_MS)
+        self.poller.set_timer(self._due_ms)
+
+    def _read_clocks(self) -> None:
+        self.node.wall_offset_ms = self.clock.wall_offset_ms()
+        self._usage = Usage()
 
     def deliver(self, event: Callable[[int], None]) -> None:
         """Calls `event` with the current time, and then `process_pending`. An exception from `event` is a bug, and stops the server."""
@@ -175,7 +192,8 @@ class NodeDriver:
     def _execute(self, effect: NodeEffect) -> None:
         match effect:
             case Persist():
-                self._nursery.start_soon(self._persist, effect)
+                self._waiting_persists.append(effect)
+                self._start_persists()
             case ObservedEvent():
                 self._observe(effect)
             case OpenLink():
@@ -197,12 +215,46 @@ class NodeDriver:
             case _:
                 assert_never(effect)
 
-    async def _persist(self, persist: Persist) -> None:
+    def _start_persists(self) -> None:
+        while self._waiting_persists and len(self._running_persists) < PERSIST_THREADS:
+            persist = self._waiting_persists.popleft()
+            self._running_persists.add(persist.token)
+            trio.lowlevel.start_thread_soon(partial(self._disk.persist, persist), partial(self._thread_finished, persist.token))
+
+    def _thread_finished(self, token: int, result: Any) -> None:
+        """Runs in the worker thread. `result.unwrap` raises the exception of the `Persist`, if it had one."""
+        self._running_persists.discard(token)
+        self.poller.call_from_thread(partial(self._persist_finished, token, result.unwrap))
+
+    def _persist_finished(self, token: int, unwrap: Callable[[], None]) -> None:
+        self._start_persists()
         try:
-            await trio.to_thread.run_sync(self._disk.persist, persist, limiter=self._persist_limiter)
+            unwrap()
         except DiskError as error:
             failure = error
-            self.deliver(lambda now_ms: self.node.persist_failed(persist.token, failure, now_ms))
+            self.deliver(lambda now_ms: self.node.persist_failed(token, failure, now_ms))
         else:
             self.persisted_count += 1
-            self.deliver(lambda now_ms: self.node.persisted(persist.token, now_ms))
+            self.deliver(lambda now_ms: self.node.persisted(token, now_ms))
+
+    async def run(self) -> None:
+        """Runs the poller. When the server stops, waits for the worker threads, which use the disk and must not outlive its lock."""
+        try:
+            await self.poller.run()
+        finally:
+            self.failed = True
+            with trio.CancelScope(shield=True):
+                while self._running_persists:  # noqa: ASYNC110
+                    await trio.sleep(PERSIST_POLL_SECONDS)
+
+
+def _joined_sends(effects: list[NodeEffect]) -> list[NodeEffect]:
+    """Joins consecutive frames for the same link, so that they need one system call and wake the peer once."""
+    joined = effects[:1]
+    for effect in effects[1:]:
+        last = joined[-1]
+        if type(effect) is SendOnLink and type(last) is SendOnLink and effect.link_id == last.link_id:
+            joined[-1] = SendOnLink(effect.link_id, (*last.buffers, *effect.buffers))
+        else:
+            joined.append(effect)
+    return joined

@@ -130,11 +130,15 @@ class Links:
     async def _run(self, link: Link, host: str, port: int) -> None:
         refused = await self._connect(link, host, port)
         stream = link.stream
-        if stream is not None and not link.abandoned:
-            self._driver.deliver(lambda now_ms: self._driver.node.link_opened(link.link_id, now_ms))
-            await stream.run(link)
-            if stream.hostile:
-                self._log.peer_warning("link-closed", link=link.link_id, reason=stream.close_reason)
+        if stream is None or link.abandoned:
+            self._ended(link, refused=refused)
+            return
+        self._driver.deliver(lambda now_ms: self._driver.node.link_opened(link.link_id, now_ms))
+        await stream.run(link, lambda: self._ended(link, refused=False))
+
+    def _ended(self, link: Link, *, refused: bool) -> None:
+        if link.stream is not None and link.stream.hostile:
+            self._log.peer_warning("link-closed", link=link.link_id, reason=link.stream.close_reason)
         if not link.abandoned:
             del self.links[link.link_id]
             self._driver.deliver(lambda now_ms: self._driver.node.link_closed(link.link_id, refused=refused, now_ms=now_ms))
@@ -159,6 +163,7 @@ class Links:
         elif sock is not None:
             link.stream = FrameStream(
                 sock,
+                poller=self._driver.poller,
                 pool=self._pool,
                 nursery=self._nursery,
                 max_frame_bytes=self._settings.max_frame_bytes,

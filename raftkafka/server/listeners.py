@@ -1,7 +1,7 @@
-"""Accepts inbound connections within the connection limits, and runs one reader task for each.
+"""Accepts inbound connections within the connection limits, and passes their frames to the node.
 
 Invariants
-- A connection counts towards the limits from the moment it is accepted until its task ends.
+- A connection counts towards the limits from the moment it is accepted until its stream ends.
 - The node learns of a connection only after it is admitted, and learns of its end exactly once.
 - Clients can never lock other nodes out. A connection above a limit is admitted provisionally, and stays open only if its first request
   identifies a node. When there is no more room, the oldest provisional connection is closed.
@@ -191,7 +191,7 @@ class Listeners:
     def start_accepting(self) -> None:
         for sock, address in zip(self._sockets, self._settings.listeners, strict=True):
             self._nursery.start_soon(self._accept, sock, address.name)
-        self._nursery.start_soon(self._sweep)
+        self._driver.poller.every(int(SWEEP_SECONDS * 1_000), self._sweep)
 
     def close(self) -> None:
         for sock in self._sockets:
@@ -239,6 +239,7 @@ class Listeners:
         secured = None if self._tls is None else self._tls.accepted(sock, listener)
         stream = FrameStream(
             secured or sock,
+            poller=self._driver.poller,
             pool=self._pool,
             nursery=self._nursery,
             max_frame_bytes=self._settings.max_unauthenticated_frame_bytes.get(listener, self._settings.max_frame_bytes),
@@ -340,11 +341,12 @@ class Listeners:
             self._forget(inbound)
             return
         self._driver.deliver(lambda now_ms: self._driver.node.connection_opened(connection))
-        try:
-            await stream.run(inbound)
-        finally:
-            connection.closed = True
-            self._forget(inbound)
+        await stream.run(inbound, partial(self._ended, inbound))
+
+    def _ended(self, inbound: InboundConnection) -> None:
+        connection, stream = inbound.connection, inbound.stream
+        connection.closed = True
+        self._forget(inbound)
         if stream.hostile:
             self._log.peer_warning("connection-closed", listener=connection.listener, peer=connection.peer, reason=stream.close_reason)
         self._driver.deliver(lambda now_ms: self._driver.node.connection_closed(connection, now_ms))
@@ -393,20 +395,18 @@ class Listeners:
         if not self._per_host[host]:
             del self._per_host[host]
 
-    async def _sweep(self) -> None:
-        """Periodically closes connections that have been idle or provisional for too long, or whose current frame is overdue."""
-        while True:
-            await trio.sleep(SWEEP_SECONDS)
-            now_ms = self._driver.now_ms()
-            for inbound, provisional in list(self._provisional.items()):
-                if now_ms - provisional.since_ms > self._settings.provisional_timeout_ms:
-                    self._close_provisional(inbound)
-            for inbound in list(self.connections):
-                stream = inbound.stream
-                reason = self._overdue(stream, now_ms)
-                if reason:
-                    self._log.peer_warning("connection-closed", peer=inbound.connection.peer, reason=reason)
-                    stream.close(reason)
+    def _sweep(self) -> None:
+        """Closes connections that have been idle or provisional for too long, or whose current frame is overdue."""
+        now_ms = self._driver.now_ms()
+        for inbound, provisional in list(self._provisional.items()):
+            if now_ms - provisional.since_ms > self._settings.provisional_timeout_ms:
+                self._close_provisional(inbound)
+        for inbound in list(self.connections):
+            stream = inbound.stream
+            reason = self._overdue(stream, now_ms)
+            if reason:
+                self._log.peer_warning("connection-closed", peer=inbound.connection.peer, reason=reason)
+                stream.close(reason)
 
     def _room(self, stream: FrameStream) -> int:
         """Returns how many bytes of records the next response on this stream may contain.

@@ -43,6 +43,7 @@ from raftkafka.server.disk import PosixDisk
 from raftkafka.server.driver import NodeDriver, NodeHalted
 from raftkafka.server.listeners import ListenError
 from raftkafka.server.log import ServerLog
+from raftkafka.server.poller import Poller
 from raftkafka.server.recent_events import RecentEvents
 from raftkafka.server.server import ShutdownTimedOut, run_server
 from raftkafka.server.settings import ListenerAddress, ServerSettings
@@ -159,13 +160,14 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
             node.components.counts.events.note(event)
             log.observed(event)
 
-        async def serve() -> None:
+        async def serve(poller: Poller) -> None:
             await run_server(
                 node=_captured(node if control_socket is None else control_socket.node, node),
                 disk=disk,
                 settings=server_settings(config, max_descriptors=max_descriptors),
                 log=log,
                 clock=clock,
+                poller=poller,
                 observe=observe,
                 admission_control=node.components.services.connections,
                 identify=lambda connection, frame: identify_peer(
@@ -182,7 +184,8 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
                 serve_commands=None if control_socket is None else control_socket.serve_commands,
             )
 
-        trio.run(serve)
+        with contextlib.closing(Poller(clock.now_ms)) as poller:
+            poller.host(partial(serve, poller))
 
 
 def _control_socket(descriptor: int | None, node: BrokerNode) -> ControlSocket | None:

@@ -1,17 +1,14 @@
 """The Trio tasks that run one node with its listeners, links and disk.
 
-    nursery ─┬─ timer                    calls the node at its deadlines
+    nursery ─┬─ driver                   the poller: reads and writes frames, calls the node at its deadlines, reports fsyncs
              ├─ signals                  SIGTERM, SIGINT: graceful shutdown; SIGUSR1: reload injected faults
              ├─ HTTP server              if `http.listener` is set
              ├─ control socket           if a test has started the node
              ├─ acceptor  per listener
-             ├─ sweeper                  closes idle and slow connections
-             ├─ connection per client    reads frames, calls the node, sends its responses
-             ├─ link       per node      the same for an outbound connection
-             ├─ writer     while a socket has unsent bytes
-             └─ persist    while a thread runs an fsync
+             ├─ connection per client    performs the TLS handshake, and then leaves the socket to the poller
+             └─ link       per node      connects and authenticates, and then leaves the socket to the poller
 
-An exception in any task cancels all of them. The process stops rather than continue in an unknown state.
+An exception in any task or callback cancels all tasks. The process stops rather than continue in an unknown state.
 """
 
 from __future__ import annotations
@@ -35,6 +32,7 @@ from raftkafka.server.faults import Faults
 from raftkafka.server.links import Links
 from raftkafka.server.listeners import AdmissionControl, Identify, Listeners
 from raftkafka.server.log import ServerLog
+from raftkafka.server.poller import Poller
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.stream import BufferPool
 
@@ -64,7 +62,8 @@ async def run_server(
     disk: Disk,
     settings: ServerSettings,
     log: ServerLog,
-    clock: NodeClock | None = None,
+    poller: Poller,
+    clock: NodeClock,
     observe: Callable[[ObservedEvent], None] | None = None,
     faults_path: str | None = None,
     fail_directories: Callable[[Sequence[str]], None] = lambda directories: None,
@@ -81,13 +80,13 @@ async def run_server(
 ) -> None:
     """Runs the node until its graceful shutdown is complete.
 
-    `listening` is called with the addresses once connections are accepted. `serve_commands` is the task of the control socket, and receives
-    a function that reloads the injected faults.
+    `poller` must use the time of `clock`. `listening` is called with the addresses once connections are accepted. `serve_commands` is the
+    task of the control socket, and receives a function that reloads the injected faults.
 
     Raises an exception group with `ListenError`, `NodeHalted`, `ShutdownTimedOut`, an error from `node.start`, or the exception of a bug.
     """
     async with trio.open_nursery() as nursery:
-        driver = NodeDriver(node=node, disk=disk, clock=clock or NodeClock(), nursery=nursery, observe=observe or log.observed)
+        driver = NodeDriver(node=node, disk=disk, clock=clock, poller=poller, observe=observe or log.observed)
         pool = BufferPool(limit_bytes=settings.in_flight_bytes)
         faults = Faults(path=faults_path, log=log, fail_directories=fail_directories, impair_disk=impair_disk)
         listeners = Listeners(
@@ -124,7 +123,7 @@ async def run_server(
             reload_faults()
             driver.start()
             nursery.start_soon(_tune_garbage_collector, driver)
-            nursery.start_soon(driver.run_timer)
+            nursery.start_soon(driver.run)
             if signals:
                 await nursery.start(_handle_signals, driver, reload_faults, log)
                 reload_faults()  # a signal that arrived before the handler was installed was ignored

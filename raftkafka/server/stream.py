@@ -4,18 +4,18 @@ Reading: all streams receive into one shared buffer, and frames are passed on wi
 therefore owns no memory. A partial frame is moved to the stream's own buffer (`_Backlog`), which grows with the bytes received, not with
 the length that the peer claims. That buffer returns to a pool when it is empty.
 
-Writing: `send` tries one non-blocking `sendmsg`. Only the bytes that the socket does not accept are queued, and a writer task sends them.
+Writing: `send` tries one non-blocking `sendmsg`. Only the bytes that the socket does not accept are queued, and sent when it is writable.
 
 A *turn* is one uninterrupted round of receiving and handling frames.
 
 Invariants
-- There is no `await` between receiving bytes into the shared buffer and having handled or moved all of them.
+- One callback of the poller receives bytes into the shared buffer, and handles or moves all of them.
 - With a limit on bytes in flight (KIP-72), the rest of a partial frame is read only after the frame is admitted. An admitted frame is never
   blocked, so waiting streams cannot deadlock.
 - A turn handles at most one receive and `MAX_FRAMES_PER_TURN` frames, so that no peer monopolizes the event loop. Streams whose turns are
   slow anyway run one at a time (`SlowStreamQueue`), and leave half of the time to the other streams.
 - While a frame is incomplete, `frame_since_ms` is the time since which the stream has been ready for the rest, however little has arrived.
-- Any task may call `close`, at any time and repeatedly. `run` then returns promptly.
+- Any task or callback may call `close`, at any time and repeatedly. The stream then reports its end in the same or the next round.
 """
 
 from __future__ import annotations
@@ -25,7 +25,8 @@ import socket
 import struct
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from itertools import islice
 from typing import Protocol
 
@@ -34,6 +35,7 @@ import trio
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import DecodeError, PeerError
 from raftkafka.operating_system import MAX_IO_BUFFERS
+from raftkafka.server.poller import READ, WRITE, Poller
 
 SHARED_BYTES = 128 * 1024
 MAX_FRAMES_PER_TURN = 64
@@ -42,7 +44,9 @@ _BACKLOG_BYTES = 64 * 1024
 _SMALL_BACKLOG_BYTES = 1024
 """The buffer size for a short partial frame. Many connections may each send a few bytes and then stop."""
 _POOLED_BUFFERS = 8
-_POOLED_BYTES = 4 * 1024 * 1024
+_POOLED_BYTES = 16 * 1024 * 1024
+"""The size limit of a spare buffer. It fits the largest fetch response of a follower, because new memory is slow to map."""
+_POOL_BYTES = 32 * 1024 * 1024
 _LENGTH = struct.Struct(">i")
 LENGTH_BYTES = 4
 _TLS_HELLOS = (0x1603, 0x1503)
@@ -141,8 +145,9 @@ class BufferPool:
 
     def wake(self) -> None:
         """Wakes the waiting streams so that they try again."""
-        self._freed.set()
-        self._freed = trio.Event()
+        if self.limit_bytes is not None:
+            self._freed.set()
+            self._freed = trio.Event()
 
     async def freed(self) -> None:
         """Waits until there may be room."""
@@ -159,7 +164,8 @@ class BufferPool:
         if _BACKLOG_BYTES <= len(buffer) <= _POOLED_BYTES:
             self._spare.append(buffer)
             self._spare.sort(key=len)
-            del self._spare[:-_POOLED_BUFFERS]
+            while len(self._spare) > _POOLED_BUFFERS or sum(map(len, self._spare)) > _POOL_BYTES:
+                del self._spare[0]
 
 
 class _Backlog:
@@ -184,7 +190,9 @@ class _Backlog:
             self.buffer[:kept] = self.buffer[self.start : self.end]
             self.start, self.end = 0, kept
         if self.end == len(self.buffer):
-            larger = memoryview(bytearray(min(4 * self.end, max(frame_bytes, _BACKLOG_BYTES))))
+            # The size is rounded up, so that the buffer also fits the next frames, which are often slightly larger.
+            wanted = frame_bytes if frame_bytes > _POOLED_BYTES else 1 << (frame_bytes - 1).bit_length()
+            larger = memoryview(bytearray(min(4 * self.end, max(wanted, _BACKLOG_BYTES))))
             larger[: self.end] = self.buffer
             self.buffer = larger
         limit = len(self.buffer) if frame_bytes <= _BACKLOG_BYTES else frame_bytes
@@ -196,10 +204,15 @@ class FrameStream:
 
     __slots__ = (
         "_backlog",
+        "_descriptor",
+        "_ended",
+        "_events",
+        "_is_queued",
         "_late",
         "_nursery",
+        "_poller",
         "_pool",
-        "_resumed",
+        "_sink",
         "_socket",
         "_unsent",
         "_unsent_of_all",
@@ -215,6 +228,7 @@ class FrameStream:
         "frame_since_ms",
         "hostile",
         "max_frame_bytes",
+        "paused",
         "slow_queue",
         "took_ms",
         "unsent_bytes",
@@ -224,6 +238,7 @@ class FrameStream:
         self,
         sock: StreamSocket,
         *,
+        poller: Poller,
         pool: BufferPool,
         nursery: trio.Nursery,
         max_frame_bytes: int,
@@ -233,13 +248,22 @@ class FrameStream:
     ) -> None:
         sock.setblocking(False)
         self._socket = sock
+        self._descriptor = sock.fileno()
+        self._poller = poller
+        self._events = 0
+        """The events for which the poller watches the socket."""
+        self._is_queued = False
+        """Whether the stream's next turn is already queued, so that it must not take another one when its socket is readable."""
+        self._sink: FrameSink
+        self._ended: Callable[[], None] | None = None
         self._pool = pool
         self._nursery = nursery
         self.max_frame_bytes = max_frame_bytes
         self._backlog: _Backlog | None = None
         self._unsent: deque[Buffer] = deque()
         self._unsent_of_all = unsent
-        self._resumed: trio.Event | None = None
+        self.paused = False
+        """Whether the stream has stopped reading because its sink asked for it."""
         self._writer_done = trio.Event()
         self._late: deque[tuple[float, tuple[Buffer, ...]]] = deque()
         self.unsent_bytes = 0
@@ -307,7 +331,7 @@ class FrameStream:
             self._unsent.extend(buffers)
             self._forget_sent(sent)
             self._writer_done = trio.Event()
-            self._nursery.start_soon(self._write_rest)
+            self._watch(self._events | WRITE)
             self._add_unsent(size_bytes - sent)
 
     def _add_unsent(self, size_bytes: int) -> None:
@@ -329,10 +353,12 @@ class FrameStream:
         self.close_reason = reason
         self._unsent.clear()
         self._drop_unsent(self.unsent_bytes)
-        trio.lowlevel.notify_closing(self._socket)
+        self._watch(0)
+        trio.lowlevel.notify_closing(self._socket)  # a task may be waiting in the TLS handshake
         self._socket.close()
         self._pool.wake()
-        self.resume()
+        self._writer_done.set()
+        self._poller.call_soon(self._end)
 
     def reset(self, reason: str) -> None:
         """Closes the socket with a TCP reset."""
@@ -342,9 +368,12 @@ class FrameStream:
         self.close(reason)
 
     def resume(self) -> None:
-        """Wakes a paused stream after output was sent or requests completed. It continues reading unless `must_pause` is still true."""
-        if self._resumed is not None:
-            self._resumed.set()
+        """Lets a paused stream read again after output was sent or requests completed, unless `must_pause` is still true."""
+        if self.paused and not self.closed and not self._sink.must_pause():
+            self.paused = False
+            if self.frame_since_ms:
+                self.frame_since_ms = self._sink.now_ms()  # restart the frame deadline, because the stream was not reading
+            self._continue(has_more=True)
 
     async def written(self) -> None:
         """Waits until all queued bytes have been sent."""
@@ -356,67 +385,110 @@ class FrameStream:
         """The number of bytes received of the current partial frame."""
         return 0 if self._backlog is None else self._backlog.end - self._backlog.start
 
-    @property
-    def paused(self) -> bool:
-        return self._resumed is not None
+    async def run(self, sink: FrameSink, ended: Callable[[], None]) -> None:
+        """Reads frames and passes them to the sink until either side closes the stream. Then calls `ended`, unless it is cancelled.
 
-    async def run(self, sink: FrameSink) -> None:
-        """Reads frames and passes them to the sink until either side closes the stream."""
+        The node must learn of a closed connection before it serves other requests, so `ended` does not wait for this task to be woken.
+        """
+        done = trio.Event()
+
+        def end() -> None:
+            done.set()
+            ended()
+
+        self._sink, self._ended = sink, end
+        if self.closed:
+            self._poller.call_soon(self._end)
+        else:
+            self._continue(has_more=True)
         try:
-            while True:
-                backlog = self._backlog
-                if backlog is not None and self._pool.limit_bytes is not None:
-                    await self._admitted(backlog)
-                    if self.closed:
-                        return
-                more = self._receive_shared(sink) if backlog is None else self._receive_backlog(backlog, sink)
-                if sink.must_pause():
-                    await self._pause(sink)
-                if self.closed:
-                    return
-                if self.took_ms >= SLOW_TURN_MS and self.slow_queue is not None:
-                    await self.slow_queue.wait(self.took_ms)
-                    self.took_ms = 0
-                if more:
-                    await trio.lowlevel.checkpoint()
-                    continue
-                if self._backlog is not None and not self.frame_since_ms:
-                    self.frame_since_ms = sink.now_ms()
-                await self._readable()
+            await done.wait()
         finally:
+            self._ended = None
             self.close("the server is stopping")
-            self._release_backlog()
 
-    async def _admitted(self, backlog: _Backlog) -> None:
-        """Waits until the first frame of the backlog is admitted. The wait does not count towards the peer's frame deadline."""
-        if backlog.claimed_bytes or self._whole_frame_waits(backlog) or self.frame_bytes == LENGTH_BYTES:
+    def _end(self) -> None:
+        self._release_backlog()
+        ended, self._ended = self._ended, None
+        if ended is not None:
+            ended()
+            del self._sink  # it refers to this stream, and a reference cycle would wait for the garbage collector
+
+    def _watch(self, events: int) -> None:
+        if events != self._events:
+            self._poller.watch(self._descriptor, events, self._ready, before=self._events)
+            self._events = events
+
+    def _ready(self, events: int) -> None:
+        events &= self._events  # an earlier callback of this round may have closed the stream
+        if events & WRITE:
+            self._write_rest()
+        if events & READ and not (self._is_queued or self.closed):
+            self._read()
+
+    def _queued_read(self) -> None:
+        self._is_queued = False
+        if not self.closed:
+            self._watch(self._events | READ)
+            self._read()
+
+    def _read(self) -> None:
+        """Takes one turn, and arranges the next one."""
+        backlog, sink = self._backlog, self._sink
+        if backlog is None:
+            has_more = self._receive_shared(sink)
+        elif self._pool.limit_bytes is None or self._is_admitted(backlog):
+            has_more = self._receive_backlog(backlog, sink)
+        else:
+            self._read_after(partial(self._wait_until_admitted, backlog))
             return
-        while not self.closed and not self._pool.claim(self.frame_bytes):
+        if self.closed:
+            return
+        if sink.must_pause():
+            self.paused = True
+            self._watch(self._events & WRITE)
+        elif has_more or self._backlog is not None or self.took_ms:
+            self._continue(has_more=has_more)
+
+    def _continue(self, *, has_more: bool) -> None:
+        """Arranges the next turn. Without `has_more`, it begins when the socket is readable."""
+        took_ms, self.took_ms = self.took_ms, 0
+        if took_ms >= SLOW_TURN_MS and self.slow_queue is not None:
+            self._read_after(partial(self.slow_queue.wait, took_ms))
+        elif has_more:
+            self._is_queued = True
+            self._poller.call_soon(self._queued_read)
+        elif self._backlog is not None and not self.frame_since_ms:
+            self.frame_since_ms = self._sink.now_ms()
+
+    def _read_after(self, wait: Callable[[], Awaitable[None]]) -> None:
+        """Stops reading until `wait` has returned."""
+
+        async def wait_and_read() -> None:
+            await wait()
+            self._poller.call_soon(self._queued_read)
+
+        self._watch(self._events & WRITE)
+        self._nursery.start_soon(wait_and_read)
+
+    def _is_admitted(self, backlog: _Backlog) -> bool:
+        """Tries to admit the first frame of the backlog. Returns whether the stream may read."""
+        if backlog.claimed_bytes or self._whole_frame_waits(backlog) or self.frame_bytes == LENGTH_BYTES:
+            return True
+        if self._pool.claim(self.frame_bytes):
+            backlog.claimed_bytes = self.frame_bytes
+        return backlog.claimed_bytes > 0
+
+    async def _wait_until_admitted(self, backlog: _Backlog) -> None:
+        """The wait does not count towards the peer's frame deadline."""
+        while not self.closed and not self._is_admitted(backlog):
             self.frame_since_ms = 0
             await self._pool.freed()
-        if not self.closed:
-            backlog.claimed_bytes = self.frame_bytes
 
     def _unclaim(self, backlog: _Backlog) -> None:
         if backlog.claimed_bytes:
             self._pool.unclaim(backlog.claimed_bytes)
             backlog.claimed_bytes = 0
-
-    async def _pause(self, sink: FrameSink) -> None:
-        while sink.must_pause() and not self.closed:
-            self._resumed = trio.Event()
-            await self._resumed.wait()
-        self._resumed = None
-        if self.frame_since_ms:
-            self.frame_since_ms = sink.now_ms()  # restart the frame deadline, because the stream was not reading
-
-    async def _readable(self) -> None:
-        try:
-            await trio.lowlevel.wait_readable(self._socket)
-        except trio.ClosedResourceError:
-            pass  # another task called `close`
-        except OSError as error:
-            self.close(_reason(error))
 
     def _receive_shared(self, sink: FrameSink) -> bool:
         """Receives once into the shared buffer and handles its frames. Returns whether more data may be available immediately."""
@@ -512,25 +584,21 @@ class FrameStream:
         self.hostile = True
         self.close(str(error))
 
-    async def _write_rest(self) -> None:
-        """The writer task, which runs until all queued bytes are sent."""
+    def _write_rest(self) -> None:
+        """Sends as many of the queued bytes as the socket accepts."""
         try:
-            while self._unsent:
-                await trio.lowlevel.wait_writable(self._socket)
-                self._write_some()
-                self.resume()
-        except trio.ClosedResourceError:
-            pass  # another task called `close`
+            sent = self._socket.sendmsg(list(islice(self._unsent, MAX_IO_BUFFERS)))
+        except BlockingIOError:
+            return
         except OSError as error:
             self.close(f"cannot send: {_reason(error)}")
-        finally:
+            return
+        self._forget_sent(sent)
+        self._drop_unsent(sent)
+        if not self._unsent:
+            self._watch(self._events & READ)
             self._writer_done.set()
-
-    def _write_some(self) -> None:
-        with contextlib.suppress(BlockingIOError):
-            sent = self._socket.sendmsg(list(islice(self._unsent, MAX_IO_BUFFERS)))
-            self._forget_sent(sent)
-            self._drop_unsent(sent)
+        self.resume()
 
     def _forget_sent(self, sent: int) -> None:
         """Removes the first `sent` bytes from the queue."""

@@ -14,9 +14,11 @@ import trio
 from raftkafka.base.ids import NodeId
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NotAPeer
+from raftkafka.server.clock import NodeClock
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.listeners import AdmissionControl, Identify
 from raftkafka.server.log import ServerLog
+from raftkafka.server.poller import Poller
 from raftkafka.server.server import run_server
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.tls import ListenerTls
@@ -76,6 +78,7 @@ async def running_server(
     address = ListenerAddress(name="PLAINTEXT", host="127.0.0.1", port=0)
     bound: list[ListenerAddress] = []
     ready = trio.Event()
+    clock = NodeClock()
 
     def listening(addresses: tuple[ListenerAddress, ...]) -> None:
         bound.extend(addresses)
@@ -83,6 +86,8 @@ async def running_server(
 
     async def run() -> None:
         await run_server(
+            clock=clock,
+            poller=poller,
             node=node,
             disk=disk,
             settings=ServerSettings(listeners=(address,), **settings),
@@ -94,11 +99,12 @@ async def running_server(
             listening=listening,
         )
 
-    async with trio.open_nursery() as nursery:
-        nursery.start_soon(run)
-        await ready.wait()
-        yield RunningServer(node, log, bound[0].port, directory, disk)
-        nursery.cancel_scope.cancel()
+    with contextlib.closing(Poller(clock.now_ms)) as poller:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(run)
+            await ready.wait()
+            yield RunningServer(node, log, bound[0].port, directory, disk)
+            nursery.cancel_scope.cancel()
 
 
 class Client:

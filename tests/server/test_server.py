@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import random
 import signal
 import socket
 import struct
 import time
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -22,6 +24,7 @@ from raftkafka.server.clock import NodeClock
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.driver import NodeDriver, NodeHalted
 from raftkafka.server.listeners import ListenError
+from raftkafka.server.poller import Poller
 from raftkafka.server.server import ShutdownTimedOut, run_server, wait_for_shutdown
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.stream import SHARED_BYTES
@@ -165,9 +168,15 @@ async def test_sigterm_triggers_graceful_shutdown(tmp_path: Path) -> None:
     assert "begin_shutdown" in node.calls
 
 
-async def test_shutdown_times_out_only_without_progress(autojump_clock: trio.testing.MockClock) -> None:
+@pytest.fixture
+def poller() -> Iterator[Poller]:
+    with contextlib.closing(Poller(NodeClock().now_ms)) as poller:
+        yield poller
+
+
+async def test_shutdown_times_out_only_without_progress(autojump_clock: trio.testing.MockClock, poller: Poller) -> None:
     async with trio.open_nursery() as nursery:
-        driver = NodeDriver(node=FakeNode(), disk=PosixDisk("."), clock=NodeClock(), nursery=nursery, observe=lambda event: None)
+        driver = NodeDriver(node=FakeNode(), disk=PosixDisk("."), clock=NodeClock(), poller=poller, observe=lambda event: None)
         settings = ServerSettings(listeners=(), shutdown_timeout_ms=1_000)
 
         async def goes_on(steps: int) -> None:
@@ -195,12 +204,20 @@ async def test_halt_and_bugs_end_the_server(tmp_path: Path, payload: bytes, kind
     assert caught.value.subgroup(kind) is not None
 
 
-async def test_port_in_use_has_helpful_error(tmp_path: Path) -> None:
+async def test_port_in_use_has_helpful_error(tmp_path: Path, poller: Poller) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         settings = ServerSettings(listeners=(ListenerAddress(name="PLAINTEXT", host="127.0.0.1", port=port),))
         with pytest.raises(BaseExceptionGroup) as caught:
-            await run_server(node=FakeNode(), disk=PosixDisk(str(tmp_path)), settings=settings, log=RecordingLog(), signals=False)
+            await run_server(
+                node=FakeNode(),
+                disk=PosixDisk(str(tmp_path)),
+                settings=settings,
+                log=RecordingLog(),
+                poller=poller,
+                clock=NodeClock(),
+                signals=False,
+            )
     found = caught.value.exceptions[0]
     assert isinstance(found, ListenError)
     assert str(port) in str(found)

@@ -473,7 +473,8 @@ class BrokerNode:
     def _process_components(self, now_ms: int) -> None:
         wall_ms, order = now_ms + self.wall_offset_ms, self._components.router.order
         moved = self._replication.process_pending(now_ms, wall_ms)
-        if moved or self._components.logs.has_pending_work or order.can_resume(self._to_flush) or self._transactions.has_local_requests:
+        can_resume = self._to_flush and order.can_resume(self._to_flush)
+        if moved or can_resume or self._components.logs.has_pending_work or self._transactions.has_local_requests:
             self.mark_dirty()
         if self._raft_dirty and not self._dirty and self._process_raft(now_ms):
             self.mark_dirty()

@@ -85,7 +85,7 @@ def read_request_header(frame: memoryview) -> tuple[RequestHeader, int]:
     except (struct.error, UnicodeDecodeError) as error:
         raise DecodeError(f"the client id of a request: {error}") from None
     if is_flexible:
-        offset = _skip_tags(frame, offset)
+        offset = offset + 1 if offset < len(frame) and not frame[offset] else _skip_tags(frame, offset)
     return RequestHeader(api_key, api_version, correlation_id, client_id), offset
 
 

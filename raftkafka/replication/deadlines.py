@@ -57,7 +57,7 @@ class Deadlines(Generic[Waiter]):
         if due is not None:
             bucket = self._buckets[due]
             del bucket[waiter]
-            if not bucket:
+            if not bucket and due == self._heap[0]:
                 self._drop_empty_front()
 
     def due_ms(self, waiter: Waiter) -> int:

@@ -55,7 +55,8 @@ class FetchService:
         self._replicas = replicas
         self._settings = settings
         self._acknowledged = acknowledged
-        self._ready: dict[FetchContext, None] = {}
+        self.ready: dict[FetchContext, None] = {}
+        """The waiting fetches that `process_pending` must check."""
         self._is_idle = False
         self._held: dict[FetchContext, None] = {}
         """The fetches that wait past their deadline because the cluster is idle."""
@@ -186,7 +187,7 @@ class FetchService:
         assert done is not None
         context.done = None
         self.deadlines.discard(context)
-        self._ready.pop(context, None)
+        self.ready.pop(context, None)
         if context in self._held:
             del self._held[context]
             context.last_used_ms = self._replicas.throttle.now_ms
@@ -274,13 +275,13 @@ class FetchService:
             if context.done is None:
                 continue
             if state_changed or (end_moved and context.replica_id >= 0):
-                self._ready[context] = None
+                self.ready[context] = None
             elif high_watermark_moved and context.replica_id >= 0:
                 self._wake_by(context, now_ms + self._settings.high_watermark_linger_ms)
             elif high_watermark_moved and context.min_bytes > 1:
                 self._wake_by(context, now_ms + MIN_BYTES_RECHECK_MS)
             elif high_watermark_moved:
-                self._ready[context] = None
+                self.ready[context] = None
 
     def _wake_by(self, context: FetchContext, wake_ms: int) -> None:
         if wake_ms < self.deadlines.due_ms(context):
@@ -288,9 +289,9 @@ class FetchService:
 
     def process_pending(self) -> None:
         """Completes the waiting fetches that now have enough data."""
-        while self._ready:
-            context = next(iter(self._ready))
-            del self._ready[context]
+        while self.ready:
+            context = next(iter(self.ready))
+            del self.ready[context]
             collected, is_enough = self._collect(context)
             if is_enough:
                 self._respond(context, collected)

@@ -164,9 +164,10 @@ class LeaderFetcher:
                 self._link_wanted = True
                 self._replicas.outputs.append(OpenLeaderLink(self.leader_id))
             return
-        for key in [key for key in self._changed if not self.targets[key].partition.can_ack_whole_log]:
-            self._delay(key, NEVER_MS)
-            self.targets[key].awaits_flush = True
+        for key in tuple(self._changed):
+            if not self.targets[key].partition.can_ack_whole_log:
+                self._delay(key, NEVER_MS)
+                self.targets[key].awaits_flush = True
         if self._throttle.is_exhausted(now_ms):
             self._delay_throttled(now_ms)
         waiting = len(self._in_flight)
@@ -423,8 +424,10 @@ class FetcherPool:
             self._fetcher(leader_id).failed(now_ms)
 
     def response(self, leader_id: NodeId, response: FetchResponseData, now_ms: int) -> None:
-        if leader_id in self._fetchers:
-            self._fetcher(leader_id).response(response, now_ms)
+        fetcher = self._fetchers.get(leader_id)
+        if fetcher is not None:
+            self._deadline_ms = None
+            fetcher.response(response, now_ms)
 
     def flushed(self, key: PartitionKey) -> None:
         """Notifies the partition's fetcher that the log was flushed."""

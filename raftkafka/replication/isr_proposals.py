@@ -46,7 +46,7 @@ class IsrProposals:
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
-        self._queued: Proposed = {}
+        self.queued: Proposed = {}
         self._in_flight: Proposed | None = None
         self._send_after_ms = 0
         self._paused: dict[Leader[Partition], int] = {}
@@ -57,14 +57,14 @@ class IsrProposals:
         self._replicas.outputs.append(
             observed("isr-proposed", partition=str(leader.partition), isr=list(old), proposed=list(new), leader_epoch=leader.epoch)
         )
-        self._queued[leader.partition.key] = (leader, proposal)
+        self.queued[leader.partition.key] = (leader, proposal)
 
     def send(self, now_ms: int) -> None:
         """Sends the queued proposals, unless a request is already in flight."""
-        if not self._queued or self._in_flight is not None or now_ms < self._send_after_ms:
+        if not self.queued or self._in_flight is not None or now_ms < self._send_after_ms:
             return
-        current = {key: entry for key, entry in self._queued.items() if entry[0].pending is entry[1]}
-        self._queued = {}
+        current = {key: entry for key, entry in self.queued.items() if entry[0].pending is entry[1]}
+        self.queued = {}
         if not current:
             return
         self._in_flight = current
@@ -111,18 +111,18 @@ class IsrProposals:
         return False
 
     def _retry(self, leader: Leader[Partition], proposal: IsrProposal, now_ms: int) -> None:
-        self._queued.setdefault(leader.partition.key, (leader, proposal))
+        self.queued.setdefault(leader.partition.key, (leader, proposal))
         self._send_after_ms = now_ms + RETRY_MS
 
     def next_deadline_ms(self) -> int:
-        if not self._queued and not self._paused:
+        if not self.queued and not self._paused:
             return NEVER_MS
-        deadline_ms = self._send_after_ms if self._queued and self._in_flight is None else NEVER_MS
+        deadline_ms = self._send_after_ms if self.queued and self._in_flight is None else NEVER_MS
         return min(deadline_ms, min(self._paused.values(), default=NEVER_MS))
 
     def tick(self, now_ms: int) -> list[Leader[Partition]]:
         """Retries the queued proposals. Returns the leaders that may propose an ISR expansion again."""
-        if not self._queued and not self._paused:
+        if not self.queued and not self._paused:
             return []
         again = [leader for leader, until_ms in self._paused.items() if until_ms <= now_ms]
         for leader in again:

@@ -399,10 +399,12 @@ class ReplicaManager:
             dirty, replicas.dirty = replicas.dirty, {}
             for partition in dirty:
                 self._process_partition(partition, now_ms)
-            self._fetches.process_pending()
+            if self._fetches.ready:
+                self._fetches.process_pending()
             if self.on_processed is not None:
                 self.on_processed(dirty)
-        self._proposals.send(now_ms)
+        if self._proposals.queued:
+            self._proposals.send(now_ms)
         if replicas.log_starts_moved:
             replicas.log_starts_moved = False
             self._next_checkpoint_ms = min(self._next_checkpoint_ms, now_ms + LOG_START_CHECKPOINT_MS)

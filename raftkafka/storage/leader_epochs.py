@@ -23,23 +23,20 @@ UNDEFINED_OFFSET = -1
 class LeaderEpochCache:
     """The leader epochs of one log."""
 
-    __slots__ = ("_epochs", "_in_file", "_log_end_offset", "_start_offsets")
+    __slots__ = ("_epochs", "_in_file", "_log_end_offset", "_start_offsets", "latest_epoch")
 
     def __init__(self, log_end_offset: Callable[[], int]) -> None:
         self._log_end_offset = log_end_offset
         self._epochs: list[int] = []
         self._start_offsets: list[int] = []
         self._in_file: list[tuple[int, int]] = []
+        self.latest_epoch = UNDEFINED_EPOCH
+        """The last epoch, or `UNDEFINED_EPOCH`. It is stored because every append and every fetch reads it."""
 
     @property
     def entries(self) -> list[tuple[int, int]]:
         """The (epoch, start offset) pairs, oldest first."""
         return list(zip(self._epochs, self._start_offsets, strict=True))
-
-    @property
-    def latest_epoch(self) -> int:
-        """The last epoch, or `UNDEFINED_EPOCH`."""
-        return self._epochs[-1] if self._epochs else UNDEFINED_EPOCH
 
     def epoch_at(self, offset: int) -> int:
         """Returns the epoch of the record at `offset`, or `UNDEFINED_EPOCH` if the offset is before the first known epoch."""
@@ -55,6 +52,7 @@ class LeaderEpochCache:
         del self._start_offsets[keep:]
         self._epochs.append(epoch)
         self._start_offsets.append(start_offset)
+        self.latest_epoch = epoch
 
     def end_offset_for(self, epoch: int) -> tuple[int, int]:
         """Returns the largest known epoch that is not above `epoch`, and its exclusive end offset.
@@ -77,6 +75,7 @@ class LeaderEpochCache:
         if keep < len(self._epochs):
             del self._epochs[keep:]
             del self._start_offsets[keep:]
+            self.latest_epoch = self._epochs[-1] if keep else UNDEFINED_EPOCH
 
     def truncate_from_start(self, start_offset: int) -> None:
         """Removes the epochs that end at or before the new log start offset, and moves the start of the epoch that contains it."""
@@ -90,11 +89,11 @@ class LeaderEpochCache:
     def clear(self) -> None:
         self._epochs.clear()
         self._start_offsets.clear()
+        self.latest_epoch = UNDEFINED_EPOCH
 
     def load(self, entries: Sequence[tuple[int, int]]) -> None:
         """Loads the entries that were read from the checkpoint file."""
-        self._epochs.clear()
-        self._start_offsets.clear()
+        self.clear()
         self._in_file = list(entries)
         self.extend(entries)
 

@@ -634,7 +634,8 @@ class PartitionLog:
         elif active.size_bytes and (
             active.size_bytes + len(buffer) > config.segment_bytes
             or (
-                extents[-1].max_timestamp - active.first_timestamp > config.roll_ms - self._roll_jitter_ms(config)
+                (age_ms := extents[-1].max_timestamp - active.first_timestamp) > config.roll_ms - config.segment_jitter_ms
+                and age_ms > config.roll_ms - self._roll_jitter_ms(config)
                 and active.first_timestamp != NO_TIMESTAMP
             )
             or len(active.offset_index) >= config.segment_index_bytes // OFFSET_ENTRY_BYTES
@@ -697,9 +698,8 @@ class PartitionLog:
     def _write_replicated(self, portion: Portion) -> None:
         if not portion.is_dense:
             self.note_gaps()
-        extents = [Extent(header.base_offset, header.last_offset, header.size_bytes, header.max_timestamp) for _, header in portion.found]
-        self._write(portion.data, extents)
-        for (position, header), extent in zip(portion.found, extents, strict=True):
+        self._write(portion.data, portion.extents)
+        for (position, header), extent in zip(portion.found, portion.extents):  # noqa: B905 - a keyword would double the cost of zip
             if header.partition_leader_epoch != self.epochs.latest_epoch and header.partition_leader_epoch != NO_EPOCH:
                 self.epochs.assign(header.partition_leader_epoch, header.base_offset)
             if header.producer_id >= 0 and not self._unsafe_skip_producer_state:

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import resource
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Protocol, assert_never
 
@@ -248,9 +248,9 @@ class NodeDriver:
                     await trio.sleep(PERSIST_POLL_SECONDS)
 
 
-def _joined_sends(effects: list[NodeEffect]) -> list[NodeEffect]:
+def _joined_sends(effects: Sequence[NodeEffect]) -> list[NodeEffect]:
     """Joins consecutive frames for the same link, so that they need one system call and wake the peer once."""
-    joined = effects[:1]
+    joined = [effects[0]]
     for effect in effects[1:]:
         last = joined[-1]
         if type(effect) is SendOnLink and type(last) is SendOnLink and effect.link_id == last.link_id:

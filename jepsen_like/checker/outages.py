@@ -18,7 +18,7 @@ def outages(history: History, indexed: HistoryIndex, *, min_ns: int = MIN_OUTAGE
     """Returns the outages that last at least `min_ns`, in the order of their start."""
     attempts: dict[str, list[tuple[Completion, bool]]] = {}
     for each in indexed.completions:
-        # A failed transaction was usually aborted on purpose. Its keys may also get no other send for a long time.
+        # A failed transaction was usually aborted deliberately. Its keys may also get no other send for a long time.
         if each.f == "send" or (each.f == "txn" and each.type is not OpType.FAIL):
             acknowledged = {key for key, offset, _ in each.sends if each.ok or (each.f == "send" and offset is not None)}
             for key in {key for key, _, _ in each.sends}:

@@ -77,7 +77,7 @@ def test_page_is_self_contained_and_escapes_text_from_the_run(tmp_path: Path) ->
 
 
 def test_a_fault_is_at_the_same_place_in_every_chart() -> None:
-    """The final reads go on after the last send, so a chart that ended with the sends would have another scale."""
+    """The final reads continue after the last send, so a chart that ended with the sends would have another scale."""
     begin, end = fault(2.0, 8.0)
     last_poll = [(30.0, OpType.INVOKE, 1, "poll", [["poll"]]), (31.0, OpType.OK, 1, "poll", [["poll", {"records-0": [[0, 0], [1, 1]]}]])]
     history = history_of(*a_send(0.5, 1.0, 0), begin, *a_send(2.1, 7.0, 1), end, *last_poll)

@@ -58,7 +58,7 @@ def impacts(history: History) -> list[Impact]:
             errors=frozenset(
                 name
                 for op in history.operations
-                if op.f == "send" and op.error and begin_s < op.time_ns / 1e9 <= end_s
+                if op.f in ("send", "probe") and op.error and begin_s < op.time_ns / 1e9 <= end_s
                 for name in op.error.split(", ")
             ),
         )

@@ -84,7 +84,7 @@ async def _write(context: WorkerContext, connection: BrokerConnection, node_id: 
     finally:
         sends = [["send", key_of(index), [offsets.get(index), value]] for index, value in values.items()]
         is_ok = len(offsets) == len(values)
-        error = None if is_ok else ", ".join(sorted(errors)) or "no response"
+        error = None if is_ok else ", ".join(sorted(errors)) or "NO_RESPONSE"
         context.recording.complete(OpType.OK if is_ok else OpType.INFO, process, "probe", [*sends, *leaders], error)
 
 

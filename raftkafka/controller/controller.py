@@ -141,7 +141,7 @@ class QuorumController:
         self._pending = MetadataImage(cluster_id=cluster_id)
         self._committed = self._pending
         self._appended_offset = -1
-        self._sessions = BrokerSessions(settings.broker_session_timeout_ms)
+        self._sessions = BrokerSessions(settings.broker_session_timeout_ms, is_checked_periodically=settings.like_kafka)
         self.elections = ElectionCounts()
         self._load_reports = LoadReports()
         self._balancer = Balancer(settings, self._load_reports)

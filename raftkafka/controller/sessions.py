@@ -23,6 +23,8 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.session_timeouts import MAX_SESSION_TIMEOUT_MS, granted_timeout_ms
 
+CHECKS_PER_TIMEOUT = 8
+
 
 @attrs.define(eq=False, kw_only=True)
 class Session:
@@ -56,8 +58,9 @@ class Session:
 class BrokerSessions:
     """The sessions of all registered brokers. A session expires one timeout after the last contact."""
 
-    def __init__(self, timeout_ms: int) -> None:
-        """`timeout_ms` is the minimum session timeout."""
+    def __init__(self, timeout_ms: int, *, is_checked_periodically: bool = False) -> None:
+        """`timeout_ms` is the minimum session timeout. A periodic check, as in Apache Kafka, notices an expiry a little later."""
+        self._check_interval_ms = max(1, timeout_ms // CHECKS_PER_TIMEOUT) if is_checked_periodically else 1
         self._timeout_ms = timeout_ms
         self._sessions: dict[NodeId, Session] = {}
         self._all_heard_by_ms = 0

@@ -148,8 +148,9 @@ def test_chaos_runs_on_apache_kafka(tmp_path: Path) -> None:
     """The run warms the JVMs up before its clock starts. How much they acknowledge still depends on the machine, so it is not asserted."""
     kafka_home()
     plan = tmp_path / "my.plan"
-    plan.write_text("3000 ms +12000 isolate n1\n16000 ms +1000 kill n1\n")
-    done = chaos(tmp_path, "--system", "kafka", "--plan", str(plan))
+    plan.write_text("3000 ms +4000 isolate n1\n9000 ms +1000 kill n1\n")
+    # After a leader change on Apache Kafka, a pipelined librdkafka producer can really write duplicates.
+    done = chaos(tmp_path, "--system", "kafka", "--plan", str(plan), "--pipelined-producers", "0")
     assert done.returncode == 0, done.stdout + done.stderr
     history = read_history(report_folder(tmp_path) / "history.jsonl")
     assert "isolate" in {span.fault for span in fault_spans(history)}

@@ -36,7 +36,7 @@ def seconds_until(lines: list[str], pattern: str) -> list[float]:
     return [time_s - FAULT_S for time_s in times if time_s >= FAULT_S]
 
 
-@pytest.mark.parametrize(("like_kafka", "low_s", "high_s"), [(False, 0, 1), (True, 7, 12.5)])
+@pytest.mark.parametrize(("like_kafka", "low_s", "high_s"), [(False, 0, 1), (True, 7, 14)])
 def test_restarted_broker_registers_only_after_its_old_session_has_expired(like_kafka: bool, low_s: float, high_s: float) -> None:
     lines = trace_of("+300 kill n2", like_kafka=like_kafka, duration_ms=3_000)
     assert low_s <= seconds_until(lines, "broker-fenced .*node=2")[0] < high_s
@@ -46,7 +46,7 @@ def test_restarted_broker_registers_only_after_its_old_session_has_expired(like_
 
 @pytest.mark.parametrize("like_kafka", [False, True])
 def test_isolated_broker_keeps_serving(like_kafka: bool) -> None:
-    lines = trace_of("+12000 isolate n2", like_kafka=like_kafka, duration_ms=14_000 if like_kafka else 4_000)
+    lines = trace_of("+14000 isolate n2", like_kafka=like_kafka, duration_ms=16_000 if like_kafka else 4_000)
     assert seconds_until(lines, "broker-fenced .*node=2")
     assert bool(seconds_until(lines, "session-lost")) is not like_kafka
 

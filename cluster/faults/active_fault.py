@@ -50,6 +50,18 @@ class FaultRecord:
     recovered_s: float | None = None
     """When its nodes served again and were back in every ISR."""
 
+    @property
+    def beginning(self) -> str:
+        """The log line for the start of the fault."""
+        return f"{self.kind}: {self.text}"
+
+    @property
+    def outcome(self) -> str:
+        """The log line for the end of the fault."""
+        if self.ended_s is None or self.recovered_s is None:
+            return f"{self.kind}: removed; recovery was not observed"
+        return f"{self.kind}: over; recovered {self.recovered_s - self.ended_s:.1f} s after it was removed"
+
 
 class Host(Protocol):
     """The part of the injector that an active fault uses."""

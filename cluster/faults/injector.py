@@ -52,6 +52,7 @@ class Injector:
         self._on_begin = on_begin
         self._faults: list[ActiveFault] = []
         self._lasting = Conditions()
+        self._excused: set[int] = set()
         self._numbers = itertools.count(1)
         self._lock = threading.RLock()
 
@@ -143,6 +144,10 @@ class Injector:
                 self.start(crashed)
             return crashed
 
+    def excuse_unhealthy_nodes(self) -> None:
+        """Stops waiting for the recovery of the nodes that do not serve now, because something else has injected a fault into them."""
+        self._excused = set(self.nodes.node_ids) - self._serving()
+
     # --- the state of the cluster
 
     def responsive_nodes(self) -> list[NodeLayout]:
@@ -161,18 +166,8 @@ class Injector:
         return view
 
     def are_serving(self, node_ids: Sequence[int]) -> bool:
-        """Returns whether these nodes respond, are unfenced, and are in the ISR of all their partitions.
-
-        Their own views and the controller's view must agree, because a node that was paused or isolated does not know that it was fenced.
-        """
-        from raftkafka.cluster.faults import queries
-        from raftkafka.cluster.snapshot import best_view
-
-        responsive = self.responsive_nodes()
-        if not set(node_ids) <= {node.node_id for node in responsive}:
-            return False
-        views = queries.views_of(responsive)
-        return all(view is not None and _shows_serving(view, node_ids) for view in [best_view(views), *map(views.get, node_ids)])
+        """Returns whether these nodes respond, are unfenced, and are in the ISR of all their partitions."""
+        return set(node_ids) - self._excused <= self._serving()
 
     # --- for active faults
 
@@ -246,9 +241,18 @@ class Injector:
             give_up.wait(POLL_S)
         return False
 
+    def _serving(self) -> set[int]:
+        """A node's own view and the controller's view must agree, because a paused or isolated node does not know that it was fenced."""
+        from raftkafka.cluster.faults import queries
+        from raftkafka.cluster.snapshot import best_view
+
+        views = queries.views_of(self.responsive_nodes())
+        best = best_view(views)
+        return {node_id for node_id, own in views.items() if _shows_serving(own, node_id) and _shows_serving(best, node_id)}
+
     def _crashed(self) -> list[int]:
         with self._lock:
-            explained = self.conditions.down | set(self.conditions.free_bytes)
+            explained = self.conditions.down | set(self.conditions.free_bytes) | self._excused
             return [node_id for node_id in self.nodes.node_ids if node_id not in explained and not self.nodes.is_running(node_id)]
 
     def _forget(self, fault: ActiveFault) -> None:
@@ -257,7 +261,7 @@ class Injector:
                 self._faults.remove(fault)
 
 
-def _shows_serving(view: ClusterView, node_ids: Sequence[int]) -> bool:
-    return view.all_unfenced(node_ids) and all(
-        partition.leader_id >= 0 and node_id in partition.isr for node_id in node_ids for partition in view.on(node_id)
+def _shows_serving(view: ClusterView | None, node_id: int) -> bool:
+    return (
+        view is not None and view.all_unfenced([node_id]) and all(each.leader_id >= 0 and node_id in each.isr for each in view.on(node_id))
     )

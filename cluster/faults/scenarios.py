@@ -6,6 +6,8 @@ from collections.abc import Mapping
 
 import attrs
 
+from raftkafka.cluster.faults.vocabulary import KINDS, parse_fault
+
 
 @attrs.frozen
 class Scenario:
@@ -52,3 +54,11 @@ SCENARIOS: Mapping[str, Scenario] = {
         """,
     ),
 }
+
+
+def catalogue() -> dict[str, list[dict[str, str]]]:
+    """Returns the kinds of fault and the scenarios, for the console and the HTTP API."""
+    return {
+        "kinds": [{"name": name, "summary": kind.summary, "example": str(parse_fault(name))} for name, kind in KINDS.items()],
+        "scenarios": [{"name": name, "summary": scenario.summary} for name, scenario in SCENARIOS.items()],
+    }

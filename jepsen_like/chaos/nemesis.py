@@ -85,15 +85,13 @@ class Nemesis(threading.Thread):
 
     def over(self, record: FaultRecord) -> None:
         """A fault that has not recovered has no end in the history, so it lasts until the end of the run."""
-        if record.ended_s is None or record.recovered_s is None:
-            self.note(f"{record.kind}: removed{'' if self._stop_event.is_set() else ', but its nodes have not recovered'}")
-            return
-        self.note(f"{record.kind}: over, {record.recovered_s - record.ended_s:.1f} s after it was removed")
-        self._record(record, "end")
+        self.note(record.outcome)
+        if record.recovered_s is not None:
+            self._record(record, "end")
 
     def _began(self, record: FaultRecord) -> None:
         self.records.append(record)
-        self.note(f"{record.kind}: {record.text}")
+        self.note(record.beginning)
         self._record(record, "begin")
 
     def _record(self, record: FaultRecord, phase: str) -> None:

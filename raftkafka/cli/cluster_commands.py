@@ -21,8 +21,8 @@ P = ParamSpec("P")
 WATCH_S = 1.0
 
 SECTIONS = {
-    "Start, inspect and stop": ("up", "status", "list", "down", "clean"),
-    "Inject faults and recover": ("kill", "stop", "start", "pause", "resume", "partition", "heal", "wipe"),
+    "Start, inspect and stop": ("up", "status", "list", "down", "clean", "disposable"),
+    "Inject faults and recover": ("kill", "stop", "start", "pause", "resume", "partition", "heal", "wipe", "inject"),
     "Change a running cluster": ("scale-out", "scale-in", "roll", "secure"),
 }
 KAFKA_CLUSTER = {
@@ -232,5 +232,5 @@ def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, 
 @name_option
 @reports_errors
 def heal(name: str) -> None:
-    """Remove all network partitions and delays."""
+    """Remove all network partitions, delays and clock jumps."""
     cluster.heal(name=name)

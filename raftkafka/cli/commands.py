@@ -16,6 +16,7 @@ from raftkafka.cli.check_command import check
 from raftkafka.cli.cluster_commands import cluster_group
 from raftkafka.cli.console_command import console
 from raftkafka.cli.elastic_commands import roll, scale_in, scale_out, secure, wipe
+from raftkafka.cli.fault_commands import disposable, inject
 from raftkafka.cli.generate_commands import generate
 from raftkafka.cli.help_sections import SectionedGroup
 from raftkafka.cli.rules import rules
@@ -161,6 +162,8 @@ commands.add_command(sim_shrink)
 commands.add_command(sim_speed)
 for elastic in (scale_out, scale_in, wipe, roll, secure):
     cluster_group.add_command(elastic)
+cluster_group.add_command(inject)
+cluster_group.add_command(disposable)
 commands.add_command(cluster_group)
 commands.add_command(rules)
 commands.add_command(site)

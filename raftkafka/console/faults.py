@@ -17,12 +17,17 @@ from starlette.routing import Route
 from raftkafka.base.ids import TopicPartition
 from raftkafka.base.program import program
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.cluster.faults.scenarios import SCENARIOS, catalogue
+from raftkafka.cluster.faults.vocabulary import KINDS, InvalidFault, Needs, parse_fault
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.leadership import make_leader
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import BadRequest, integer_field, json_handler, read_json_body, string_field
 
 Body = Mapping[str, Any]
+
+DEFAULT_SECONDS = 5
+MAX_SECONDS = 600
 
 
 def routes(console: Console) -> list[Route]:
@@ -34,8 +39,12 @@ def routes(console: Console) -> list[Route]:
         if console.target.name is None:
             raise BadRequest("Fault injection is available only for clusters that were started with `raftkafka cluster up`.")
         console.watcher.poll_faster()
-        with console.event_log.user_action(string_field(body, "what"), **{key: body.get(key) for key in ("node", "from", "to", "delay")}):
+        details = {key: body.get(key) for key in ("node", "from", "to", "delay")} | ({"fault": body["fault"]} if "fault" in body else {})
+        with console.event_log.user_action(string_field(body, "what"), **details):
             return {"said": await _run(["cluster", command[0], "--name", console.target.name, *command[1:]])}
+
+    async def fault_kinds(_request: Request) -> object:
+        return catalogue()
 
     async def move_leader(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
         partition = f"{string_field(body, 'topic')}-{integer_field(body, 'partition')}"
@@ -44,6 +53,7 @@ def routes(console: Console) -> list[Route]:
 
     return [
         Route("/api/faults", json_handler(inject_fault), methods=["POST"]),
+        Route("/api/fault-kinds", json_handler(fault_kinds)),
         console.post("/api/lead", move_leader),
     ]
 
@@ -69,6 +79,25 @@ def _between(*options: str) -> Callable[[dict[str, Any]], Sequence[str]]:
     return words
 
 
+def _inject(body: dict[str, Any]) -> Sequence[str]:
+    """`fault` is a fault in the words of `cluster inject`, which lasts `seconds`, or the name of a scenario."""
+    text = string_field(body, "fault").strip()
+    if text in SCENARIOS and text not in KINDS:
+        return ["inject", text]
+    seconds = integer_field(body, "seconds", DEFAULT_SECONDS)
+    if not 0 <= seconds <= MAX_SECONDS:
+        raise BadRequest(f"`seconds` must be between 0 and {MAX_SECONDS}.")
+    try:
+        fault = parse_fault(text)
+    except InvalidFault as error:
+        raise BadRequest(str(error)) from None
+    if (needs := KINDS[fault.kind].needs) is Needs.CONTROL_SOCKET:
+        raise BadRequest(f"{fault.kind} needs {needs.value}.")
+    if not text.isprintable():
+        raise BadRequest("`fault` must not contain control characters.")
+    return ["inject", "--time", str(seconds), "--", str(fault)]
+
+
 def _ids(body: Body, key: str) -> str:
     value = body.get(key)
     if not isinstance(value, list) or not value or not all(type(each) is int for each in value):
@@ -85,6 +114,7 @@ _COMMANDS: Mapping[str, Callable[[dict[str, Any]], Sequence[str]]] = {
     "wipe": _on_node("wipe", "--kill"),
     "cut": _between(),
     "cut-one-way": _between("--one-way"),
+    "inject": _inject,
     "heal": lambda _: ["heal"],
 }
 

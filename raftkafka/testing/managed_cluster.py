@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from raftkafka.cluster.faults.command import failover_s
 from raftkafka.cluster.faults.network_faults import link_faults
 from raftkafka.cluster.faults.plans import parse_plan, scenario_plan
 from raftkafka.cluster.faults.vocabulary import Fault, Requests, api_key_of, error_code_of, parse_fault, target_of
@@ -161,7 +162,7 @@ class ManagedCluster:
         return self._faults.run(parse_plan(plan, seed=seed))
 
     def run_scenario(self, *, name: str, seed: int) -> list[dict[str, Any]]:
-        return self._faults.run(scenario_plan(name, seed=seed))
+        return self._faults.run(scenario_plan(name, seed=seed, failover_s=failover_s(self._open_nodes.layout)))
 
     # --- recording
 

@@ -95,6 +95,8 @@ class Options:
     """Faults at fixed times, instead of random faults from the seed."""
     after_plan_s: float | None = None
     """If this is set, the run ends this long after the last fault has recovered, even before `time_s`."""
+    min_after_plan_s: float | None = None
+    """If this is set, the run goes on for at least this long after the last fault has recovered, even beyond `time_s`."""
     command: str = ""
     """The command that repeats the run."""
     workload: WorkloadSettings = attrs.field(factory=WorkloadSettings)
@@ -353,13 +355,15 @@ def _watch(
             f"  acked {acked} ({rate:.0f}/s)  read {progress.read}  failed {progress.failed}  unknown {progress.unknown}"
             f"  longest gap {progress.gap_s(now_s):.1f} s"
         )
-        line.show(now_s, f"{now_s:4.0f} of {options.time_s:.0f} s{clients if load.clients else ''}  | {active_fault}")
+        line.show(now_s, f"{now_s:4.0f} of {end_s:.0f} s{clients if load.clients else ''}  | {active_fault}")
         for text in nemesis.log[noted:]:
             line.say(text)
         noted = len(nemesis.log)
         if nemesis.error is not None:
             raise ChaosError(f"the fault injection failed with {nemesis.error!r}") from nemesis.error
         load.check()
+        if options.min_after_plan_s is not None and nemesis.is_alive():
+            end_s = max(end_s, now_s + options.min_after_plan_s)
         if options.after_plan_s is not None and not nemesis.is_alive():
             end_s = min(end_s, now_s + options.after_plan_s)
 

@@ -153,6 +153,7 @@ def chaos(
         time_s=time_s or (plan_length_s(script) + AFTER_THE_LAST_FAULT_S if script else 120.0),
         cluster=cluster,
         script=script,
+        min_after_plan_s=AFTER_THE_LAST_FAULT_S if script and time_s is None else None,
         command=_command_line(click.get_current_context()),
         faults=faults if faults is not None else DEFAULT_FAULTS,
         fault_interval_s=fault_interval_s,

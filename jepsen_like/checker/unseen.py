@@ -51,4 +51,6 @@ def unseen(indexed: HistoryIndex, lost: set[tuple[str | None, int]]) -> Iterator
         shown = ", ".join(map(str, left[:SHOWN])) + (f" and {len(left) - SHOWN} more" if len(left) > SHOWN else "")
         noun = "value" if len(left) == 1 else "values"
         text = f"{len(left)} acknowledged {noun} of {key} had not been read when the history ended: {shown}"
-        yield Anomaly(kind="unseen", key=key, text=text, operations=tuple(dict.fromkeys(writer.index for writer in writers)))
+        yield Anomaly(
+            kind="unseen", key=key, text=text, operations=tuple(dict.fromkeys(writer.index for writer in writers)), count=len(left)
+        )

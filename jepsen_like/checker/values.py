@@ -26,6 +26,8 @@ class Anomaly:
     operations: tuple[int, ...]
     offsets: tuple[int, ...] = ()
     """The offsets at which a duplicated value is stored."""
+    count: int = 1
+    """The number of values that an `unseen` anomaly stands for."""
 
 
 @attrs.frozen(kw_only=True)

@@ -28,6 +28,12 @@ def newest_image(world: World) -> MetadataImage | None:
     return max(images, key=lambda image: image.offset, default=None)
 
 
+def all_brokers_are_unfenced(world: World) -> bool:
+    """Returns whether every machine in service has a broker that is registered and unfenced."""
+    image = newest_image(world)
+    return image is not None and sum(not broker.fenced for broker in image.brokers.values()) == len(world.members)
+
+
 def nodes_with_stale_metadata(world: World) -> list[str]:
     """Returns the nodes that have not yet applied the latest metadata, for example because of a slow disk. Their responses may be stale."""
     images = {name: node.components.services.image.offset for name, node in running_nodes(world)}

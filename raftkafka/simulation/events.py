@@ -77,6 +77,13 @@ class EventHeap:
             return True
         return False
 
+    def is_instant_over(self) -> bool:
+        """Returns whether all events of the current microsecond have run."""
+        heap = self._heap
+        while heap and heap[0][0] <= self.now_us and type(event := heap[0][2]) is Event and event.cancelled:
+            heappop(heap)
+        return not heap or heap[0][0] > self.now_us
+
     def abandon(self) -> None:
         """Ends the run by discarding all scheduled events and closing all unfinished tasks."""
         self._heap.clear()

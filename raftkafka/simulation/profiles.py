@@ -62,6 +62,8 @@ class Profile:
     """Whether F1 to F5 apply. They assume that only the plan's faults disturb the nodes, so avoid heavy tails, scaling and `core_share`."""
     dynamic_quorum: bool = False
     """Whether the initial voters are formatted with --initial-controllers (KIP-853) instead of being listed in controller.quorum.voters."""
+    waits_for_brokers: bool = False
+    """Whether the topics are created only when every broker is unfenced, so that each partition starts with its preferred leader."""
     duration_ms: int = 20_000
     network: NetworkSettings = attrs.field(factory=NetworkSettings)
     faults: FaultSettings = attrs.field(factory=FaultSettings)

@@ -17,7 +17,12 @@ from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
 from raftkafka.decisions.table import Replacements
 from raftkafka.simulation.checks import violations_of
 from raftkafka.simulation.cluster import SimCluster
-from raftkafka.simulation.cluster_queries import log_start_offsets, nodes_with_stale_metadata, pending_directory_moves
+from raftkafka.simulation.cluster_queries import (
+    all_brokers_are_unfenced,
+    log_start_offsets,
+    nodes_with_stale_metadata,
+    pending_directory_moves,
+)
 from raftkafka.simulation.codecs import deterministic_codecs
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults import Fault, FaultPlan, Nemesis, draw_plan
@@ -39,7 +44,8 @@ from raftkafka.simulation.watch import Watcher
 from raftkafka.simulation.workload.clients import Clients
 from raftkafka.simulation.world import MakeNode, Violation, World, WorldSettings
 
-LOST_WRITE = "lost-write"
+LOSSES = ("lost-write", "unseen")
+"""The checker's names for a lost record, before and after the last offset that was read back."""
 START_TIMEOUT_MS = 60_000
 MAX_MOVES_PER_PARTITION = 3
 """The average number of moves per partition within which load balancing must converge."""
@@ -124,7 +130,7 @@ class Run:
         overrides = dict(profile.properties)
         if broken_rules:
             overrides[BROKEN_RULES_KEY] = ",".join(rule.value for rule in broken_rules)
-        cluster = SimCluster(
+        self.cluster = cluster = SimCluster(
             seed=seed,
             node_count=profile.node_count,
             spare_count=profile.spare_count,
@@ -204,6 +210,8 @@ class Run:
     def _start(self) -> None:
         """Starts the cluster, creates the topics and starts the clients."""
         self.world.start()
+        if self.profile.waits_for_brokers:
+            self._wait(lambda: all_brokers_are_unfenced(self.world), "the brokers were not unfenced")
         self._finish(self.clients.create_topics(), START_TIMEOUT_MS, "the topics were not created")
         past = self.profile.past
         if not past.is_empty:
@@ -302,7 +310,7 @@ class Run:
     def _check_history(self) -> list[Violation]:
         """Runs the history checker. This must follow the read-back, or unread records would count as lost."""
         found = findings(self.clients.recording.history())
-        self._allowed_losses = sum(anomaly.kind == LOST_WRITE for anomaly in found.allowed)
+        self._allowed_losses = sum(anomaly.count for anomaly in found.allowed if anomaly.kind in LOSSES)
         return [
             Violation(f"{anomaly.text} (operations {', '.join(map(str, anomaly.operations))})", invariant=f"checker {anomaly.kind}")
             for anomaly in found.anomalies

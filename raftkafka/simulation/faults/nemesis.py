@@ -48,6 +48,7 @@ INJECTORS: Mapping[Kind, Injector] = {
     Kind.ISOLATE_OUT: network.isolate_out,
     Kind.ISOLATE_LEADER: network.isolate_leader,
     Kind.ISOLATE_CONTROLLER: network.isolate_controller,
+    Kind.ISOLATE_CLIENT: network.isolate_client,
     Kind.MINORITY: network.minority,
     Kind.RING: network.ring,
     Kind.BRIDGE: network.bridge,

@@ -1,7 +1,7 @@
 """Network faults between nodes. Each function starts a fault and returns a function that ends it.
 
-Clients can always reach every node. They can therefore write to a leader that is isolated from the other nodes, which is where the worst
-bugs appear.
+These faults never separate a client from a node, except for `isolate_client`. Clients can therefore write to a leader that is isolated
+from the other nodes, which is where the worst bugs appear.
 """
 
 from __future__ import annotations
@@ -51,6 +51,10 @@ def isolate_leader(world: World, fault: Fault) -> Undo:
 def isolate_controller(world: World, fault: Fault) -> Undo:
     controller = controller_of(world)
     return _isolate(world, [controller] if controller is not None else [])
+
+
+def isolate_client(world: World, fault: Fault) -> Undo:
+    return _clog(world, _both_ways([(f"c{fault.amount}", node) for node in world.machines]))
 
 
 def minority(world: World, fault: Fault) -> Undo:

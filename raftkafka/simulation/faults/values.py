@@ -64,6 +64,8 @@ class FaultKind(enum.Enum):
     ISOLATE_LEADER = "isolate-leader"
     """The current leader of a partition is isolated. The amount selects the partition."""
     ISOLATE_CONTROLLER = "isolate-controller"
+    ISOLATE_CLIENT = "isolate-client"
+    """The traffic of one client is held back and delivered later. The amount is its number: 4 means c4."""
     MINORITY = "minority"
     """A network partition separates two nodes from the rest."""
     RING = "ring"
@@ -155,6 +157,7 @@ KIND_TRAITS: Mapping[FaultKind, KindTraits] = {
     FaultKind.ISOLATE_OUT: KindTraits(min_nodes=2),
     FaultKind.ISOLATE_LEADER: KindTraits(is_cluster_wide=True, amounts=_SELECTORS, min_nodes=2),
     FaultKind.ISOLATE_CONTROLLER: KindTraits(is_cluster_wide=True, min_nodes=2),
+    FaultKind.ISOLATE_CLIENT: KindTraits(is_cluster_wide=True, amounts=_SELECTORS),
     FaultKind.MINORITY: KindTraits(has_peer=True, min_nodes=5),
     FaultKind.RING: KindTraits(is_cluster_wide=True, amounts=_SELECTORS, min_nodes=4),
     FaultKind.BRIDGE: KindTraits(min_nodes=3),
@@ -190,6 +193,7 @@ SPECIAL_KINDS = (
     FaultKind.LOSE_DISK,
     FaultKind.DROP_MESSAGE,
     FaultKind.ELECTION_TIMEOUT,
+    FaultKind.ISOLATE_CLIENT,
     FaultKind.SET,
 )
 """Faults that `kinds = "all"` excludes, because they need specially configured nodes or an explicit plan."""

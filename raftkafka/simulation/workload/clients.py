@@ -80,9 +80,9 @@ class Clients:
         self._world = world
         self._rng = world.rng("workload")
         self._unusual_rng = world.rng("odd")
-        self._style = draw_style(self._rng, settings)
+        self.style = draw_style(self._rng, settings)
         self._protocol = self._rng.choice((RANGE, COOPERATIVE))
-        self.recording = Recording(world.heap, world.trace, self._style.options)
+        self.recording = Recording(world.heap, world.trace, self.style.options)
         self.topics = TOPIC_NAMES[: settings.topics]
         self.topic_partitions: Sequence[TopicAndPartition] = [
             (topic, partition) for topic in self.topics for partition in range(settings.partitions)
@@ -238,7 +238,7 @@ class Clients:
         """Starts new producers with a different `acks`. The old producers finish their pending batches and stop."""
         for producer in self.producers:
             producer.running = False
-        self._style = Style(acks=acks, idempotent=acks == ACKS_ALL)
+        self.style = Style(acks=acks, idempotent=acks == ACKS_ALL)
         others = [self._make_producer(number) for number in range(self.settings.producers)]
         self.producers += others
         for producer in others:
@@ -392,7 +392,7 @@ class Clients:
 
     def _make_producer(self, number: int) -> Producer:
         client, settings = self._client(), self.settings
-        style = draw_producer_style(self._rng, settings, self._style)
+        style = draw_producer_style(self._rng, settings, self.style)
         send_loops = 1 if style.max_in_flight == 1 else 4
         unusual = UnusualBatches(self._world.rng(f"{client.name}/odd"), self.recording.unusual_timestamps)
         is_unusual = self._unusual_rng.random() < settings.odd_share

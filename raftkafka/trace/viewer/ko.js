@@ -207,7 +207,6 @@ const KOREAN = {
     "lab.digest": "다이제스트는 {digest}입니다. 터미널에서 재현하는 명령: {command}",
     "lab.menu": "{node}, {at}초",
     "lab.remove": "이 장애 삭제",
-    "lesson.all": "레슨 목록",
     "inject.kill": "강제 종료",
     "inject.pause": "일시 중지",
     "inject.stop": "정상 종료",
@@ -219,7 +218,6 @@ const KOREAN = {
     "undo.isolate": "다시 연결",
     "undo.wipe": "재시작",
     "lab.restarts": "타임아웃이나 안전 규칙을 커서 시점부터 바꾸면 실제 클러스터처럼 노드를 롤링 재시작합니다. 처음부터 적용하면 재시작하지 않습니다.",
-    "lesson.number": "레슨 {number}",
     "summary.promise": "불변식:"
   },
   "sentences": {
@@ -650,7 +648,6 @@ const KOREAN = {
     "there is no setting {name} to change; {hint}": "바꿀 수 있는 설정에 {name}{은/는} 없습니다. {hint}",
     "there is no setting {name} to change": "바꿀 수 있는 설정에 {name}{은/는} 없습니다",
     "there is no rule {name}. {hint}": "{name}{이라/라}는 규칙은 없습니다. {hint}",
-    "there is no lesson {number}": "레슨 {number}{은/는} 없습니다",
     "did you mean {name}?": "{name}{을/를} 입력하려고 하셨나요?",
     "Did you mean {name}?": "{name}{을/를} 입력하려고 하셨나요?",
     "`raftkafka rules` lists them.": "`raftkafka rules`로 목록을 볼 수 있습니다.",
@@ -694,6 +691,7 @@ const KOREAN = {
     "isolate-out": "아웃바운드 트래픽 차단",
     "isolate-leader": "리더 격리",
     "isolate-controller": "컨트롤러 격리",
+    "isolate-client": "클라이언트 격리",
     "minority": "소수 노드 격리",
     "ring": "링 형태의 네트워크 파티션",
     "bridge": "브리지 형태의 네트워크 파티션",

@@ -161,7 +161,7 @@ soak: $(VENV)/.dev ## run many seeds of all profiles and summarize them | COUNT=
 ##@ Learn
 
 .PHONY: learn site
-learn: $(VENV)/.runtime ## list the lessons, or run one: LESSON=3
+learn: $(VENV)/.runtime ## list the lessons, or run one: LESSON=vote
 	@$(RUN) learn $(call setting,LESSON)
 
 site: $(VENV)/.runtime ## build a static site that runs a cluster in the browser | SITE=site (the output directory)

@@ -5,11 +5,20 @@ from __future__ import annotations
 import os
 import sys
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
-NODES = 3
-"""The number of nodes in the cluster of a lesson."""
+if TYPE_CHECKING:
+    from raftkafka.teaching.lessons import Lesson
+    from raftkafka.teaching.terminal import Terminal
+
+lessons_option = click.option(
+    "--lessons",
+    "folder",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    help="A folder with your own lessons, which are added to the built-in ones.",
+)
 
 
 def _language() -> str:
@@ -18,64 +27,89 @@ def _language() -> str:
 
 
 @click.command("learn")
-@click.argument("number", type=click.IntRange(1), required=False, metavar="[LESSON]")
+@click.argument("name", required=False, metavar="[LESSON]")
 @click.option("--lang", help="The language: en or ko. Default: the locale of the terminal.")
 @click.option("--live/--no-live", default=True, help="Also run the parts of the lesson that use real brokers (the default).")
-def learn(number: int | None, lang: str | None, live: bool) -> None:
+@click.option("--predict/--no-predict", default=None, help="Wait for your prediction before each result. Default: only in a terminal.")
+@lessons_option
+def learn(name: str | None, lang: str | None, live: bool, predict: bool | None, folder: Path | None) -> None:
     """Study lessons on replicated logs.
 
-    Each lesson is a run of the simulator, and some continue on real brokers.
+    LESSON is a name or a number from the list that this command prints without it. Each lesson is a run of the simulator, and some
+    continue on real brokers.
     """
+    import shlex
+
     from raftkafka.base.advice import in_checkout, own_name
-    from raftkafka.teaching.lessons import LANGUAGES, LessonError, lessons
+    from raftkafka.teaching.course import course, find_lesson
+    from raftkafka.teaching.lessons import ENGLISH, LANGUAGES, LessonError
+    from raftkafka.teaching.terminal import Terminal
 
-    known = lessons(lang if lang in LANGUAGES else _language() if lang is None and _language() in LANGUAGES else "en")
-    if number is None:
-        for lesson in known:
-            click.echo(f"{lesson.number:3}  {lesson.title}")
-        click.echo(f"\nTo start a lesson: {'make learn LESSON=3' if in_checkout() else f'{own_name()} learn 3'}")
-        return
-    if number > len(known):
-        raise click.UsageError(f"there are {len(known)} lessons")
+    language = lang or _language()
+    asks = sys.stdin.isatty() and sys.stdout.isatty() if predict is None else predict
+    terminal = Terminal(language=language if language in LANGUAGES else ENGLISH, write=click.echo, choose=_choose if asks else None)
     try:
-        _teach(known[number - 1], live=live)
+        known = course(folder)
     except LessonError as error:
-        click.echo(str(error), err=True)
-        sys.exit(1)
-
-
-def _teach(lesson: object, *, live: bool) -> None:
-    from raftkafka.cluster.ports import free_range
-    from raftkafka.teaching import live as real
-    from raftkafka.teaching.lessons import Lesson
-    from raftkafka.teaching.terminal import lesson_lines
-
-    assert isinstance(lesson, Lesson)
-    for line in lesson_lines(lesson):
-        click.echo(line)
-    if not (live and lesson.live):
+        raise click.ClickException(str(error)) from None
+    if name is None:
+        command = "make learn LESSON=" if in_checkout() else f"{own_name()} learn "
+        if folder is not None:
+            command = f"{own_name()} learn --lessons {shlex.quote(str(folder))} "
+        terminal.list_lessons(known, command + known[0].name)
         return
-    click.secho(f"\n{lesson.live[0]}\n", bold=True)
     try:
-        real.run_commands(lesson.live[1:], click.echo, port=free_range(NODES))
+        lesson = find_lesson(known, name)
+    except LessonError as error:
+        raise click.UsageError(str(error)) from None
+    try:
+        terminal.teach(lesson)
+        if live:
+            _teach_live(lesson, terminal)
+    except LessonError as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _choose(prompt: str, count: int) -> int:
+    return int(click.prompt(prompt, type=click.IntRange(1, count)))
+
+
+def _teach_live(lesson: Lesson, terminal: Terminal) -> None:
+    from raftkafka.cluster.ports import free_range
+    from raftkafka.teaching import live
+    from raftkafka.teaching.expressions import fill
+
+    if lesson.live_title is None or lesson.live_closing is None:
+        return
+    click.echo()
+    terminal.say(f"== {lesson.live_title[terminal.language]}")
+    try:
+        values = live.run_commands(lesson.live, click.echo, port=free_range(live.NODES))
     finally:
-        real.clean()
+        live.clean()
+    click.echo()
+    terminal.say(fill(lesson.live_closing[terminal.language], values))
 
 
 @click.command("site")
 @click.option(
     "--output", type=click.Path(path_type=Path), default=Path("site"), show_default=True, help="The output directory, which is replaced."
 )
-def site(output: Path) -> None:
+@lessons_option
+def site(output: Path, folder: Path | None) -> None:
     """Build a static web site that runs a cluster in the browser.
 
-    The build needs npm and node.
+    The build needs npm and node. It plays every lesson, and fails if one does not match its run.
     """
+    from raftkafka.teaching.course import course
+    from raftkafka.teaching.lessons import LessonError
     from raftkafka.teaching.site.build import BuildError, build
 
+    if folder is not None and folder.resolve().is_relative_to(output.resolve()):
+        raise click.UsageError(f"the build replaces {output}, and would delete your lessons in {folder}; choose another --output")
     try:
-        size = build(output, Path("build") / "site-parts")
-    except (BuildError, OSError) as error:
+        size = build(output, Path("build") / "site-parts", lessons=course(folder))
+    except (BuildError, LessonError, OSError) as error:
         click.echo(str(error), err=True)
         sys.exit(1)
     click.echo(f"{output}: {size / 1e6:.0f} MB. To view it, run: python3 -m http.server --bind 127.0.0.1 --directory {output} 8000")

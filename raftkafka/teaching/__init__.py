@@ -1,10 +1,16 @@
-"""Lessons that are checked against simulator runs, and a static web site that runs the whole cluster in a browser tab.
+"""A course on log replication: lessons that are checked against simulator runs, exercises, and a static site that runs in a browser tab.
 
 Read the modules in this order:
 
-    lessons.py   the lesson format, its parser, and the matching of steps to events
-    lessons/     the lessons, in English and Korean
-    terminal.py  prints a lesson for `raftkafka learn`
-    live.py      runs a lesson's commands on a real cluster
-    site/        builds and runs the web site
+    lessons.py        the lesson format and its parser
+    lessons/          the lessons, in English and Korean
+    course.py         loads them, and those in a lecturer's folder
+    cluster_state.py  the names that a lesson's conditions and texts can use
+    expressions.py    evaluates those conditions and texts
+    director.py       plays a lesson's run, and checks its statements
+    source_links.py   finds the functions that a lesson links to
+    terminal.py       presents a lesson for `raftkafka learn`
+    live.py           runs a lesson's commands on a real cluster
+    fault_plans.py    the exercise in which a student writes a fault plan that loses data
+    site/             builds and runs the web site
 """

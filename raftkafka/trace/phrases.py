@@ -1,6 +1,6 @@
 """Turns the events that nodes report into a category, a log name, and a sentence with epochs and offsets.
 
-The lessons' `see` lines, `viewer/why.js` and `viewer/ko.js` match these sentences by their text. Change them together.
+The lessons' `see` instructions, `viewer/why.js` and `viewer/ko.js` match these sentences by their text. Change them together.
 """
 
 from __future__ import annotations

@@ -2,28 +2,81 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 from click.testing import CliRunner
 
 from raftkafka.cli.commands import commands
 
+pytestmark = pytest.mark.slow
 
-def run_learn(*words: str, language: str = "C.UTF-8") -> tuple[int, str]:
-    result = CliRunner(env={"LC_ALL": language}).invoke(commands, ["learn", *words])
-    return result.exit_code, result.output
+GUIDE = Path(__file__).parents[2] / "docs" / "learn" / "writing-lessons.md"
+
+
+def run_learn(*words: str, language: str = "C.UTF-8", typed: str = "") -> tuple[int, str]:
+    result = CliRunner(env={"LC_ALL": language}).invoke(commands, ["learn", *words], input=typed)
+    return result.exit_code, " ".join(result.output.split())
 
 
 def test_lessons_are_listed_in_the_language_of_the_locale() -> None:
-    assert "  3  Why must a vote be on disk before it is given?" in run_learn()[1]
-    assert "  3  왜 투표는 먼저 디스크에 적어야 할까요?" in run_learn(language="ko_KR.UTF-8")[1]
+    assert "vote Why must a vote be on disk before it is given? (or 3)" in run_learn()[1]
+    assert "vote 왜 투표는 먼저 디스크에 적어야 할까요? (또는 3)" in run_learn(language="ko_KR.UTF-8")[1]
 
 
-def test_unknown_lesson_is_rejected() -> None:
-    assert run_learn("13")[0] == 2
+@pytest.mark.parametrize(("name", "message"), [("13", "the lessons are logs, leader"), ("vot", "did you mean 'vote'?")])
+def test_unknown_lesson_is_rejected(name: str, message: str) -> None:
+    code, text = run_learn(name)
+    assert code == 2
+    assert message in text
 
 
-@pytest.mark.slow
-def test_lesson_is_printed_with_the_times_of_its_events() -> None:
-    code, text = run_learn("3", "--no-live")
+def test_result_is_shown_only_after_the_prediction() -> None:
+    code, text = run_learn("full-disk", "--predict")
+    assert code == 1, "the input ends at the prompt"
+    assert "Predict: What does n1 do when that write fails?" in text
+    assert "n1 exits" not in text
+    assert "You predicted correctly: It exits" in run_learn("full-disk", "--predict", typed="9\n3\n")[1]
+    assert "The run shows: It exits" in run_learn("full-disk", "--predict", typed="1\n")[1]
+
+
+def test_lesson_is_found_by_its_number_and_runs_without_a_terminal() -> None:
+    code, text = run_learn("7")
     assert code == 0
-    assert "2.063 s Two leaders in epoch 2, n2 and n3." in " ".join(text.split())
+    assert "n2: leader epoch 1, log end offset 4, high watermark 4; partition leader; in the ISR" in text
+    assert "In the code: " in text
+
+
+def test_example_of_the_guide_runs_from_a_lecturers_folder(tmp_path: Path) -> None:
+    example = GUIDE.read_text(encoding="utf-8").split("```")[1]
+    (tmp_path / "10-restart.txt").write_text(example.replace("title ", "title \x1b[2J"), encoding="utf-8")
+    assert " restart " in run_learn("--lessons", str(tmp_path))[1]
+    code, text = run_learn("restart", "--lessons", str(tmp_path), "--lang", "ko")
+    assert code == 0
+    assert "n2 has all 5 records again" in text
+    assert "\x1b" not in text
+
+
+@pytest.mark.parametrize(
+    ("files", "message"),
+    [
+        ({}, "contains no lessons"),
+        ({"a.txt": b"title t\nstep s\n"}, "a.txt, line 2: 'step' must come after"),
+        ({"a.ko.txt": b""}, "its original a.txt does not exist"),
+        ({"a b.txt": b""}, "may contain only letters"),
+        ({"a.txt": b"title \xff"}, "a.txt"),
+        ({"a.txt": b"#" * 200_001}, "larger than"),
+    ],
+)
+def test_invalid_folder_is_rejected(files: dict[str, bytes], message: str, tmp_path: Path) -> None:
+    for name, content in files.items():
+        (tmp_path / name).write_bytes(content)
+    code, text = run_learn("--lessons", str(tmp_path))
+    assert code == 1
+    assert message in text
+
+
+def test_site_does_not_replace_the_lecturers_folder(tmp_path: Path) -> None:
+    result = CliRunner().invoke(commands, ["site", "--lessons", str(tmp_path), "--output", str(tmp_path)])
+    assert result.exit_code == 2
+    assert "would delete your lessons" in result.output

@@ -1,92 +1,103 @@
-"""Runs every lesson and checks its steps against the events. Translations must have the same steps."""
+"""Plays every built-in lesson, which checks its statements about the state of the cluster, and checks the course as a whole."""
 
 from __future__ import annotations
 
 import re
+import sys
+from collections.abc import Iterator
+from types import CodeType, FrameType
 
+import attrs
 import pytest
 
-from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.trace_recorder import RunRecorder
-from raftkafka.simulation.world import World
-from raftkafka.teaching.lessons import LANGUAGES, NAME, LessonError, Part, events_of, lessons, match_steps, outcome_mismatch, parse_lesson
-from tests.trace.viewer_scripts import HAS_NODE, left_in_english, roots, translated
+from raftkafka.teaching.course import course, find_lesson
+from raftkafka.teaching.director import play, run_of
+from raftkafka.teaching.expressions import PLACEHOLDER
+from raftkafka.teaching.lessons import LANGUAGES, Lesson, Text, Verb
+from raftkafka.teaching.source_links import source_link
+from tests.trace.viewer_scripts import HANGUL, HAS_NODE, left_in_english
 
-READ = ("fault", "machine", "election", "leader", "isr", "log", "broker", "client", "VIOLATION")
+LESSONS = course()
+each_lesson = pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
+LISTED = ("fault", "machine", "election", "leader", "isr", "log", "broker", "client", "VIOLATION")
 """The event categories that the viewer lists."""
-ROOTS = ("fault: ", "message: c", "machine: starts")
-"""The allowed root causes: an injected fault, a client request, or the start of a node."""
-ERROR = re.compile(r"(?<!\()\b[A-Z]+(_[A-Z]+)+")
-PARTS = [pytest.param(part, id=f"{lesson.number}-{place}") for lesson in lessons() for place, part in enumerate(lesson.parts, start=1)]
+NUMBERED = "leader acks vote epochs truncation isr full-disk lost-disk slow-network groups idempotence majority"
+TERMS = ("producer", "consumer", "topic", "controller", "Raft", "quorum", "high watermark", "leader epoch", "commitIndex", "heartbeat")
+
+
+def texts_of(lesson: Lesson) -> Iterator[Text]:
+    """Yields the texts of a lesson in reading order, from its first run on."""
+    for part in lesson.parts:
+        yield part.text
+        for step in part.steps:
+            if step.prediction is not None:
+                yield step.prediction.question
+            yield step.caption
+            yield step.text
+        yield part.closing
+    yield lesson.answer
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("part", PARTS)
-def test_lesson_matches_its_run(part: Part) -> None:
-    recorders: list[RunRecorder] = []
+@each_lesson
+def test_lesson_matches_its_runs_and_executes_the_functions_that_it_links_to(lesson: Lesson) -> None:
+    uncalled: set[CodeType] = {source_link(reference).function.__code__ for reference in lesson.code}
+    assert uncalled
+    previous = sys.getprofile()
 
-    def watch(world: World) -> RunRecorder:
-        recorders.append(RunRecorder(world))
-        return recorders[0]
+    def on_call(frame: FrameType, event: str, argument: object) -> None:
+        uncalled.discard(frame.f_code)
+        if not uncalled:
+            sys.setprofile(previous)
 
-    script = part.script
-    result = run_seed(
-        script.seed or 0,
-        profile=part.profile,
-        plan=script.plan,
-        broken_rules=part.rules,
-        ignored_invariants=script.ignored_invariants,
-        watch=watch,
-    )
-    assert outcome_mismatch(part, result) is None
-    trace = recorders[0].content(result)
-    events = events_of(trace)
-    seen, values = match_steps(part, events)
-    assert len(seen) == len(part.steps)
-    assert not any(NAME.search(step.text) for step in seen), "a name has no captured value"
-    assert set(NAME.findall(part.closing)) <= values.keys()
-    if HAS_NODE:
-        texts = sorted({event.text for event in events if event.what in READ})
-        assert left_in_english(texts) == []
-        assert [text for text in translated(texts) if ERROR.search(text)] == [], "an error code has no Korean explanation"
-        ends = roots(trace, [(found.at_us, found.who, step.what) for found, step in zip(seen, part.steps, strict=True)])
-        assert [end for end in ends if not end.startswith(ROOTS)] == []
+    for part in lesson.parts:
+        run = run_of(play(part).script)
+        recorder = run.world.trace.watcher = RunRecorder(run.world)
+        sys.setprofile(on_call)
+        try:
+            trace = recorder.content(run.run())
+        finally:
+            sys.setprofile(previous)
+        if HAS_NODE:
+            texts = trace["texts"]
+            assert left_in_english(sorted({texts[text] for _, _, what, _, text in trace["events"] if texts[what] in LISTED})) == []
+    assert uncalled == set()
 
 
-def test_there_are_twelve_lessons() -> None:
-    assert [lesson.number for lesson in lessons()] == list(range(1, 13))
+@pytest.mark.slow
+@pytest.mark.long
+def test_lessons_do_not_depend_on_their_seeds() -> None:
+    for part in (part for lesson in LESSONS for part in lesson.parts):
+        play(attrs.evolve(part, script=attrs.evolve(part.script, seed=100)))
 
 
-@pytest.mark.parametrize("language", [language for language in LANGUAGES if language != "en"])
-def test_a_translation_has_the_same_runs_and_steps(language: str) -> None:
-    for lesson, other in zip(lessons(), lessons(language), strict=True):
-        assert [(part.script, part.end) for part in other.parts] == [(part.script, part.end) for part in lesson.parts]
-        steps = [[(step.who, step.what, step.words) for step in part.steps] for part in lesson.parts]
-        assert [[(step.who, step.what, step.words) for step in part.steps] for part in other.parts] == steps
-        assert other.live[1:] == lesson.live[1:]
-        assert other.title != lesson.title
-        texts = [
-            (step, there)
-            for part, its in zip(lesson.parts, other.parts, strict=True)
-            for step, there in zip(part.steps, its.steps, strict=True)
-        ]
-        assert all(step.text and there.text and step.text != there.text for step, there in texts)
+@each_lesson
+def test_every_run_asks_for_a_prediction_and_checks_the_result(lesson: Lesson) -> None:
+    for part in lesson.parts:
+        predicted = [step for step in part.steps if step.prediction is not None]
+        assert predicted
+        assert part.steps[0].prediction is None, "the student sees the situation first"
+        assert all(any(each.verb is Verb.CHECK for each in step.instructions) for step in predicted)
+        assert part.script.plan.faults == (), "faults follow conditions, not times"
 
 
-def test_error_names_the_step_that_does_not_match() -> None:
-    lesson = parse_lesson(1, "title t\nask a\nrun r\n    seed 1\nsee {node} machine: explodes\nIt explodes.\n")
-    with pytest.raises(LessonError, match=r"no event matches 'see \{node\} machine: explodes'"):
-        match_steps(lesson.parts[0], [])
+@each_lesson
+def test_lesson_is_translated_with_the_same_values(lesson: Lesson) -> None:
+    for text in (lesson.ask, lesson.unit, *texts_of(lesson)):
+        english, korean = (text[language] for language in LANGUAGES)
+        assert bool(HANGUL.search(korean)) == bool(english)
+        assert {found[1] for found in PLACEHOLDER.finditer(korean)} == {found[1] for found in PLACEHOLDER.finditer(english)}
+        assert korean.count("**") == english.count("**")
+        assert not re.search(r"\}(이|가|은|는|을|를|과|와|로|으로) ", korean), "a particle after a value must be computed"
 
 
-@pytest.mark.parametrize(
-    ("text", "message"),
-    [
-        ("title t\n", "needs a 'title', an 'ask' and a 'run' line"),
-        ("title t\nask a\nrun r\n    seed 1\nsee somebody do\n", "expected a line like"),
-        ("title t\nsee n1 log: x\n", "'see' must come after a 'run' line"),
-    ],
-)
-def test_invalid_lesson_is_rejected(text: str, message: str) -> None:
-    with pytest.raises(LessonError, match=message):
-        parse_lesson(1, text)
+@pytest.mark.parametrize("term", TERMS)
+def test_term_is_introduced_once(term: str) -> None:
+    course_text = " ".join(text["en"] for lesson in LESSONS for text in texts_of(lesson))
+    assert course_text.count(f"**{term}**") == 1
+
+
+def test_numbers_keep_their_lessons() -> None:
+    assert [find_lesson(LESSONS, str(number)).name for number in range(1, 13)] == NUMBERED.split()
+    assert len(LESSONS) == 16

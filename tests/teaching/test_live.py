@@ -8,9 +8,11 @@ import pytest
 
 from raftkafka.cluster.ports import free_range
 from raftkafka.teaching import live
-from raftkafka.teaching.lessons import Lesson, LessonError, lessons
+from raftkafka.teaching.course import course
+from raftkafka.teaching.expressions import fill
+from raftkafka.teaching.lessons import Lesson, LessonError
 
-LIVE = [pytest.param(lesson, id=str(lesson.number)) for lesson in lessons() if lesson.live]
+LIVE = [pytest.param(lesson, id=lesson.name) for lesson in course() if lesson.live]
 
 
 @pytest.mark.slow
@@ -20,12 +22,21 @@ def test_live_part_runs_on_real_brokers(lesson: Lesson, tmp_path: Path, monkeypa
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     output: list[str] = []
     try:
-        live.run_commands(lesson.live[1:], output.append, port=free_range(3))
+        values = live.run_commands(lesson.live, output.append, port=free_range(3))
     finally:
         live.clean()
-    assert sum(each.startswith("$ raftkafka ") for each in output) == sum(not line.startswith("> ") for line in lesson.live[1:])
+    assert sum(each.startswith("$ raftkafka ") for each in output) == sum(not line.startswith(("> ", "check ")) for line in lesson.live)
+    assert lesson.live_closing is not None
+    assert all(fill(text, values) for text in lesson.live_closing.values())
 
 
 def test_failing_command_raises_an_error_with_its_output() -> None:
     with pytest.raises(LessonError, match="No such command"):
         live.run_commands(["dance"], lambda text: None, port=1)
+
+
+@pytest.mark.slow
+def test_false_statement_about_the_output_raises_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(live, "TIMEOUT_S", 0.0)
+    with pytest.raises(LessonError, match="did not meet the lesson's expectation"):
+        live.run_commands(["--help", "> {word}:", "check word == 'Nothing'"], lambda text: None, port=1)

@@ -13,6 +13,7 @@ import pytest
 
 from raftkafka.base.rules import Rule
 from raftkafka.simulation.run import run_seed
+from raftkafka.teaching.course import course
 from raftkafka.teaching.site.build import build
 from tests.simulation.counterexample import read
 from tests.trace.browser import PHONE, expect, needs_browser, opened
@@ -26,6 +27,15 @@ pytestmark = [
 PARTS = Path(__file__).parents[2] / "build" / "site-parts"
 """The download cache of `make site`."""
 SIMULATION_TIMEOUT_MS = 240_000
+OWN_LESSON = """title <i>Mine</i>
+ask </script><img src=x>?
+run r
+predict p
+    * right
+    - wrong
+step <b>{leader}</b>
+    until acked == 0
+"""
 
 
 class Quiet(http.server.SimpleHTTPRequestHandler):
@@ -38,7 +48,9 @@ class Quiet(http.server.SimpleHTTPRequestHandler):
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     folder = tmp_path_factory.mktemp("site") / "site"
-    build(folder, PARTS)
+    own = tmp_path_factory.mktemp("lessons")
+    (own / "mine.txt").write_text(OWN_LESSON, encoding="utf-8")
+    build(folder, PARTS, lessons=[lesson for lesson in course(own) if lesson.name in ("acks", "vote", "mine")])
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=str(folder)))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     yield f"http://127.0.0.1:{server.server_port}/index.html"
@@ -79,15 +91,39 @@ def test_link_disables_a_safety_rule_and_opens_at_the_violation(site: str) -> No
 
 def test_lesson_in_korean_on_a_phone(site: str) -> None:
     with opened(f"{site}#lesson=3", size=PHONE, locale="ko-KR", scheme="dark") as page:
-        asked = page.evaluate("() => { openLesson(5, 0); const asks = element('lesson').textContent; openLesson(3, 0); return asks; }")
-        assert "레코드는 끝에만 붙습니다" in asked, "the question is shown before the run starts"
-        steps = page.locator("#lesson-steps button")
-        expect(steps).to_have_count(5, timeout=SIMULATION_TIMEOUT_MS)
-        expect(page.locator("#lesson")).to_contain_text("왜 투표는 먼저 디스크에 적어야 할까요?")
+        expect(page.locator("#title")).to_have_text("왜 투표는 먼저 디스크에 적어야 할까요?")
+        expect(page.locator("#caption")).to_contain_text("n1이 n2에 투표하여", timeout=SIMULATION_TIMEOUT_MS)
+        expect(page.locator("#brokers")).to_be_in_viewport()
         at = page.evaluate("state.cursor")
-        steps.last.click()
-        assert page.evaluate("state.cursor") > at
+        page.get_by_role("button", name="다음 단계 →").click()
+        page.wait_for_function("at => state.cursor > at", arg=at)
         assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"]
+
+
+def test_lesson_hides_the_result_until_the_prediction_and_shows_the_configs_of_its_run(site: str) -> None:
+    with opened(f"{site}#lesson=2") as page:
+        expect(page.locator("#lesson .predict")).to_be_visible(timeout=SIMULATION_TIMEOUT_MS)
+        assert page.evaluate("goTo(model.end); state.cursor === currentSteps()[0].at_us")
+        expect(page.locator("#verdict")).to_be_hidden()
+        page.get_by_role("button", name="The producer sends them again").click()
+        expect(page.locator("#lesson .feedback")).to_contain_text("The run shows: They are lost")
+        page.get_by_role("button", name="Next step →").click()
+        lost = page.evaluate("trace.figures.lost")
+        expect(page.locator("#verdict")).to_have_text(f"acknowledged records lost: {lost}")
+        expect(page.locator("#caption")).to_contain_text(f"removes {lost} acknowledged records")
+        expect(page.locator("select[data-key='acks']")).to_have_value("1")
+        expect(page.locator("select[data-key='broker.session.timeout.ms']")).to_have_value("2000")
+        with page.expect_popup() as popup:
+            page.get_by_role("link", name="advance_high_watermark").click()
+        expect(popup.value.locator("#function")).to_contain_text("def advance_high_watermark(")
+
+        page.evaluate("window.location.hash = '#lesson=mine'")
+        page.get_by_role("button", name="right", exact=True).click(timeout=SIMULATION_TIMEOUT_MS)
+        expect(page.locator("#caption")).to_contain_text("<b>n1</b>")
+        expect(page.locator("#lesson .ask")).to_have_text("</script><img src=x>?")
+
+        page.evaluate("window.location.hash = '#lesson=99'")
+        expect(page.locator("#lessons")).to_contain_text("There is no lesson “99”")
 
 
 def test_config_is_changed_from_the_cursor_onwards(site: str) -> None:
@@ -99,3 +135,6 @@ def test_config_is_changed_from_the_cursor_onwards(site: str) -> None:
         page.get_by_role("button", name="Apply from the cursor").click()
         page.wait_for_function("site.trace.digest && !site.isComputing", timeout=SIMULATION_TIMEOUT_MS)
         assert page.evaluate("model.events.some((event) => event.text.startsWith('set min.insync.replicas=1 for records: NONE'))")
+        expect(page.locator("select[data-key='min.insync.replicas']")).to_have_value("1")
+        page.evaluate("goTo(1e6)")
+        expect(page.locator("select[data-key='min.insync.replicas']")).to_have_value("2")

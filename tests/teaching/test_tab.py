@@ -14,9 +14,9 @@ from raftkafka.teaching.site.tab import run
 from tests.trace.viewer_scripts import left_in_english, needs_node
 
 
-def messages_of(script: str, *, random_faults: bool = False, lesson: str = "") -> list[Any]:
+def messages_of(script: str, *, random_faults: bool = False) -> list[Any]:
     sent: list[str] = []
-    run(script, random_faults, lesson, sent.append)
+    run(script, random_faults, sent.append)
     return [json.loads(each) for each in sent]
 
 
@@ -39,11 +39,14 @@ def test_random_faults_reproduce_the_run_of_the_seed() -> None:
     assert begun["plan"] == [str(fault) for fault in result.plan.faults] != []
 
 
-def test_lesson_returns_its_steps_in_order() -> None:
-    *_, end = messages_of("", lesson="3 0 ko")
-    places = [step["event"] for step in end["seen"]["steps"]]
-    assert places == sorted(places)
-    assert "{" not in json.dumps(end["seen"], ensure_ascii=False).replace('{"', "")
+@pytest.mark.slow
+def test_configs_are_those_of_the_run() -> None:
+    script = (
+        "profile lesson\nbreak truncate-by-epoch\nset duration_ms 10\nset workload.acks_one_share 1.0\nset workload.replication_factor 2\n"
+    )
+    configs = messages_of(script)[0]["configs"]
+    assert (configs["acks"], configs["replication.factor"], configs["broker.session.timeout.ms"]) == ("1", "2", "1200")
+    assert configs["raftkafka.broken.rules"] == "truncate-by-epoch"
 
 
 WRONG = (
@@ -66,5 +69,4 @@ def test_invalid_script_is_rejected_with_a_message(script: str) -> None:
 
 @needs_node
 def test_error_messages_are_translated() -> None:
-    (no_lesson,) = messages_of("", lesson="13 0 ko")
-    assert left_in_english([*map(error_of, WRONG), no_lesson["text"]]) == []
+    assert left_in_english([*map(error_of, WRONG)]) == []

@@ -5,7 +5,7 @@ Read the modules in this order:
     tab.py       runs a simulator script and streams its trace to the page; also works without a browser
     build.py     downloads the dependencies and assembles the site
     snapshot.py  prepares Python's memory snapshot at build time and completes it in the browser
-    texts.py     the safety rules and lesson texts that the page loads
+    texts.py     the safety rules, the played lessons and the source pages
     pages/       the site's scripts, including the web workers that run Python and decompress its snapshot
     stand_ins/   a replacement for crc32c, which has no build for browsers
 """

@@ -13,13 +13,14 @@ import subprocess
 import sys
 import tarfile
 import zipfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from importlib import resources
 from pathlib import Path
 
 import raftkafka
 from raftkafka.base.data_files import CONFIGS
-from raftkafka.teaching.site.texts import page_data
+from raftkafka.teaching.lessons import Lesson
+from raftkafka.teaching.site.texts import page_data, source_pages
 from raftkafka.trace.page import SCRIPTS, hosted_page, viewer_file
 
 PYODIDE, HASH_WASM = "pyodide@314.0.8", "hash-wasm@4.13.0"
@@ -28,11 +29,11 @@ PYTHON, PLATFORM = "3.14", "pyemscripten_2026_0_wasm32"
 WHEELS = ("attrs==26.1.0", "cramjam==2.15.0", "msgpack==1.2.4", "xxhash==4.1.0")
 PYODIDE_FILES = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm", "pyodide-lock.json", "python_stdlib.zip")
 
-DATA = (("simulation", "counterexamples"), ("teaching", "lessons"))
+DATA = (("simulation", "counterexamples"),)
 """The data directories that Python reads in the browser."""
 HISTORY = ("__init__.py", "history.py", "checker")
 """The parts of `jepsen_like` that check the history of a run."""
-OWN_SCRIPTS = ("lesson.js", "lab.js", "site.js")
+OWN_SCRIPTS = ("lesson.js", "settings.js", "lab.js", "site.js")
 OWN_PAGES = (*OWN_SCRIPTS, "start.js", "worker.js", "unpack.js", "site.css")
 LONGEST_LINE = 1_000
 LICENSES = """In addition to raftkafka (Apache License 2.0), this directory contains:
@@ -52,8 +53,9 @@ class BuildError(Exception):
     """Raised if a download or a build step fails."""
 
 
-def build(output: Path, cache: Path) -> int:
-    """Builds the site and replaces `output` with it. Returns its size in bytes."""
+def build(output: Path, cache: Path, *, lessons: Sequence[Lesson]) -> int:
+    """Builds the site and replaces `output` with it. Returns its size in bytes. Raises `BuildError` or `LessonError`."""
+    data, sources = page_data(lessons), source_pages(lessons)
     cache.mkdir(parents=True, exist_ok=True)
     fresh = output.with_name(f"{output.name}.new")
     shutil.rmtree(fresh, ignore_errors=True)
@@ -72,9 +74,12 @@ def build(output: Path, cache: Path) -> int:
         (fresh / name).write_text(viewer_file(name), encoding="utf-8")
     for name in OWN_PAGES:
         shutil.copy(str(resources.files(__package__) / "pages" / name), fresh / name)
-    (fresh / "data.js").write_text(f'"use strict";\nconst SITE = {json.dumps(page_data(), ensure_ascii=False)};\n', encoding="utf-8")
+    (fresh / "data.js").write_text(f'"use strict";\nconst SITE = {json.dumps(data, ensure_ascii=False)};\n', encoding="utf-8")
     page = hosted_page(TITLE, scripts=("data.js", *OWN_SCRIPTS), styles=("site.css",), first=("start.js",))
     (fresh / "index.html").write_text(page, encoding="utf-8")
+    (fresh / "source").mkdir()
+    for name, text in sources.items():
+        (fresh / name).write_text(text, encoding="utf-8")
     (fresh / "licenses.txt").write_text(LICENSES, encoding="utf-8")
     (fresh / ".nojekyll").touch()  # Stops GitHub Pages from processing the files with Jekyll.
     if output.exists():

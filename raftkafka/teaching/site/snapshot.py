@@ -17,6 +17,8 @@ NATIVE_EXTENSIONS = {"msgpack": "msgpack._cmsgpack", "xxhash": "xxhash._xxhash"}
 """The name of the native extension of each package that has one."""
 PROGRAM = "raftkafka.teaching.site.tab"
 STAND_INS = ("crc32c",)
+IMPORTED_LATE = ("raftkafka.unsafe_decisions",)
+"""Modules outside the packages of `PROGRAM` that only some runs import."""
 
 _init_code: dict[str, CodeType] = {}
 
@@ -31,7 +33,7 @@ def freeze(program: str) -> None:
         init_code = loader.get_code(name)
         assert init_code is not None
         _init_code[name] = init_code
-    for name in (PROGRAM, *STAND_INS):
+    for name in (PROGRAM, *STAND_INS, *IMPORTED_LATE):
         importlib.import_module(name)
     # Some modules are imported lazily, so import every module of each package that is in use. The exception is `teaching`, of which only
     # the entry module runs in the browser.

@@ -7,25 +7,22 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-import attrs
-
-from raftkafka.base.rules import UnknownRule, rule_named
-from raftkafka.simulation.faults import FaultPlan
+from raftkafka.base.rules import BROKEN_RULES_KEY, UnknownRule, names_of, rule_named
+from raftkafka.simulation.faults.settings import ACKS, REPLICATION_FACTOR
 from raftkafka.simulation.profiles import DEFAULT, ProfileError, load_profile
 from raftkafka.simulation.run import Run
 from raftkafka.simulation.script import ScriptError, parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
 from raftkafka.simulation.trace_recorder import RunRecorder, outcome_of, title_of
 from raftkafka.simulation.world import World
-from raftkafka.teaching.lessons import Lesson, LessonError, Part, events_of, lessons, match_steps, substitute
 
 SEND_INTERVAL_S = 0.3
 EVENTS_PER_CLOCK_READ = 200
 """The number of simulator events between two reads of the wall clock."""
 
 
-def run(script: str, random_faults: bool, lesson: str, send: Callable[[str], None]) -> None:
-    """Runs a script, or a part of a lesson (`3 0 ko` is the first part of lesson 3, in Korean).
+def run(script: str, random_faults: bool, send: Callable[[str], None]) -> None:
+    """Runs a script.
 
     With `random_faults`, the faults are generated from the seed and the script's plan is ignored. `send` receives JSON messages: `begin`
     describes the run, each `more` extends the trace, and `end` holds the result. Invalid input produces a single `refused` message.
@@ -35,11 +32,10 @@ def run(script: str, random_faults: bool, lesson: str, send: Callable[[str], Non
         send(json.dumps({"kind": kind, **what}, separators=(",", ":")))
 
     try:
-        lesson_part = _LessonPart.named(lesson) if lesson else None
-        given = lesson_part.part.script if lesson_part is not None else parse_script(script)
+        given = parse_script(script)
         profile = with_settings(load_profile(given.profile or DEFAULT), given.settings)
         rules = tuple(rule_named(name) for name in given.broken_rules)
-    except (ScriptError, ProfileError, UnknownSetting, UnknownRule, LessonError) as error:
+    except (ScriptError, ProfileError, UnknownSetting, UnknownRule) as error:
         send_message("refused", text=str(error))
         return
     seed = 1 if given.seed is None else given.seed
@@ -57,38 +53,26 @@ def run(script: str, random_faults: bool, lesson: str, send: Callable[[str], Non
         nodes=list(made.world.machines),
         plan=[str(fault) for fault in made.plan.faults],
         duration_ms=made.profile.duration_ms,
-        script=attrs.asdict(attrs.evolve(given, seed=seed, plan=FaultPlan()), recurse=False) | {"plan": None},
+        configs=_configs(made),
     )
     result = made.run()
     recorded = recorder.content(result, rules)
     send_message("more", **recorder.more(), faults=recorded["faults"], start_us=made.world.start_us)
-    send_message("end", **outcome_of(recorded, result, rules), seen=lesson_part.steps(recorded) if lesson_part is not None else None)
+    send_message("end", **outcome_of(recorded, result, rules))
 
 
-@attrs.frozen
-class _LessonPart:
-    """One part of a lesson, in one language."""
-
-    lesson: Lesson
-    place: int
-
-    @classmethod
-    def named(cls, text: str) -> _LessonPart:
-        number, place, language = text.split()
-        found = [lesson for lesson in lessons(language) if lesson.number == int(number)]
-        if not found or int(place) >= len(found[0].parts):
-            raise LessonError(f"there is no lesson {number}")
-        return cls(found[0], int(place))
-
-    @property
-    def part(self) -> Part:
-        return self.lesson.parts[self.place]
-
-    def steps(self, recorder: dict[str, Any]) -> dict[str, Any]:
-        """Returns the matched steps, each with the index of its event, and the closing text."""
-        seen, values = match_steps(self.part, events_of(recorder))
-        steps = [{"event": step.index, "who": step.who, "text": step.text} for step in seen]
-        return {"steps": steps, "closing": substitute(self.part.closing, values)}
+def _configs(made: Run) -> dict[str, str]:
+    """Returns the values with which a run starts, for the configs that the page can change."""
+    workload, broker = made.profile.workload, made.cluster.configs[1]
+    return {
+        ACKS: str(made.clients.style.options[ACKS]),
+        REPLICATION_FACTOR: str(min(workload.replication_factor, len(made.world.machines))),
+        "min.insync.replicas": str(workload.min_insync_replicas),
+        "unclean.leader.election.enable": str(broker.unclean_leader_election_enable).lower(),
+        "broker.session.timeout.ms": str(broker.broker_session_timeout_ms),
+        "replica.lag.time.max.ms": str(broker.replica_lag_time_max_ms),
+        BROKEN_RULES_KEY: names_of(made.broken_rules) or made.profile.properties.get(BROKEN_RULES_KEY, ""),
+    }
 
 
 class _PeriodicSender:

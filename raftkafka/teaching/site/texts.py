@@ -1,21 +1,80 @@
-"""The static data of the site: the safety rules that can be disabled, and the lesson texts that are shown before a run."""
+"""The static data of the site: the safety rules that can be disabled, the played lessons, and pages with the code that they link to.
+
+The lessons are played when the site is built. The browser replays each one as an ordinary script, which gives the identical run.
+"""
 
 from __future__ import annotations
 
+import html
+from collections.abc import Sequence
 from typing import Any
+
+import attrs
 
 from raftkafka.base.rules import Rule
 from raftkafka.simulation.trace_recorder import describe_rule
-from raftkafka.teaching.lessons import LANGUAGES, Lesson, lessons
+from raftkafka.teaching.director import play
+from raftkafka.teaching.lessons import Lesson, Part
+from raftkafka.teaching.source_links import SourceLink, source_link
+
+SOURCE_PAGE = """<!doctype html>
+<html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><link rel="icon" href="data:,">
+<title>{title}</title>
+<style>:root {{ color-scheme: light dark; }} h1 {{ font: 600 15px system-ui; }} pre {{ font-size: 13px; line-height: 1.45; }}
+mark {{ display: block; width: max-content; min-width: 100%; color: inherit; background: #e6b93f33; scroll-margin-top: 15vh; }}</style>
+<h1>{title}</h1>
+<pre>{before}<mark id="function">{function}</mark>{after}</pre>
+</html>
+"""
 
 
-def page_data() -> dict[str, Any]:
-    """Returns the data in JSON-serializable form."""
+def page_data(lessons: Sequence[Lesson]) -> dict[str, Any]:
+    """Returns the data in JSON-serializable form. Raises `LessonError` if a lesson does not match its run."""
+    return {"rules": [describe_rule(rule) for rule in Rule], "lessons": [_lesson(lesson) for lesson in lessons]}
+
+
+def source_pages(lessons: Sequence[Lesson]) -> dict[str, str]:
+    """Returns a page for each linked function, by its path in the site. The page shows the function's whole file."""
+    links = [source_link(reference) for lesson in lessons for reference in lesson.code]
+    return {_page_path(link): _source_page(link) for link in links}
+
+
+def _lesson(lesson: Lesson) -> dict[str, Any]:
     return {
-        "rules": [describe_rule(rule) for rule in Rule],
-        "lessons": {language: [_opening(lesson) for lesson in lessons(language)] for language in LANGUAGES},
+        **{name: getattr(lesson, name) for name in ("name", "number", "unit", "title", "ask", "answer")},
+        "code": [{"name": link.name, "href": f"{_page_path(link)}#function"} for link in map(source_link, lesson.code)],
+        "parts": [_part(part) for part in lesson.parts],
     }
 
 
-def _opening(lesson: Lesson) -> dict[str, Any]:
-    return {"title": lesson.title, "ask": lesson.ask, "parts": [{"title": part.title, "text": part.text} for part in lesson.parts]}
+def _part(part: Part) -> dict[str, Any]:
+    played = play(part)
+    script = played.script
+    return {
+        "title": part.title,
+        "text": part.text,
+        "closing": played.closing,
+        "run": {
+            "seed": script.seed,
+            "profile": script.profile or "",
+            "broken": script.broken_rules,
+            "ignored_invariants": script.ignored_invariants,
+            "settings": {path: str(value) for path, value in script.settings.items()},  # JavaScript would print 1.0 as 1.
+            "plan": [str(fault) for fault in script.plan.faults],
+        },
+        "steps": [attrs.asdict(step, filter=lambda field, _: field.name != "nodes") for step in played.steps],
+    }
+
+
+def _page_path(link: SourceLink) -> str:
+    return f"source/{link.function.__module__}.{link.name}.html"
+
+
+def _source_page(link: SourceLink) -> str:
+    lines = [f"{number:4}  {html.escape(line)}\n" for number, line in enumerate(link.file.read_text(encoding="utf-8").split("\n"), start=1)]
+    return SOURCE_PAGE.format(
+        title=html.escape(f"{link.path}: {link.name}"),
+        before="".join(lines[: link.first_line - 1]),
+        function="".join(lines[link.first_line - 1 : link.last_line]),
+        after="".join(lines[link.last_line :]),
+    )

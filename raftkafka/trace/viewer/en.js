@@ -205,7 +205,6 @@ const ENGLISH = {
   "lab.digest": "Digest {digest}. To reproduce this run in a terminal: {command}",
   "lab.menu": "{node} at {at} s",
   "lab.remove": "Remove this fault",
-  "lesson.all": "Lessons",
   "inject.kill": "Kill",
   "inject.pause": "Pause",
   "inject.stop": "Shut down gracefully",
@@ -217,6 +216,5 @@ const ENGLISH = {
   "undo.isolate": "Reconnect",
   "undo.wipe": "Restart",
   "lab.restarts": "If you change a timeout or a safety rule from the cursor, the nodes do a rolling restart, as in a real cluster. If you apply it from the start, no restart is needed.",
-  "lesson.number": "Lesson {number}",
   "summary.promise": "Invariant:"
 };

@@ -1,18 +1,9 @@
 "use strict";
-// The interactive panel. The user injects faults at the cursor, and changes configs and safety rules from the cursor or from the start.
+// The interactive panel. The user injects faults at the cursor, and shares the run.
 
 const KINDS = ["raft", "control", "fetch", "produce", "consume", "group", "client"];
 const FAULT_KINDS = ["kill", "pause", "stop", "isolate", "wipe"];
 const AFTER_FAULT_MS = 6000; // The run continues for at least this long after a new fault, to show its effects.
-const SETTINGS = [ // [Kafka config name, choices, simulator setting for a run from the start, mapping from choices to that setting's values]
-  ["min.insync.replicas", ["2", "1", "3"], "workload.min_insync_replicas"],
-  ["acks", ["all", "1"], "workload.acks_one_share", { all: "0.0", 1: "1.0" }],
-  ["unclean.leader.election.enable", ["false", "true"], "properties.unclean.leader.election.enable"],
-  ["replication.factor", ["3", "2", "1"], "workload.replication_factor"],
-  ["broker.session.timeout.ms", ["3000", "1000", "9000"], "properties.broker.session.timeout.ms"],
-  ["replica.lag.time.max.ms", ["5000", "500", "30000"], "properties.replica.lag.time.max.ms"],
-];
-const RULES_KEY = "raftkafka.broken.rules";
 
 function section(id, before) {
   const made = document.createElement("section");
@@ -39,30 +30,6 @@ function buildLab() {
   menu.id = "node-menu";
   menu.addEventListener("click", (event) => event.target === menu && menu.close());
   document.body.append(menu);
-}
-
-function buildSettings() {
-  const box = document.createElement("details");
-  box.id = "lab-settings";
-  const table = textElement("div", "", "settings");
-  for (const [key, values] of SETTINGS) {
-    const label = textElement("label", key);
-    const select = document.createElement("select");
-    select.dataset.key = key;
-    select.append(...values.map((value) => new Option(value, value)));
-    label.append(select);
-    table.append(label);
-  }
-  const label = textElement("label", t("lab.rule"));
-  const rule = document.createElement("select");
-  rule.id = "lab-rule";
-  rule.append(new Option(t("lab.noRule"), ""), ...SITE.rules.map((each) => new Option(localize(each.sentence), each.name)));
-  label.append(rule);
-  table.append(label);
-  const buttons = textElement("div", "", "buttons");
-  buttons.append(actionButton(t("lab.fromHere"), () => changeFromHere(), "primary"), actionButton(t("lab.fromStart"), () => changeFromStart()));
-  box.append(textElement("summary", t("lab.settings")), table, buttons, textElement("p", t("lab.restarts"), "hint"));
-  return box;
 }
 
 function buildSharing() {
@@ -144,30 +111,6 @@ function showMenu(title, items, x, y) {
     menu.style.left = `${Math.max(8, Math.min(x, window.innerWidth - menu.offsetWidth - 8))}px`;
     menu.style.top = `${Math.max(8, Math.min(y, window.innerHeight - menu.offsetHeight - 8))}px`;
   }
-}
-
-/** Returns the selected configs that differ from the defaults or that the run has already set. */
-function chosenSettings() {
-  return SETTINGS.flatMap(([key, values, path, names]) => {
-    const { value } = document.querySelector(`select[data-key="${key}"]`);
-    const isSet = path in site.run.settings || site.trace.plan.some((line) => line.includes(` set all ${key}=`));
-    return value !== values[0] || isSet ? [{ key, path, value, there: names ? names[value] : value }] : [];
-  });
-}
-
-function changeFromHere() {
-  const atMs = cursorMs();
-  const rule = element("lab-rule").value;
-  const lines = chosenSettings().map(({ key, value }) => `${atMs} ms +0 set all ${key}=${value}`);
-  if (rule) lines.push(`${atMs} ms +0 set all ${RULES_KEY}=${rule}`);
-  rerunWith(lines, atMs);
-}
-
-function changeFromStart() {
-  const rule = element("lab-rule").value;
-  const settings = { ...site.run.settings, ...Object.fromEntries(chosenSettings().map(({ path, there }) => [path, there])) };
-  const plan = site.run.plan && site.trace.plan.filter((line) => !line.includes(" set all "));
-  simulate(remember({ ...site.run, settings, plan, broken: rule ? [rule] : [] }));
 }
 
 async function copyLink() {

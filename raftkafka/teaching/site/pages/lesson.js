@@ -1,121 +1,207 @@
 "use strict";
-// Shows a lesson next to the timeline: its introduction, its runs, and the steps of the current run.
+// Shows a lesson next to the picture, one step at a time. The picture never goes past the furthest step that the student has reached, and
+// a step with a prediction can be reached only by choosing an answer. The steps come from the build (`texts.py`).
 
-const SHORTEST_US = 3_000;
-const LONGEST_US = 400_000;
+addTexts({
+  en: {
+    "lesson.all": "Lessons",
+    "lesson.unknown": "There is no lesson “{name}”. Choose one from the list.",
+    "lesson.run": "Run {number}: {title}",
+    "lesson.predict": "Predict:",
+    "lesson.right": "You predicted correctly:",
+    "lesson.wrong": "You predicted “{choice}”. The run shows:",
+    "lesson.next": "Next step",
+    "lesson.nextLesson": "Next lesson: {title}",
+    "lesson.answer": "Answer:",
+    "lesson.code": "In the code:",
+  },
+  ko: {
+    "lesson.all": "레슨 목록",
+    "lesson.unknown": "“{name}” 레슨이 없습니다. 목록에서 선택하세요.",
+    "lesson.run": "실행 {number}: {title}",
+    "lesson.predict": "예측해 보세요:",
+    "lesson.right": "예측이 맞았습니다:",
+    "lesson.wrong": "선택한 답은 “{choice}”입니다. 실행 결과:",
+    "lesson.next": "다음 단계",
+    "lesson.nextLesson": "다음 레슨: {title}",
+    "lesson.answer": "답:",
+    "lesson.code": "구현 코드:",
+  },
+});
 
-/** Shows the introduction of a lesson at once and runs one part. The steps appear when the run has finished. */
-function openLesson(number, part) {
-  showLesson(number, part);
-  simulate({ seed: 0, profile: "", broken: [], ignored_invariants: [], settings: {}, plan: [] }, { lesson: { number, part } });
+/** Returns the lesson with this name or number, or undefined. */
+function findLesson(name) {
+  return SITE.lessons.find((each) => each.name === name) || SITE.lessons.findLast((each) => each.number === Number(name));
 }
 
-/** Builds the list of lessons. */
+function lessonLink(lesson, text, className) {
+  const link = textElement("a", text, className);
+  const requested = /[#&](lang=\w\w)/.exec(window.location.hash);
+  link.href = `#lesson=${encodeURIComponent(lesson.name)}${requested ? `&${requested[1]}` : ""}`;
+  return link;
+}
+
+/** Builds the list of lessons, grouped by unit. */
 function buildLessons() {
   const box = document.createElement("details");
   box.id = "lessons";
-  const list = document.createElement("ol");
-  list.append(...SITE.lessons[language].map(({ title }, index) => {
+  const unknown = textElement("p", "");
+  unknown.id = "lesson-unknown";
+  box.append(textElement("summary", t("lesson.all")), unknown);
+  SITE.lessons.forEach((lesson, index) => {
+    const unit = lesson.unit[language];
+    if (unit !== SITE.lessons[index - 1]?.unit[language]) box.append(textElement("h3", unit), document.createElement("ul"));
     const line = document.createElement("li");
-    const link = textElement("a", title);
-    link.href = `#lesson=${index + 1}`;
-    line.append(link);
-    return line;
-  }));
-  box.append(textElement("summary", t("lesson.all")), list);
+    line.append(lessonLink(lesson, lesson.title[language]));
+    box.lastChild.append(line);
+  });
   return box;
 }
 
-function closeLesson() {
-  element("lesson").hidden = true;
-  document.body.classList.remove("teaching");
-  element("caption").replaceChildren();
+/** Shows the text of a run at once, and simulates the run. `choices` maps a step to the student's prediction for it. */
+function openLesson(lesson, part) {
+  site.lesson = { lesson, part, step: 0, furthest: 0, choices: new Map(), isReady: false };
+  document.body.classList.add("teaching", "loading");
+  element("lessons").open = false;
+  element("title").textContent = lesson.title[language];
+  viewer.setLimit(0);
+  viewer.setSteps(null);
+  viewer.show({ caption: "" });
+  showLessonText();
+  simulate(lesson.parts[part].run);
 }
 
-/** Shows the title, the `ask` line and the introduction, which do not depend on the run. */
-function showLesson(number, part) {
-  const lesson = SITE.lessons[language][number - 1];
-  if (!lesson) {
-    closeLesson();
+function closeLesson() {
+  if (!site.lesson) return;
+  site.lesson = null;
+  element("lesson").hidden = true;
+  document.body.classList.remove("teaching", "loading");
+  viewer.setLimit(null);
+  viewer.setSteps(null);
+  viewer.show({ caption: "", nodes: [], offset: null, messages: null, clients: true });
+}
+
+/** Is called when the run of the lesson has been simulated. */
+function onLessonReady() {
+  site.lesson.isReady = true;
+  document.body.classList.remove("loading");
+  showStep(0);
+}
+
+function currentSteps() {
+  return site.lesson.lesson.parts[site.lesson.part].steps;
+}
+
+/** Returns the index of the step whose prediction the student must make now, or -1. */
+function awaitedPrediction() {
+  const { step, choices } = site.lesson;
+  return [step, step + 1].find((index) => currentSteps()[index]?.prediction && !choices.has(index)) ?? -1;
+}
+
+function showStep(index) {
+  const shown = site.lesson;
+  const steps = currentSteps();
+  const isNext = index === shown.step + 1;
+  shown.step = index;
+  shown.furthest = Math.max(shown.furthest, index);
+  const { at_us: at, caption, focus } = steps[index];
+  if (awaitedPrediction() === index) { // The run begins with a prediction, so the picture shows only its start.
+    viewer.setLimit(site.trace.start_us);
+    viewer.show({ ...focus, at: site.trace.start_us, caption: "", nodes: [], offset: null });
+  } else {
+    viewer.setLimit(shown.furthest === steps.length - 1 ? null : steps[shown.furthest].at_us);
+    viewer.show({ ...focus, at, caption: caption[language], animate: isNext });
+  }
+  viewer.setSteps({ label: `${index + 1} / ${steps.length}`, previous: index ? () => showStep(index - 1) : null, next: advance });
+  showLessonText();
+}
+
+/** Goes to the next step. If the panel has something else to do first, such as a prediction, moves the focus there. */
+function advance() {
+  if (awaitedPrediction() < 0 && site.lesson.step + 1 < currentSteps().length) {
+    showStep(site.lesson.step + 1);
     return;
   }
-  element("lessons").open = false;
-  document.body.classList.add("teaching");
-  const parts = textElement("div", "", "buttons");
-  parts.append(...lesson.parts.map(({ title }, index) => {
-    const button = actionButton(title, () => openLesson(number, index));
+  const next = element("lesson").querySelector(".predict button, .primary");
+  (next || element("lesson")).scrollIntoView({ block: "center" });
+  next?.focus({ preventScroll: true });
+}
+
+/** Shows a step after a click in the panel. On a phone, the panel is below the picture. */
+function showStepFromPanel(index) {
+  showStep(index);
+  window.scrollTo({ top: 0 });
+}
+
+/** Returns the paragraphs of a lesson's text, in which `**` marks a new term and a backquote marks code. */
+function paragraphs(text, className = "") {
+  return text[language].split("\n\n").filter(Boolean).map((paragraph) => {
+    const made = textElement("p", "", className);
+    made.append(...paragraph.split(/(\*\*.+?\*\*|`.+?`)/).map((piece, index) => {
+      if (index % 2 === 0) return piece;
+      return piece.startsWith("`") ? textElement("code", piece.slice(1, -1)) : textElement("b", piece.slice(2, -2));
+    }));
+    return made;
+  });
+}
+
+function showLessonText() {
+  const { lesson, part, step, isReady } = site.lesson;
+  const runs = textElement("div", "", "buttons runs");
+  runs.append(...lesson.parts.map(({ title }, index) => {
+    const button = actionButton(t("lesson.run", { number: index + 1, title: title[language] }), () => openLesson(lesson, index));
     button.setAttribute("aria-pressed", String(index === part));
     return button;
   }));
-  const steps = document.createElement("ol");
-  steps.id = "lesson-steps";
-  const after = textElement("div", "");
-  after.id = "lesson-after";
-  const box = element("lesson");
-  box.hidden = false;
-  box.replaceChildren(textElement("h2", `${number}. ${lesson.title}`), textElement("p", lesson.ask, "ask"), ...(lesson.parts.length > 1 ? [parts] : []),
-    textElement("p", lesson.parts[part].text), steps, after);
+  const intro = paragraphs(lesson.parts[part].text, step ? "read" : "");
+  const code = textElement("p", lesson.code.length ? `${t("lesson.code")} ` : "", "code");
+  code.append(...lesson.code.flatMap(({ name, href }) => [Object.assign(textElement("a", name), { href, target: "_blank" }), " "]));
+  const hadFocus = element("lesson").contains(document.activeElement);
+  element("lesson").hidden = false;
+  element("lesson").replaceChildren(...paragraphs(lesson.ask, "ask"), runs, ...intro, ...(isReady ? stepElements() : []), code);
+  if (hadFocus) element("lesson").querySelector(".predict button, .primary")?.focus({ preventScroll: true });
 }
 
-/** Shows the current step below the timeline, with previous and next buttons, for phones that have no room for a side panel. */
-function showCaption(steps, index, showStep) {
-  const caption = element("caption");
-  const to = (place, text, name) => {
-    const button = actionButton(text, () => showStep(place));
-    button.disabled = !steps[place];
-    label(button, t(name));
-    return button;
-  };
-  caption.replaceChildren(to(index - 1, "‹", "stepBack"), textElement("span", steps[index].text), to(index + 1, "›", "stepOn"));
-}
-
-function showRelevantLogs(steps) {
-  for (const { who } of steps) if (model.clients.includes(who)) state.kinds[model.roleOf(who)] = true;
-  buildFilters();
-  const texts = steps.map(({ event }) => `${model.events[event].where} ${model.events[event].text} `).join("");
-  const logs = model.subjects.filter((subject) => new RegExp(`\\b${subject}\\b`).test(texts));
-  if (!logs.some((subject) => subject !== "quorum")) return;
-  for (const subject of model.subjects) state.shown[subject] = subject === "quorum" || logs.includes(subject);
-  buildSubjects();
-}
-
-/** Lists the steps as buttons that move the cursor, and shows the first step. */
-function showSteps({ steps, closing }) {
-  const { number, part } = site.lesson;
-  const { parts } = SITE.lessons[language][number - 1];
-  showRelevantLogs(steps);
-  const showStep = (index) => {
-    const event = model.events[steps[index].event];
-    const { at } = event;
-    const since = causesOf(event).map((each) => (each.event || each.message)?.at ?? each.outage[0]).find((each) => each < at);
-    const span = Math.min(LONGEST_US, Math.max(SHORTEST_US, (at - (since ?? 0)) * 1.3));
-    const share = since === undefined ? 0.25 : 0.75; // Show the time before an event that has a cause, and the time after an external event.
-    goTo(at);
-    showRange(at - span * share, at + span * (1 - share));
-    element("lesson-steps").childNodes.forEach((line, place) => line.classList.toggle("now", place === index));
-    showCaption(steps, index, showStep);
-  };
-  element("lesson-steps").replaceChildren(...steps.map((step, index) => {
-    const line = document.createElement("li");
-    const button = actionButton("", () => {
-      showStep(index);
-      if (window.innerWidth <= 900) element("diagram").scrollIntoView({ behavior: "smooth" });
-    });
-    button.append(textElement("span", `${seconds(model.events[step.event].at, 3)} s`), step.text);
-    line.append(button);
-    return line;
-  }));
-  const after = [textElement("p", closing)];
-  const next = SITE.lessons[language][number];
-  if (part + 1 < parts.length) after.push(actionButton(`${parts[part + 1].title} →`, () => openLesson(number, part + 1), "primary"));
-  else if (next) {
-    const link = textElement("a", `${number + 1}. ${next.title} →`);
-    link.href = `#lesson=${number + 1}`;
-    after.push(link);
+/** Returns the explanation of the current step, followed by what comes next: a prediction, a step, a run or a lesson. */
+function stepElements() {
+  const { lesson, part, step } = site.lesson;
+  const steps = currentSteps();
+  const awaited = awaitedPrediction();
+  if (awaited === step) return [predictionBox(awaited)];
+  const card = textElement("div", "", "step");
+  card.append(textElement("h2", steps[step].caption[language]), ...paragraphs(steps[step].text));
+  const made = [...feedback(step), card];
+  if (awaited >= 0) return [...made, predictionBox(awaited)];
+  if (step + 1 < steps.length) return [...made, actionButton(`${t("lesson.next")} →`, () => showStepFromPanel(step + 1), "primary")];
+  card.append(...paragraphs(lesson.parts[part].closing));
+  if (part + 1 < lesson.parts.length) {
+    const title = t("lesson.run", { number: part + 2, title: lesson.parts[part + 1].title[language] });
+    return [...made, actionButton(`${title} →`, () => openLesson(lesson, part + 1), "primary")];
   }
-  element("lesson-after").replaceChildren(...after);
-  if (site.isUntouched) {
-    play(false);
-    showStep(0);
-  }
+  const answer = paragraphs(lesson.answer, "answer");
+  answer[0]?.prepend(textElement("b", `${t("lesson.answer")} `));
+  const next = SITE.lessons[SITE.lessons.indexOf(lesson) + 1];
+  return [...made, ...answer, ...(next ? [lessonLink(next, `${t("lesson.nextLesson", { title: next.title[language] })} →`, "primary")] : [])];
+}
+
+function predictionBox(index) {
+  const { question, choices } = currentSteps()[index].prediction;
+  const box = textElement("div", "", "predict");
+  box.append(sentence(t("lesson.predict"), question[language]), ...choices.map((choice, place) => actionButton(choice[language], () => {
+    site.lesson.choices.set(index, place);
+    showStepFromPanel(index);
+  })));
+  return box;
+}
+
+/** Compares the student's prediction for a step with the result. */
+function feedback(index) {
+  const { prediction } = currentSteps()[index];
+  if (!prediction) return [];
+  const chosen = site.lesson.choices.get(index);
+  const isRight = chosen === prediction.right;
+  const head = isRight ? t("lesson.right") : t("lesson.wrong", { choice: prediction.choices[chosen][language] });
+  const made = sentence(head, prediction.choices[prediction.right][language], `feedback ${isRight ? "right" : "wrong"}`);
+  made.setAttribute("role", "status");
+  return [made];
 }

@@ -1,6 +1,6 @@
 "use strict";
 // Simulates a run in a web worker, shows its trace as it grows, and runs it again when the user changes it. The URL describes the run:
-//   #seed=7&break=RULE,RULE&plan=1200 ms +300 kill n2;...&set=workload.partitions:1&profile=NAME&at=3.5     or   #lesson=3
+//   #seed=7&break=RULE,RULE&plan=1200 ms +300 kill n2;...&set=workload.partitions:1&profile=NAME&at=3.5     or   #lesson=vote&run=2
 
 const QUIET_US = 2_000_000;
 
@@ -20,6 +20,7 @@ function readAddress() {
   const isEmpty = !given.has("seed") && !given.has("plan") && !given.has("break") && !given.has("profile");
   return {
     lesson: given.get("lesson"),
+    part: Number(given.get("run")) - 1,
     at: Number(given.get("at")) || 0,
     run: isEmpty ? { seed: 7, profile: "", broken: [], ignored_invariants: [], settings: { duration_ms: 10000 }, plan: [] } : {
       seed: given.get("seed") || "1", profile: given.get("profile") || "", broken: list("break", ","), ignored_invariants: list("overlook", ","),
@@ -71,6 +72,7 @@ const site = {
   worker: firstWorker,
   isComputing: false,
   run: null,
+  lesson: null, // The open lesson and the student's place in it (`lesson.js`).
   trace: null, // The trace that the worker is streaming.
   begun: null,
   isOpen: false,
@@ -80,9 +82,8 @@ const site = {
 };
 
 /** Starts a simulation. If the run differs from the previous one only after `at`, the cursor stays there to show the effects. */
-function simulate(run, { at = 0, lesson = null } = {}) {
+function simulate(run, { at = 0 } = {}) {
   site.run = run;
-  site.lesson = lesson;
   site.shownFrom = at;
   site.isUntouched = !at;
   if (site.isComputing) {
@@ -91,7 +92,7 @@ function simulate(run, { at = 0, lesson = null } = {}) {
   }
   site.isComputing = true;
   site.worker.onmessage = ({ data }) => (data.failed ? fail(`${t("site.failed")} ${data.failed}`) : onMessage(JSON.parse(data.json)));
-  site.worker.postMessage({ script: scriptOf(run), randomFaults: run.plan === null, lesson: lesson ? `${lesson.number} ${lesson.part} ${language}` : "" });
+  site.worker.postMessage({ script: scriptOf(run), randomFaults: run.plan === null });
   busy(t("site.computing"));
   element("summary").hidden = true;
 }
@@ -111,10 +112,7 @@ function onMessage(message) {
     fail(message.text);
   } else if (message.kind === "begin") {
     site.trace = new GrowingTrace(message, KINDS);
-    if (site.lesson) {
-      site.run = runOf(message);
-      site.trace.title = t("lesson.number", site.lesson);
-    }
+    if (site.lesson) site.trace.title = site.lesson.lesson.title[language];
   } else if (message.kind === "more") {
     site.trace.add(message);
     show();
@@ -128,7 +126,7 @@ function onMessage(message) {
 function show() {
   const next = site.trace;
   const now = performance.now();
-  if (!next.verdict && (next.end_us < site.shownFrom + 300_000 || now < site.nextAt)) return;
+  if (!next.verdict && (site.lesson || next.end_us < site.shownFrom + 300_000 || now < site.nextAt)) return;
   if (!site.isOpen) {
     site.isOpen = true;
     openTrace(next.content());
@@ -156,25 +154,22 @@ function onRunEnd(message) {
   show();
   buildSummary();
   buildSubjects();
-  if (message.seen) showSteps(message.seen);
+  if (site.lesson) {
+    onLessonReady();
+    return;
+  }
   const { at } = readAddress();
   if (!site.isUntouched) return;
   play(false);
   if (at) {
     goTo(at * 1e6);
     showRange(at * 1e6 - 250_000, at * 1e6 + 250_000);
-  } else if (!message.seen && (trace.faults.length || trace.violations.length)) {
+  } else if (trace.faults.length || trace.violations.length) {
     showMoment();
-  } else if (!message.seen) {
+  } else {
     goTo(QUIET_US); // The cluster is healthy at this time, which is a good moment to inject a fault.
     showRange(QUIET_US - 400_000, QUIET_US + 200_000);
   }
-}
-
-/** Returns the run of a lesson, so that the user can modify it. */
-function runOf({ script, plan }) {
-  const { seed, profile, broken_rules: broken, ignored_invariants, settings } = script;
-  return { seed, profile: profile || "", broken, ignored_invariants, settings, plan };
 }
 
 /** Returns the command that reproduces the run in a terminal. */
@@ -184,11 +179,14 @@ function commandOf(run) {
 }
 
 function openAddress() {
-  const { lesson, run } = readAddress();
-  if (lesson) openLesson(Number(lesson), 0);
-  else {
+  const { lesson: name, part, run } = readAddress();
+  const lesson = name && findLesson(name);
+  element("lesson-unknown").textContent = name && !lesson ? t("lesson.unknown", { name }) : "";
+  if (lesson) {
+    openLesson(lesson, lesson.parts[part] ? part : 0);
+  } else {
     closeLesson();
-    element("lessons").open = window.location.hash.length < 2;
+    element("lessons").open = Boolean(name) || /^#?(lang=\w\w)?$/.test(window.location.hash);
     simulate(run);
   }
 }

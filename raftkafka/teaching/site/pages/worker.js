@@ -1,5 +1,5 @@
 // Runs the simulator in Python and streams its trace to the page. To start another run early, the page terminates this worker.
-//   in:  { script, randomFaults, lesson }      out: { json } (JSON of `tab.py`), { failed }
+//   in:  { script, randomFaults }      out: { json } (JSON of `tab.py`), { failed }
 
 const CASTAGNOLI = 0x82f63b78;
 const PROGRAM = "/program";
@@ -55,12 +55,12 @@ from pyodide.ffi import to_js
 from raftkafka.teaching.site.snapshot import complete
 from raftkafka.teaching.site.tab import run
 
-def run_and_send(script, random_faults, lesson, send):
+def run_and_send(script, random_faults, send):
     def send_and_preload(text):
         send(text)
         import cramjam  # This large module loads after the first message, so that it delays neither the start nor the middle of the run.
 
-    run(script, random_faults, lesson, send_and_preload)
+    run(script, random_faults, send_and_preload)
 
 complete(lambda data: js.checksum(to_js(memoryview(data))))
 run_and_send
@@ -70,10 +70,10 @@ run_and_send
 const loaded = load();
 loaded.catch(() => {}); // The error is reported when the page requests a run.
 
-self.onmessage = async ({ data: { script, randomFaults, lesson } }) => {
+self.onmessage = async ({ data: { script, randomFaults } }) => {
   try {
     const run = await loaded;
-    run(script, randomFaults, lesson, (json) => self.postMessage({ json }));
+    run(script, randomFaults, (json) => self.postMessage({ json }));
   } catch (error) {
     self.postMessage({ failed: String(error) });
   }

@@ -1,0 +1,238 @@
+"""The fault plan exercise: a student writes faults that make a cluster with one disabled safety rule lose an acknowledged record.
+
+The student's name determines the variant: the disabled rule, the seed, and so the roles of the nodes, and the record that must be lost.
+A plan is checked by two replays. It must lose that record with the rule disabled, and nothing with the rule enabled.
+
+Invariant: a submitted file contributes only fault lines. It cannot choose the seed, the rule or a config.
+"""
+
+from __future__ import annotations
+
+import functools
+import random
+import unicodedata
+from collections.abc import Mapping
+from textwrap import fill
+from typing import Any
+
+import attrs
+
+from raftkafka.base.rules import Rule
+from raftkafka.simulation.faults import Fault, FaultPlan, UnknownFault
+from raftkafka.simulation.faults.values import FaultKind
+from raftkafka.simulation.invariants.registry import INVARIANTS
+from raftkafka.simulation.script import Script
+from raftkafka.simulation.trace_recorder import RunRecorder
+from raftkafka.simulation.world import Violation, World
+from raftkafka.teaching.cluster_state import PARTITION, ClusterState
+from raftkafka.teaching.director import run_of
+from raftkafka.teaching.fault_plan_texts import RULES, TEXTS
+from raftkafka.teaching.lessons import PROFILE
+from raftkafka.trace.focus import Focus
+
+NODES = ("n1", "n2", "n3", "n4", "n5")
+"""With five voters, the quorum survives the loss of two replicas."""
+KINDS = (FaultKind.KILL, FaultKind.POWER_OFF, FaultKind.PAUSE, FaultKind.ISOLATE, FaultKind.CUT, FaultKind.CUT_ONE_WAY)
+MAX_FAULTS = 10
+MAX_NAME_LENGTH = 100
+MAX_FILE_LENGTH = 100_000
+FIRST_TARGETS = range(3, 12)
+MIN_GAP_MS = 150
+"""The record to lose is appended at least this long after the previous one, so that a fault fits easily between them."""
+DURATION_MS = 10_000
+STUDENT = "student "
+DATA_LOSS = "data loss"
+
+
+@attrs.frozen(kw_only=True)
+class Variant:
+    """The exercise of one student. The roles and times are those of the run without faults."""
+
+    rule: Rule
+    seed: int
+    replicas: tuple[str, ...]
+    """The partition leader, followed by the followers in the order in which the controller would elect them."""
+    controller: str
+    offset: int
+    previous_ms: int
+    appended_ms: int
+    """The times at which the leader appends the record before `offset`, and the record at `offset`."""
+
+    def script(self, plan: FaultPlan, *, is_broken: bool) -> Script:
+        """Returns the run of this variant. It ignores all invariants, because most of them would end it before a record is lost."""
+        return attrs.evolve(_script(self.seed), plan=plan, broken_rules=(self.rule.value,) if is_broken else ())
+
+
+@attrs.frozen(kw_only=True)
+class PlanReport:
+    """The result of checking a plan. `trace` is the viewer's data for the run with the disabled rule, if the plan could be replayed."""
+
+    passed: bool
+    text: str
+    trace: dict[str, Any] | None = None
+
+
+class _InvalidPlan(Exception):
+    """A submitted file cannot be replayed. The arguments are a key of `TEXTS` and its values."""
+
+
+def exercise_file(student: str, language: str) -> str:
+    """Returns the file that a student starts from, with the task in its comments. Raises `ValueError` for an invalid name."""
+    name = student.strip()
+    if not _is_valid_name(name):
+        raise ValueError(TEXTS["bad name"][language].format(limit=MAX_NAME_LENGTH))
+    variant = variant_of(name)
+    task = TEXTS["task"][language].format(
+        **attrs.asdict(variant, recurse=False),
+        flaw=RULES[variant.rule][language],
+        rule_name=variant.rule.value,
+        leader=variant.replicas[0],
+        first=variant.replicas[1],
+        second=variant.replicas[2],
+        duration_ms=DURATION_MS,
+        limit=MAX_FAULTS,
+    )
+    width = 110 if language == "en" else 66  # A Korean syllable takes two columns.
+    lines = [fill(line, width, initial_indent="# ", subsequent_indent="# ") or "#" for line in task.split("\n")]
+    return "\n".join([*lines, "", STUDENT + name, "", ""])
+
+
+def check_plan(text: str, *, student: str | None, language: str) -> PlanReport:
+    """Replays a submitted file. If `student` is given, the file must name that student. An invalid file fails with an explanation."""
+
+    def say(key: str, values: Mapping[str, object]) -> str:
+        return TEXTS[key][language].format_map(values)
+
+    try:
+        name, plan = _parse(text, student)
+    except _InvalidPlan as error:
+        return PlanReport(passed=False, text=say(*error.args))
+    variant = variant_of(name)
+    lost, trace = _replay(variant, plan, is_broken=True)
+    if not lost:
+        outcome = "nothing lost"
+    elif lost[0] != variant.offset:
+        outcome = "other record"
+    else:
+        outcome = "lost anyway" if _replay(variant, plan, is_broken=False)[0] else "passed"
+    message = say(outcome, {"offset": variant.offset, "first": lost[0] if lost else None, "rule_name": variant.rule.value})
+    focus = Focus(view="logs", partition=PARTITION, offset=variant.offset, caption=message, at_us=trace["end_us"] if lost else None)
+    trace.update(title=say("title", {"student": name}), command="", focus=focus.as_json())
+    return PlanReport(passed=outcome == "passed", text=message, trace=trace)
+
+
+@functools.lru_cache(maxsize=16)
+def variant_of(student: str) -> Variant:
+    """Returns the variant for a name. Case and Unicode normalization do not matter."""
+    rng = random.Random(f"fault-plan/{_normalized(student)}")
+    rule, first_target = rng.choice(list(RULES)), rng.choice(FIRST_TARGETS)
+    while True:
+        variant = _observe(rule, seed=rng.randrange(1_000_000), first_target=first_target)
+        if variant is not None:
+            return variant
+
+
+def _script(seed: int) -> Script:
+    settings = {"node_count": len(NODES), "duration_ms": DURATION_MS, "workload.crowded_brokers": 0, "workload.consumers": 0}
+    return Script(plan=FaultPlan(), seed=seed, profile=PROFILE, ignored_invariants=tuple(INVARIANTS), settings=settings)
+
+
+class _Observed(Exception):
+    """Ends a run without faults. The argument is the variant, or None if the seed is unsuitable."""
+
+
+def _observe(rule: Rule, *, seed: int, first_target: int) -> Variant | None:
+    """Runs a seed without faults. It is unsuitable if the controller holds a replica, because that would make some variants harder."""
+    run = run_of(attrs.evolve(_script(seed), broken_rules=(rule.value,)))
+    state = ClusterState(run)
+    appended_ms: list[int] = []
+
+    def watch(world: World) -> None:
+        leader = state.leader if world.start_us else None
+        if leader is None or leader.end <= len(appended_ms):
+            return
+        appended_ms.append(state.now)
+        if state.controller in state.replicas or state.now > DURATION_MS // 2:
+            raise _Observed(None)
+        if len(appended_ms) > first_target and appended_ms[-1] - appended_ms[-2] >= MIN_GAP_MS:
+            variant = Variant(
+                rule=rule,
+                seed=seed,
+                replicas=tuple(map(str, state.replicas)),
+                controller=str(state.controller),
+                offset=len(appended_ms) - 1,
+                previous_ms=appended_ms[-2],
+                appended_ms=appended_ms[-1],
+            )
+            raise _Observed(variant)
+
+    run.world.checks.append(watch)
+    try:
+        run.run()
+    except _Observed as observed:
+        found: Variant | None = observed.args[0]
+        return found
+    return None
+
+
+def _replay(variant: Variant, plan: FaultPlan, *, is_broken: bool) -> tuple[tuple[int, ...], dict[str, Any]]:
+    """Returns the offsets of the first acknowledged records that a partition leader lacks, and the trace of the run."""
+    run = run_of(variant.script(plan, is_broken=is_broken))
+    state, recorder = ClusterState(run), RunRecorder(run.world)
+    run.world.trace.watcher = recorder
+    lost: list[int] = []
+    checked: list[object] = []
+
+    def watch(_: World) -> None:
+        leader = state.leader
+        current = [leader, leader is not None and leader.leads, state.acked]
+        if current != checked:  # Only an election or an acknowledgement can reveal a loss, and reading the log is slow.
+            checked[:] = current
+            lost.extend(state.lost)
+        if lost:
+            raise Violation(f"{PARTITION}: {leader} is the leader, but lacks the acknowledged offset {lost[0]}", invariant=DATA_LOSS)
+
+    run.world.checks.append(watch)
+    result = run.run()
+    return tuple(lost), recorder.content(result, run.broken_rules)
+
+
+def _parse(text: str, student: str | None) -> tuple[str, FaultPlan]:
+    if len(text) > MAX_FILE_LENGTH:
+        raise _InvalidPlan("too long", {"limit": MAX_FILE_LENGTH})
+    names: list[str] = []
+    faults: list[Fault] = []
+    for number, line in enumerate(map(str.strip, text.split("\n")), start=1):
+        if line.startswith(STUDENT):
+            names.append(line.removeprefix(STUDENT).strip())
+        elif words := line.partition("#")[0].strip():
+            faults.append(_fault(words, number))
+    if len(names) != 1 or not _is_valid_name(names[0]):
+        raise _InvalidPlan("no student", {})
+    if student is not None and _normalized(student) != _normalized(names[0]):
+        raise _InvalidPlan("other student", {"named": names[0], "student": student})
+    if len(faults) > MAX_FAULTS:
+        raise _InvalidPlan("too many", {"limit": MAX_FAULTS, "count": len(faults)})
+    return names[0], FaultPlan(tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+
+
+def _fault(line: str, number: int) -> Fault:
+    try:
+        fault = Fault.parse(line)
+    except UnknownFault:
+        fault = None
+    if fault is None or fault.kind not in KINDS:
+        raise _InvalidPlan("bad fault", {"line": number, "kinds": ", ".join(kind.value for kind in KINDS)})
+    if not set(fault.machines) <= set(NODES) or fault.node == fault.peer or fault.peer == "all":
+        raise _InvalidPlan("bad node", {"line": number})
+    if not 0 <= fault.at_ms < DURATION_MS or fault.duration_ms < 0:
+        raise _InvalidPlan("bad time", {"line": number, "limit": DURATION_MS})
+    return fault
+
+
+def _is_valid_name(name: str) -> bool:
+    return 0 < len(name) <= MAX_NAME_LENGTH and name.isprintable()
+
+
+def _normalized(name: str) -> str:
+    return unicodedata.normalize("NFC", name.strip()).casefold()

@@ -119,7 +119,8 @@ def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
         *(each for each in check_storms(seen) if each.client in requests),
     ]
     found = findings_of(incidents)
-    clients = [_section(seen, client, requests[client], found, stalls, producers.notes.get(client, [])) for client in sorted(requests)]
+    parts = _by_client(seen, requests)
+    clients = [_section(parts[client], client, found, stalls, producers.notes.get(client, [])) for client in sorted(requests)]
     doubts = [*ending.doubts, *seen.gaps, *_untested(seen, criteria)]
     errors = sum(each.kind.severity is Severity.ERROR for each in found)
     reason = f"{counted(errors, 'error')} and {counted(len(found) - errors, 'warning')}" if found else "No findings"
@@ -184,20 +185,27 @@ def _process_incidents(seen: Observations, ending: Ending, requests: Mapping[str
         yield Incident(kind=findings.VERIFY_FAILED, client=None, fault=None, example=ending.verify_failure)
 
 
-def _section(
-    seen: Observations, client: str, requests: Sequence[Request], found: Sequence[Finding], stalls: Sequence[Stall], notes: Sequence[str]
-) -> ClientSection:
+def _by_client(seen: Observations, requests: Mapping[str, list[Request]]) -> dict[str, Observations]:
+    """Returns for each client id the observations with only its requests, sends, deliveries and commits."""
+    sends, commits = grouped(seen.sends, lambda each: each.client), grouped(seen.commits, lambda each: each.client)
+    deliveries = grouped(seen.deliveries, lambda each: each.client)
+    return {
+        client: attrs.evolve(seen, requests=own, sends=sends[client], deliveries=deliveries[client], commits=commits[client])
+        for client, own in requests.items()
+    }
+
+
+def _section(seen: Observations, client: str, found: Sequence[Finding], stalls: Sequence[Stall], notes: Sequence[str]) -> ClientSection:
     traits = seen.traits.get(client, {})
     own = [each for each in found if each.client == client]
-    sends = [each for each in seen.sends if each.client == client]
-    deliveries = [each for each in seen.deliveries if each.client == client]
+    requests, sends, deliveries = seen.requests, seen.sends, seen.deliveries
     share = seen.shares.get(client)
     totals = {
         "records acknowledged": sum(each.header.record_count for each in sends if each.is_acknowledged),
         "records sent with acks=0": sum(each.header.record_count for each in sends if not each.acks),
         "retries recognized by the broker": sum(each.is_acknowledged and each.offset is None for each in sends),
         "offsets fetched": sum(each.end_offset - each.start_offset for each in deliveries),
-        "commits": sum(each.client == client and not each.error for each in seen.commits),
+        "commits": sum(not each.error for each in seen.commits),
         "records acquired": share.acquired if share else 0,
         "records acquired again": share.redelivered if share else 0,
     }

@@ -233,6 +233,7 @@ class _Reader:
                 self._seen.sends.append(send)
                 self._unappended.setdefault((request.connection.broker, partition), []).append(send)
                 self._add_trait(request.client, "idempotence", "on" if header.producer_id >= 0 else "off")
+        request.partitions = tuple(pending.parts)
 
     def _fetch(self, request: Request, body: Any, session: dict[Partition, Position]) -> None:
         """An incremental fetch (KIP-227) lists only the partitions whose offset has changed, and a full fetch lists all."""

@@ -14,7 +14,7 @@ from itertools import accumulate, pairwise
 import attrs
 
 from jepsen_like.application import findings
-from jepsen_like.application.findings import Incident, counted, fault_during
+from jepsen_like.application.findings import Incident, counted, fault_during, without_coincidences
 from jepsen_like.application.members import rebalance_times
 from jepsen_like.application.observations import Commit, Delivery, Lookup, Observations, Partition, Position, Send, grouped
 from raftkafka.base.errors import ErrorCode
@@ -68,7 +68,7 @@ def check_consumers(seen: Observations) -> list[Incident]:
             if not any(client in readers & fetchers and each != group for client, each in users):
                 others += _redeliveries(seen, reading, rebalances.get(group, []))
         others += _resets(seen, positions[partition])
-    return [*_without_coincidences(skips), *others]
+    return [*without_coincidences(skips), *others]
 
 
 class _Log:
@@ -153,13 +153,6 @@ def _skip(seen: Observations, reading: _Reading, commit: Commit, *, fetched: int
     return Incident(
         kind=findings.COMMIT_SKIPS, client=commit.client, fault=fault_during(seen.faults, commit.at_s, commit.at_s), example=example
     )
-
-
-def _without_coincidences(skips: Sequence[Incident]) -> Iterator[Incident]:
-    """If a client also commits too far while the cluster is healthy, the faults that were active at other times are not the cause."""
-    for incidents in grouped(skips, lambda each: each.client).values():
-        needs_fault = all(each.fault is not None for each in incidents)
-        yield from (each if needs_fault else attrs.evolve(each, fault=None) for each in incidents)
 
 
 # Redelivery

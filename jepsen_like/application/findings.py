@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import enum
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import attrs
 
 from jepsen_like.application.observations import FaultSpan, grouped
+from raftkafka.cluster.faults.vocabulary import SECTIONS
 
 AFTER_RECOVERY_S = 1.0
 """Clients react to a fault for a little longer than the cluster needs to recover from it."""
+_CLIENT_FAULTS = frozenset(next(kinds for kinds in SECTIONS.values() if "drop-response" in kinds))
 
 
 class Severity(enum.Enum):
@@ -39,7 +41,7 @@ class Kind:
     unit: str
     summary: str
     advice: Advice
-    without_fault: str = "none was active"
+    without_fault: str = "none is needed"
     """What a report says in place of the fault."""
 
 
@@ -82,10 +84,35 @@ def findings_of(incidents: Iterable[Incident]) -> list[Finding]:
 
 def fault_during(faults: Sequence[FaultSpan], begin_s: float, end_s: float) -> FaultSpan | None:
     """Returns the fault that explains a period: the latest one that was active at its start, or else the first one that began within it."""
+    return next(iter(_candidates(faults, begin_s, end_s)), None)
+
+
+def cause_of_leader_change(faults: Sequence[FaultSpan], at_s: float, *, old_leader: int) -> FaultSpan | None:
+    """Among overlapping faults, prefers one that affects the old leader. A fault between clients and brokers moves no leader."""
+    candidates = [each for each in _candidates(faults, at_s, at_s) if each.kind not in _CLIENT_FAULTS]
+    return min(candidates, key=lambda each: (each.until_s < at_s, old_leader not in each.nodes), default=None)
+
+
+def cause_of_retry(faults: Sequence[FaultSpan], begin_s: float, end_s: float, *, node_id: int) -> FaultSpan | None:
+    """Among overlapping faults, prefers one that affects the node's responses."""
+    candidates = _candidates(faults, begin_s, end_s)
+    return min(
+        candidates, key=lambda each: (each.until_s < begin_s, node_id not in each.nodes, each.kind not in _CLIENT_FAULTS), default=None
+    )
+
+
+def without_coincidences(incidents: Iterable[Incident]) -> Iterator[Incident]:
+    """If a client makes a mistake while the cluster is healthy, the faults that were active at other times are not its cause."""
+    for own in grouped(incidents, lambda each: each.client).values():
+        needs_fault = all(each.fault is not None for each in own)
+        yield from (each if needs_fault else attrs.evolve(each, fault=None) for each in own)
+
+
+def _candidates(faults: Sequence[FaultSpan], begin_s: float, end_s: float) -> list[FaultSpan]:
     active = [each for each in faults if each.at_s <= begin_s <= each.until_s]
     later = [each for each in faults if begin_s < each.at_s <= end_s]
     recent = [each for each in faults if each.until_s < begin_s <= each.until_s + AFTER_RECOVERY_S]
-    return next(iter([*reversed(active), *later, *reversed(recent)]), None)
+    return [*reversed(active), *later, *reversed(recent)]
 
 
 def counted(count: int, unit: str) -> str:

@@ -12,7 +12,7 @@ from itertools import pairwise
 import attrs
 
 from jepsen_like.application import findings
-from jepsen_like.application.findings import Incident, fault_during
+from jepsen_like.application.findings import Incident, fault_during, without_coincidences
 from jepsen_like.application.observations import MemberAction, MemberEvent, Observations, grouped
 
 MIN_REBALANCES = 3
@@ -36,7 +36,7 @@ def check_members(seen: Observations) -> list[Incident]:
     for events in _by_group(seen).values():
         memberships = _memberships(events)
         needless = [*_replacements(seen, memberships), *_unchanged_generations(seen, events)]
-        incidents += needless if len(needless) >= MIN_REBALANCES else ()
+        incidents += without_coincidences(needless) if len(needless) >= MIN_REBALANCES else ()
         incidents += _vanished(seen, memberships)
     return incidents
 

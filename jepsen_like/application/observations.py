@@ -56,6 +56,8 @@ class Request:
     at_s: float
     responded_s: float | None = None
     error: int = 0
+    partitions: tuple[Partition, ...] = ()
+    """The partitions of a Produce request."""
 
 
 @attrs.define(kw_only=True, eq=False)
@@ -181,6 +183,7 @@ class FaultSpan:
     text: str
     at_s: float
     until_s: float
+    nodes: tuple[int, ...] = ()
 
 
 @attrs.define(kw_only=True)

@@ -14,12 +14,11 @@ import contextlib
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from functools import cache
 
 import attrs
 
 from jepsen_like.application import findings
-from jepsen_like.application.findings import Incident, counted, fault_during
+from jepsen_like.application.findings import Incident, cause_of_leader_change, cause_of_retry, counted, fault_during
 from jepsen_like.application.observations import Connection, Leadership, Observations, Partition, Send, error_name, grouped
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.storage.record_batch import Record, decode_records
@@ -62,12 +61,17 @@ def check_producers(seen: Observations) -> ProducerResult:
 
 def truncated_by(send: Send, leaderships: Sequence[Leadership]) -> Leadership | None:
     """Returns the first leader without a stored batch, unless the last leader has it. `leaderships` is in order of epoch."""
+    if send.offset is None:
+        return None
     first_without = None
-    for each in leaderships if send.offset is not None else ():
-        epochs = [epoch for epoch, start_offset in each.epochs if start_offset <= (send.offset or 0)]
+    for each in reversed(leaderships):
+        if each.epoch <= send.leader_epoch:
+            break
         # Retention removes old epochs, and such a leader says nothing about the batch.
-        if each.epoch > send.leader_epoch and epochs:
-            first_without = None if epochs[-1] == send.leader_epoch else first_without or each
+        epoch = next((epoch for epoch, start_offset in reversed(each.epochs) if start_offset <= send.offset), None)
+        if epoch == send.leader_epoch:
+            break
+        first_without = first_without if epoch is None else each
     return first_without
 
 
@@ -107,30 +111,30 @@ def _find_retries(
     if not doubtful:
         return _Retries()
     compared = _closest(stored, list(doubtful))
-    records_of = cache(_records)
-    repeats = _has_equal_records([records_of(each) for each in compared if each not in doubtful], [records_of(each) for each in doubtful])
+    records_of = {each: _records(each) for each in compared}
+    failed = [each for each in compared if each in doubtful]
+    repeats = _has_equal_records([records_of[each] for each in compared if each not in doubtful], [records_of[each] for each in failed])
     found = _Retries(is_partial=len(compared) < len(stored))
-    survivors: dict[object, list[tuple[Send, int]]] = {}
-    for send in compared:
-        for index, record in enumerate(records_of(send) if send not in truncated else ()):
-            survivors.setdefault(_fingerprint(send.partition, record, exact=repeats), []).append((send, index))
-    taken: set[tuple[Send, int]] = set()
-    for first in doubtful:
+    # For each fingerprint, the indexes of the records in each batch that have not been matched with an earlier attempt
+    unmatched: dict[object, dict[Send, list[int]]] = {}
+    for send in (each for each in compared if each not in truncated):
+        for index, record in reversed(list(enumerate(records_of[send]))):
+            unmatched.setdefault(_fingerprint(send.partition, record, exact=repeats), {}).setdefault(send, []).append(index)
+    for first in failed:
         matches: list[tuple[int, Send, int]] = []
-        for index, record in enumerate(records_of(first)):
-            candidates = survivors.get(_fingerprint(first.partition, record, exact=repeats), ())
-            copy = next((each for each in candidates if each not in taken and _may_retry(first, each[0], last_request_s)), None)
-            if copy is not None:
-                taken.add(copy)
-                matches.append((index, *copy))
-        if repeats and not _is_certain(records_of(first), matches):
+        for index, record in enumerate(records_of[first]):
+            candidates = unmatched.get(_fingerprint(first.partition, record, exact=repeats), {})
+            retry = next((each for each, indexes in candidates.items() if indexes and _may_retry(first, each, last_request_s)), None)
+            if retry is not None:
+                matches.append((index, retry, candidates[retry].pop()))
+        if repeats and not _is_certain(records_of[first], matches):
             found.undecided += first.header.record_count if not first.is_acknowledged and first not in truncated else 0
         elif matches:
             index, second, second_index = matches[0]
             found.copies[first] = _Copy(
                 count=len(matches),
                 send=second,
-                record=records_of(first)[index],
+                record=records_of[first][index],
                 first_offset=(first.offset or 0) + index,
                 second_offset=(second.offset or 0) + second_index,
             )
@@ -218,7 +222,7 @@ def _lost(
             yield Incident(
                 kind=kinds.get(send.acks, findings.LOST_WITH_ACKS_ALL),
                 client=send.client,
-                fault=fault_during(seen.faults, leader.at_s, leader.at_s),
+                fault=cause_of_leader_change(seen.faults, leader.at_s, old_leader=send.connection.broker.node_id),
                 count=count,
                 example=f"At {seen.when(send.responded_s or send.at_s)}, {node} {'acknowledged' if send.acks else 'appended'} offset "
                 f"{send.offset} of {send.partition}{_describe(_records(send)[:1])} in leader epoch {send.leader_epoch}. "
@@ -242,7 +246,7 @@ def _duplicate(seen: Observations, first: Send, copy: _Copy) -> Incident:
     return Incident(
         kind=findings.DUPLICATED if first.header.producer_id < 0 else findings.RESENT,
         client=first.client,
-        fault=fault_during(seen.faults, first.at_s, copy.send.at_s),
+        fault=cause_of_retry(seen.faults, first.at_s, copy.send.at_s, node_id=first.connection.broker.node_id),
         count=copy.count,
         example=f"At {seen.when(first.at_s)}, node {first.connection.broker.node_id} stored offset {copy.first_offset} of {first.partition}"
         f"{_describe([copy.record])}, but {failure}. At {seen.when(copy.send.at_s)}, the same record was stored at offset "

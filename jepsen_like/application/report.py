@@ -57,7 +57,7 @@ def client_facts(section: ClientSection) -> list[tuple[str, str]]:
     """Returns the labelled lines that describe a client."""
     lines = [
         ("Settings", "; ".join(f"{name} {' and '.join(values)}" for name, values in section.settings.items())),
-        ("Activity", ", ".join(f"{count:,} {name}" for name, count in section.totals.items()) or "no records"),
+        ("Activity", "; ".join(f"{name} {count:,}" for name, count in section.totals.items()) or "no records"),
         ("Responses", ", ".join(f"{count:,} {name}" for name, count in section.errors.items())),
         *(("Note", note) for note in section.notes),
     ]

@@ -304,7 +304,7 @@ class _Run:
             for nemesis in self._nemeses:
                 self._doubt(*nemesis.crashes)
                 self._faults += (
-                    FaultSpan(kind=each.kind, text=each.text, at_s=each.began_s, until_s=each.recovered_s or time.time())
+                    FaultSpan(kind=each.kind, text=each.text, at_s=each.began_s, until_s=each.recovered_s or time.time(), nodes=each.nodes)
                     for each in nemesis.records
                 )
             write_atomically(self.directory / "faults.txt", "".join(f"{printable(text)}\n" for each in self._nemeses for text in each.log))

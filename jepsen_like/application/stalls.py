@@ -20,7 +20,7 @@ from typing import NamedTuple
 import attrs
 
 from jepsen_like.application import findings
-from jepsen_like.application.findings import Incident, fault_during
+from jepsen_like.application.findings import Incident, cause_of_leader_change
 from jepsen_like.application.observations import Broker, FaultSpan, Leadership, MemberAction, Observations, Partition, Send, grouped
 
 SLOW_NOTICE_S = 10.0
@@ -177,7 +177,7 @@ def _stall(
         old_leader=old.broker.node_id,
         new_leader=new.broker.node_id,
         changed_s=new.at_s,
-        fault=fault_during(seen.faults, new.at_s, new.at_s),
+        fault=cause_of_leader_change(seen.faults, new.at_s, old_leader=old.broker.node_id),
         total_s=end_s - begin_s,
         without_leader_s=max(0.0, end_s - begin_s - with_leader_s),
         to_notice_s=to_notice_s,

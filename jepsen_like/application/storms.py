@@ -11,8 +11,10 @@ from jepsen_like.application.findings import Incident, fault_during
 from jepsen_like.application.observations import Connection, Observations, Request, error_name, grouped
 from raftkafka.protocol.api_keys import ApiKey
 
+MAX_RETRIES_PER_SECOND = 50
+"""The limit for one request on one connection. The usual backoff of 100 ms allows 10."""
 MAX_PER_SECOND = 100
-"""The usual backoff of 100 ms allows 10 attempts per second for each partition or broker."""
+"""The limit for the connections and the metadata requests of a client id."""
 TIMES_THE_USUAL_RATE = 5
 
 
@@ -20,8 +22,8 @@ def check_storms(seen: Observations) -> Iterator[Incident]:
     """Yields one incident for each client and second."""
     for client, requests in grouped(seen.requests, lambda each: each.client).items():
         storms: dict[int, tuple[Request, str]] = {}
-        for burst in grouped(_retries(requests), lambda each: (each.connection, int(each.at_s))).values():
-            if len(burst) > MAX_PER_SECOND:
+        for burst in grouped(_retries(requests), lambda each: (each.connection, each.partitions, int(each.at_s))).values():
+            if len(burst) > MAX_RETRIES_PER_SECOND:
                 text = f"{len(burst)} {ApiKey(burst[0].api_key).name} requests in a row failed with {error_name(burst[0].error)}"
                 storms.setdefault(int(burst[0].at_s), (burst[0], text))
         lookups = [each for each in requests if each.api_key in (ApiKey.METADATA, ApiKey.FIND_COORDINATOR)]

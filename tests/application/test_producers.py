@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from jepsen_like.application import findings, producers
+from jepsen_like.application.observations import FaultSpan
 from raftkafka.base.errors import ErrorCode
 from tests.application.build import Run
 
@@ -152,3 +153,15 @@ def test_above_the_limit_the_records_after_a_failure_are_still_compared(monkeypa
     verdict = run.verdict()
     assert [each.count for each in verdict.findings] == [1]
     assert "Only 3 of its records" in verdict.clients[0].notes[0]
+
+
+def test_among_overlapping_faults_each_finding_names_the_one_that_can_cause_it() -> None:
+    run = Run()
+    targets = {"kill": (1,), "drop-response": (1, 2, 3), "slow-disk": (3,)}
+    run.seen.faults = [FaultSpan(kind=kind, text="", at_s=10, until_s=15, nodes=nodes) for kind, nodes in targets.items()]
+    run.send(10.1, "a", acks=1, responds=False)
+    run.send(10.2, "a", acks=1, connection=2)
+    run.send(10.3, "b", acks=1, connection=2)
+    run.elect(11, 2, keeps=2)
+    causes = {each.kind.name: fault.kind for each in run.verdict().findings for fault, _ in each.faults if fault}
+    assert causes == {"acknowledged-records-lost": "kill", "duplicated-by-retry": "drop-response"}

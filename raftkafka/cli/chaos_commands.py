@@ -30,7 +30,7 @@ AFTER_THE_LAST_FAULT_S = 5.0
     "--time",
     "time_s",
     type=click.FloatRange(min=1),
-    help="The duration in seconds. Default: 120, 25 with --run, or the length of --plan.",
+    help="The duration in seconds. Default: 120, 20 with --run, or the length of --plan.",
 )
 @click.option(
     "--faults",

@@ -169,14 +169,15 @@ class _Change:
 
     def _winner(self, election: Election, may_lead: Callable[[NodeId], bool], decisions: Decisions) -> tuple[NodeId, bool]:
         """Returns the leader (`NO_NODE` if there is none) and whether it may lack committed records."""
-        by_preference = [self.old.leader, *self.replicas]
         wanted = self.replicas[0] if self.wanted_leader is None else self.wanted_leader
-        if election is Election.PREFERRED and wanted in self.replicas:
-            by_preference.insert(0, wanted)
-        live_replicas = [replica for replica in dict.fromkeys(by_preference) if replica != NO_NODE and may_lead(replica)]
-        leader = decisions.elect_leader(live_replicas=live_replicas, isr=self.isr, elr=self.elr)
-        if leader is not None:
-            return leader, False
+        preferred = (wanted,) if election is Election.PREFERRED and wanted in self.replicas else ()
+        current = () if self.old.leader == NO_NODE else (self.old.leader,)
+        for offered in (preferred, current, self.replicas):
+            live_replicas = [replica for replica in offered if may_lead(replica)]
+            if live_replicas:
+                leader = decisions.elect_leader(live_replicas=live_replicas, isr=self.isr, elr=self.elr)
+                if leader is not None:
+                    return leader, False
         last_known = [replica for replica in self.last_known_elr if replica in self.replicas and may_lead(replica)]
         if not self.isr and not self.elr and last_known:
             return last_known[0], True

@@ -221,15 +221,14 @@ def _rejection_reason(state: RaftState, source: NodeId, request: VoteRequest, no
     """Returns the reason to reject the vote request, or None if this node grants it."""
     if request.epoch >= state.epoch and not request.transfer and state.follows_live_leader(now_ms):
         return "a leader is alive"
-    # A node that knows the leader of its epoch has no vote left. A pre-vote is about the next epoch, in which no node has voted.
-    voted_for = state.voted_for if state.leader_id is None else state.leader_id
+    asks_about_next_epoch = request.pre_vote and request.epoch >= state.epoch
     is_granted = state.config.decisions.grant_vote(
         candidate_id=source,
-        candidate_term=request.epoch,
+        candidate_term=request.epoch + asks_about_next_epoch,
         candidate_last_log_term=request.last_epoch,
         candidate_last_log_index=request.end_offset,
         current_term=state.epoch,
-        voted_for=None if request.pre_vote else voted_for,
+        voted_for=state.voted_for if state.leader_id is None else state.leader_id,  # Once a leader is known, no vote is left.
         last_log_term=state.log.last_epoch,
         last_log_index=state.log.end_offset,
     )

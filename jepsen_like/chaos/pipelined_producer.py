@@ -63,7 +63,7 @@ class PipelinedProducer(Worker):
         settings = self._context.settings
         producer_id = next(self._context.numbers.processes)
         start_s, sent = time.monotonic(), 0
-        while not self._context.stop.wait(_SEND_INTERVAL_S):
+        while not self._context.stop.is_set():
             if settings.is_steady:
                 due = int((time.monotonic() - start_s) * settings.steady_records_per_s / settings.workers) - sent
             else:
@@ -71,7 +71,9 @@ class PipelinedProducer(Worker):
             if due:
                 self._send(producer, producer_id, due)
                 sent += due
-            producer.poll(0)
+            next_send_s = time.monotonic() + _SEND_INTERVAL_S
+            while (left_s := next_send_s - time.monotonic()) > 0:
+                producer.poll(max(left_s, 0.001))  # A delivery report is timed when it is polled.
         producer.flush(_STEADY_FLUSH_TIMEOUT_S if settings.is_steady else _FLUSH_TIMEOUT_S)
 
     def _send(self, producer: Producer, producer_id: int, count: int) -> None:

@@ -57,6 +57,7 @@ from raftkafka.operating_system import raise_open_file_limit
 
 READY_TIMEOUT_S = 90.0
 HEALTHY_TIMEOUT_S = 90.0
+_KNOWN_ON_KAFKA = ("duplicate", "group-offset-lost")
 _NOT_RECOVERED = "the cluster did not recover."
 
 
@@ -450,6 +451,8 @@ def _check_and_report(options: Options, directory: Path, report: Report) -> RunR
         report.outages = verdict.outages if min_s == 1 else outages(history, index_history(history), min_ns=int(min_s * 1e9))
     else:
         report.outages = sampled_outages(report.samples, fault_spans(history), min_s=min_s)
+    if (options.like_kafka or options.system == "kafka") and any(each.kind in _KNOWN_ON_KAFKA for each in verdict.anomalies):
+        report.notes.append(f"With Apache Kafka's behaviour, {' and '.join(_KNOWN_ON_KAFKA)} can occur; see docs/chaos/like-kafka.md.")
     if epochs := verdict.counts["leader epochs"]:
         report.notes.append(f"The leader probe saw acknowledgements in {epochs} leader epochs of {options.workload.partitions} partitions.")
     write_report(directory, report, history, verdict)

@@ -227,4 +227,5 @@ class BrokerSessions:
         session = self._sessions.get(node_id)
         if session is None or session.awaited_offset is not None:
             return NEVER_MS
-        return session.last_contact_ms + session.idle_delay_ms + session.timeout_ms
+        deadline_ms = session.last_contact_ms + session.idle_delay_ms + session.timeout_ms
+        return deadline_ms + -deadline_ms % self._check_interval_ms

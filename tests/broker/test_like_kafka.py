@@ -5,9 +5,12 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.ids import NodeId
 from raftkafka.broker.config.like_kafka import KAFKA_DEFAULTS
 from raftkafka.broker.config.loader import config_from_properties
+from raftkafka.controller.sessions import BrokerSessions
 from raftkafka.metadata.config_table import BROKER_ROWS
+from raftkafka.metadata.image import MetadataImage
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
@@ -20,6 +23,13 @@ def test_defaults_are_those_of_apache_kafka_and_explicit_values_win() -> None:
     given = {key: value for key, value in PROPERTIES.items() if key not in KAFKA_DEFAULTS}
     config = config_from_properties({**given, "like.kafka": "true", "broker.heartbeat.interval.ms": "500"})
     assert (config.broker_session_timeout_ms, config.broker_heartbeat_interval_ms) == (9_000, 500)
+
+
+@pytest.mark.parametrize(("is_periodic", "deadline_ms"), [(False, 9_100), (True, 10_125)])
+def test_periodic_check_notices_an_expired_session_later(is_periodic: bool, deadline_ms: int) -> None:
+    sessions = BrokerSessions(9_000, is_checked_periodically=is_periodic)
+    sessions.registered(NodeId(1), 0, MetadataImage(cluster_id=""), 100)
+    assert sessions.next_deadline_ms([NodeId(1)]) == deadline_ms
 
 
 @pytest.mark.parametrize(("like_kafka", "first"), [("false", ErrorCode.NONE), ("true", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)])

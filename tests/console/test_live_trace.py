@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import os
 import re
-import subprocess
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from confluent_kafka.admin import AdminClient, NewTopic
 
-from raftkafka.base.program import program
-from raftkafka.cluster.ports import free_range
+from tests.console.browser import running_cluster
 from tests.trace.browser import expect, needs_browser, opened
 
 pytestmark = [pytest.mark.cluster, pytest.mark.browser, pytest.mark.long, needs_browser]
@@ -32,25 +28,11 @@ RECORD_FRAMES = """() => {
 @pytest.fixture(scope="module")
 def address(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     """Yields the URL of a console whose cluster has lost node 2, the leader of `orders-0` and the only replica of `single-0`."""
-    home = {**os.environ, "RAFTKAFKA_HOME": str(tmp_path_factory.mktemp("clusters"))}
-
-    def command(*words: str) -> str:
-        done = subprocess.run(program("cluster", *words), env=home, capture_output=True, text=True, timeout=120, check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
-
-    try:
-        output = command("up", "--port", str(free_range(3)))
-        console, bootstrap = re.search(r"console +(http://\S+)", output), re.search(r"bootstrap +(\S+)", output)
-        assert console is not None and bootstrap is not None, output
-        admin = AdminClient({"bootstrap.servers": bootstrap[1]})
-        topics = [NewTopic("orders", 1, replica_assignment=[[2, 1, 3]]), NewTopic("single", 1, replica_assignment=[[2]])]
-        for created in admin.create_topics(topics).values():
-            created.result(60)
-        command("kill", "--node", "2")
-        yield console[1].rstrip("/") + "/"
-    finally:
-        command("clean")
+    with running_cluster(tmp_path_factory.mktemp("clusters")) as cluster:
+        cluster.create_topic("orders", replica_assignment=[[2, 1, 3]])
+        cluster.create_topic("single", replica_assignment=[[2]])
+        cluster.command("kill", "--node", "2")
+        yield f"{cluster.address}/"
 
 
 def test_live_view_shows_earlier_failures_and_then_healthy_replication(address: str) -> None:

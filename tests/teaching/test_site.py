@@ -138,3 +138,22 @@ def test_config_is_changed_from_the_cursor_onwards(site: str) -> None:
         expect(page.locator("select[data-key='min.insync.replicas']")).to_have_value("1")
         page.evaluate("goTo(1e6)")
         expect(page.locator("select[data-key='min.insync.replicas']")).to_have_value("2")
+
+
+def test_student_drops_a_raft_message_and_forces_a_timeout(site: str) -> None:
+    is_done = "site.trace && site.trace.digest && !site.isComputing"
+    with opened(f"{site}#seed=2&profile=lesson&set=duration_ms:1500&plan=") as page:
+        page.wait_for_function(is_done, timeout=SIMULATION_TIMEOUT_MS)
+        page.get_by_role("tab", name="Raft").click()
+        page.evaluate("viewer.show({ at: 800000 }); draw()")
+        page.locator("button.message", has_text="heartbeat").first.click()
+        page.get_by_role("button", name="Drop this message").click()
+        page.wait_for_function(is_done, timeout=SIMULATION_TIMEOUT_MS)
+        expect(page.locator(".message.lost")).to_contain_text("AppendEntries")
+
+        follower = page.locator(".card:not(.leads)").first
+        name = follower.get_attribute("data-host")
+        follower.click()
+        page.get_by_role("button", name="Force an election timeout").click()
+        page.wait_for_function(is_done, timeout=SIMULATION_TIMEOUT_MS)
+        assert page.evaluate("model.events.filter((event) => event.text.startsWith('times out')).map((event) => event.who)") == [name]

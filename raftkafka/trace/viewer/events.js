@@ -42,7 +42,7 @@ function showEvents() {
   const next = lowerBound(list.length, (place) => list[place].at, state.cursor + 1);
   const first = Math.max(0, next - LIST_LINES / 2);
   const shown = list.slice(first, first + LIST_LINES);
-  const key = `${listed.key} ${next} ${state.cursor === list[next - 1]?.at} ${shown.length} ${shown[0]?.at} ${shown.at(-1)?.at}`;
+  const key = `${listed.key} ${next} ${state.cursor === list[next - 1]?.at} ${shown.length} ${shown[0]?.at} ${shown.at(-1)?.at} ${element("events").clientHeight}`;
   if (showEvents.key === key) return; // Keep the elements under the pointer while a live trace grows.
   showEvents.key = key;
   const box = element("events");

@@ -85,7 +85,7 @@ function listenToControls() {
     redraw();
   });
   element("partition").addEventListener("change", (event) => viewer.show({ partition: event.target.value, offset: null }));
-  new ResizeObserver(redraw).observe(document.querySelector("main"));
+  for (const each of document.querySelectorAll("main, #events")) new ResizeObserver(redraw).observe(each);
 }
 
 /** Opens at the time in the URL fragment (`#12.5`, or `#12.5,0.2` to show 0.2 seconds), or else at the key moment. */

@@ -61,13 +61,13 @@ function cursorMs() {
   return Math.max(1, Math.min(duration - 1, Math.floor((state.cursor - (site.trace.start_us || 0)) / 1000)));
 }
 
-/** Runs again with more lines in the plan. The simulator is deterministic, so the run is unchanged before `atMs`. */
-function rerunWith(lines, atMs, others = (line) => true) {
+/** Runs again with more lines in the plan. The simulator is deterministic, so the run is unchanged before `atMs`. `shown` has options for `simulate`. */
+function rerunWith(lines, atMs, others = (line) => true, shown = {}) {
   const plan = [...site.trace.plan.filter(others), ...lines];
   const duration = Math.max(site.trace.duration_ms, atMs + AFTER_FAULT_MS);
   const run = { ...site.run, plan, settings: { ...site.run.settings, duration_ms: duration } };
   const at = site.trace.start_us + atMs * 1000;
-  simulate(remember(run, at), { at });
+  simulate(remember(run, at), { at, ...shown });
 }
 
 function openMenu(node, x, y) {
@@ -95,7 +95,7 @@ function openMenu(node, x, y) {
 function openMessageMenu(message, x, y) {
   const sentUs = message.at - site.trace.start_us;
   const atMs = Math.floor(sentUs / 1000);
-  const drop = () => rerunWith([`${atMs} ms +0 drop-message ${message.from} ${message.to} ${sentUs % 1000}`], atMs);
+  const drop = () => rerunWith([`${atMs} ms +0 drop-message ${message.from} ${message.to} ${sentUs % 1000}`], atMs, undefined, { at: message.at, staysPaused: true });
   const choice = sentUs >= 0 ? actionButton(t("lab.drop"), drop, "primary") : textElement("p", t("lab.tooEarly", { at: seconds(site.trace.start_us) }), "hint");
   showMenu(`${message.from} → ${message.to}: ${message.label.name}`, [choice], x, y);
 }

@@ -78,11 +78,13 @@ const site = {
   isOpen: false,
   nextAt: 0, // The earliest time of the next page update.
   shownFrom: 0, // The old trace stays visible until the new run has reached this time.
+  staysPaused: false, // Whether playback waits at that time.
   isUntouched: true, // Whether the page may move the cursor, because the user has not interacted yet.
 };
 
 /** Starts a simulation. If the run differs from the previous one only after `at`, the cursor stays there to show the effects. */
-function simulate(run, { at = 0 } = {}) {
+function simulate(run, { at = 0, staysPaused = false } = {}) {
+  site.staysPaused = staysPaused;
   site.run = run;
   site.shownFrom = at;
   site.isUntouched = !at;
@@ -141,7 +143,7 @@ function show() {
     site.shownFrom = 0;
     goTo(from);
     showRange(from - 300_000, from + 700_000);
-    play(true);
+    play(!site.staysPaused);
   }
   site.nextAt = now + (performance.now() - now) * 8; // Leave most of the CPU time to the worker.
   if (!next.verdict) busy(`${t("site.computing")} ${seconds(next.end_us, 1)} s`);

@@ -2,8 +2,8 @@
 
 Consecutive results of one topic share a topic entry, and results keep their order.
 
-A consumer or follower that is caught up usually gets only the records of one partition. For such a single-partition response, a fast path
-reads and writes all fields before the records with one `struct` call.
+A consumer or follower that is caught up usually gets a few partitions of one topic, without optional fields. For such a response, a fast
+path reads and writes the fields before the records of each partition with one `struct` call.
 """
 
 from __future__ import annotations
@@ -36,6 +36,7 @@ from raftkafka.protocol.hot_path import (
     write_node_endpoints,
     write_topic,
 )
+from raftkafka.protocol.primitives import read_unsigned_varint, write_unsigned_varint
 
 COPY_BELOW_BYTES = 1024
 """Records smaller than this are copied into the header buffer, which is cheaper than passing separate buffers to sendmsg."""
@@ -49,9 +50,10 @@ _RESULT_V12 = struct.Struct(">ihqqqBi")
 _ABORTED = struct.Struct(">qq")
 _EPOCH_END = struct.Struct(">iq")
 
-_SINGLE_START = struct.Struct(">ihi B16sB ihqqq Bi")
-_SINGLE_END = bytes(3)
-"""The empty tagged-field sections of the partition, the topic and the response."""
+_ONE_TOPIC_START = struct.Struct(">ihi B16sB")
+_ONE_TOPIC_END = bytes(2)
+"""The empty tagged-field sections of the topic and the response."""
+_MAX_ONE_BYTE_COUNT = 0x7E
 
 
 @attrs.define
@@ -103,16 +105,9 @@ def encode_fetch_response(
     flexible = version >= FIRST_FLEXIBLE_VERSION
     head = start_response(FETCH_KEY, version, correlation_id)
     buffers: list[Buffer] = [head]
-    if len(results) == 1 and version >= FIRST_TOPIC_ID_VERSION and not node_endpoints and _has_only_small_records(single := results[0]):
-        head += _SINGLE_START.pack(
-            throttle_time_ms, error_code, session_id,
-            ONE_ELEMENT, single.topic_id, ONE_ELEMENT,
-            single.partition, single.error_code, single.high_watermark, single.last_stable_offset, single.log_start_offset,
-            0, single.preferred_read_replica,
-        )  # fmt: skip
-        write_count(head, single.records_size, flexible)
-        head += b"".join((*single.records, _SINGLE_END))
-        _INT32.pack_into(head, 0, len(head) - 4)
+    if version >= FIRST_TOPIC_ID_VERSION and not node_endpoints and _are_plain_results_of_one_topic(results):
+        head += _ONE_TOPIC_START.pack(throttle_time_ms, error_code, session_id, ONE_ELEMENT, results[0].topic_id, len(results) + 1)
+        _write_plain_results(head, results, buffers)
         return buffers
     head += _RESPONSE_START.pack(throttle_time_ms, error_code, session_id) if version >= 7 else _INT32.pack(throttle_time_ms)
     topics = by_topic(results)
@@ -132,9 +127,37 @@ def encode_fetch_response(
     return buffers
 
 
-def _has_only_small_records(result: FetchPartitionResult) -> bool:
-    has_optional_fields = result.aborted_transactions is not None or result.diverging_epoch is not None or result.current_leader is not None
-    return result.records_size < COPY_BELOW_BYTES and not has_optional_fields
+def _are_plain_results_of_one_topic(results: Sequence[FetchPartitionResult]) -> bool:
+    if not 0 < len(results) <= _MAX_ONE_BYTE_COUNT:
+        return False
+    topic_id = results[0].topic_id
+    for result in results:
+        has_optional_fields = result.aborted_transactions is not None or result.diverging_epoch or result.current_leader
+        if has_optional_fields or result.topic_id != topic_id:
+            return False
+    return topic_id is not None and len(topic_id) == 16
+
+
+def _write_plain_results(head: bytearray, results: Sequence[FetchPartitionResult], buffers: list[Buffer]) -> None:
+    """Writes the rest of a one-topic response on the fast path."""
+    frame, size_bytes = head, -4
+    for result in results:
+        head += _RESULT_V12.pack(
+            result.partition, result.error_code, result.high_watermark, result.last_stable_offset, result.log_start_offset,
+            0, result.preferred_read_replica,
+        )  # fmt: skip
+        write_unsigned_varint(head, result.records_size + 1)
+        if result.records_size < COPY_BELOW_BYTES:
+            for buffer in result.records:
+                head += buffer
+        else:
+            size_bytes += len(head) + result.records_size
+            head = bytearray()
+            buffers += result.records
+            buffers.append(head)
+        head.append(0)
+    head += _ONE_TOPIC_END
+    _INT32.pack_into(frame, 0, size_bytes + len(head))
 
 
 def _write_result(head: bytearray, result: FetchPartitionResult, version: int, buffers: list[Buffer]) -> bytearray:
@@ -190,8 +213,8 @@ def _write_result_tags(head: bytearray, result: FetchPartitionResult) -> None:
 def decode_fetch_response(frame: memoryview, offset: int, version: int) -> FetchResponseData:
     """Decodes the response body that extends from `offset` to the end of the buffer. Its records are views into the buffer."""
     try:
-        if version >= FIRST_TOPIC_ID_VERSION and (single := _read_single_partition(frame, offset)) is not None:
-            return single
+        if version >= FIRST_TOPIC_ID_VERSION and (plain := _read_one_topic(frame, offset)) is not None:
+            return plain
         response, end = _read_response(frame, offset, version)
     except (struct.error, IndexError, UnicodeDecodeError) as error:
         raise DecodeError(f"FetchResponse v{version}: {error}") from None
@@ -200,26 +223,37 @@ def decode_fetch_response(frame: memoryview, offset: int, version: int) -> Fetch
     return response
 
 
-def _read_single_partition(frame: memoryview, offset: int) -> FetchResponseData | None:
-    """Decodes a single-partition response on the fast path. Returns None for any other response."""
-    if len(frame) - offset <= _SINGLE_START.size:
+def _read_one_topic(frame: memoryview, offset: int) -> FetchResponseData | None:
+    """Decodes a response with one topic and no optional fields on the fast path. Returns None for any other response."""
+    size_bytes = len(frame)
+    if size_bytes - offset <= _ONE_TOPIC_START.size:
         return None
-    (
-        throttle_time_ms, error_code, session_id,
-        topic_count, topic_id, partition_count,
-        partition, partition_error_code, high_watermark, last_stable_offset, log_start_offset,
-        aborted_count, preferred_read_replica,
-    ) = _SINGLE_START.unpack_from(frame, offset)  # fmt: skip
-    if topic_count != ONE_ELEMENT or partition_count != ONE_ELEMENT or aborted_count:
+    throttle_time_ms, error_code, session_id, topic_count, topic_id, count_byte = _ONE_TOPIC_START.unpack_from(frame, offset)
+    if topic_count != ONE_ELEMENT or not 0 < count_byte - 1 <= _MAX_ONE_BYTE_COUNT:
         return None
-    records, offset = read_records(frame, offset + _SINGLE_START.size, True)
-    if frame[offset:] != _SINGLE_END:
+    offset += _ONE_TOPIC_START.size
+    results = []
+    for _ in range(count_byte - 1):
+        if size_bytes - offset <= _RESULT_V12.size:
+            return None
+        partition, code, high_watermark, stable_offset, start_offset, aborted_count, preferred = _RESULT_V12.unpack_from(frame, offset)
+        if aborted_count:
+            return None
+        length, start = read_unsigned_varint(frame, offset + _RESULT_V12.size)
+        end = start + length - 1 if length else start
+        if end >= size_bytes or frame[end]:
+            return None
+        records = (frame[start:end],) if end > start else ()
+        results.append(
+            FetchPartitionResult(
+                None, topic_id, partition, code, high_watermark, stable_offset, start_offset,
+                None, None, None, preferred, records, end - start,
+            )
+        )  # fmt: skip
+        offset = end + 1
+    if frame[offset:] != _ONE_TOPIC_END:
         return None
-    result = FetchPartitionResult(None, topic_id, partition, partition_error_code, high_watermark, last_stable_offset, log_start_offset)
-    result.preferred_read_replica = preferred_read_replica
-    if records:
-        result.records, result.records_size = (records,), len(records)
-    return FetchResponseData(throttle_time_ms=throttle_time_ms, error_code=error_code, session_id=session_id, partitions=[result])
+    return FetchResponseData(throttle_time_ms=throttle_time_ms, error_code=error_code, session_id=session_id, partitions=results)
 
 
 def _read_response(frame: memoryview, offset: int, version: int) -> tuple[FetchResponseData, int]:

@@ -1,4 +1,4 @@
-"""Tests that the fast path for single-partition fetches matches the general codec, also for messages that almost qualify for it."""
+"""Tests that the fast paths for small fetches match the general codec, also for messages that almost qualify for them."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ REQUEST = FetchRequestData(
 RESULT = FetchPartitionResult(None, TOPIC_ID, 21, 22, 23, 24, 25, preferred_read_replica=26, records=(b"records",), records_size=7)
 
 
-def response_with(result: FetchPartitionResult) -> fetch.FetchResponse:
-    topic = fetch.FetchableTopicResponse(topic_id=TOPIC_ID, partitions=[declared_fetch_result(result)])
+def response_with(*results: FetchPartitionResult) -> fetch.FetchResponse:
+    topic = fetch.FetchableTopicResponse(topic_id=TOPIC_ID, partitions=[declared_fetch_result(result) for result in results])
     return fetch.FetchResponse(throttle_time_ms=3, error_code=4, session_id=5, responses=[topic])
 
 
@@ -64,12 +64,14 @@ def test_request_matches_declared_codec(changes: dict[str, Any]) -> None:
         {"current_leader": (1, 2)},
     ],
 )
-def test_response_matches_declared_codec(version: int, changes: dict[str, Any]) -> None:
-    result = attrs.evolve(RESULT, **changes)
-    buffers = fetch_codec.encode_fetch_response(version, 9, [result], throttle_time_ms=3, error_code=4, session_id=5)
-    assert b"".join(buffers) == encode_response(RequestHeader(1, version, 9, None), response_with(result))
-    read = fetch_codec.decode_fetch_response(memoryview(write_message(response_with(result), version)), 0, version)
-    assert read == fetch_codec.FetchResponseData(throttle_time_ms=3, error_code=4, session_id=5, partitions=[result])
+@pytest.mark.parametrize("others", [0, 2, 125, 126])
+def test_response_matches_declared_codec(version: int, changes: dict[str, Any], others: int) -> None:
+    results = [RESULT] * others
+    results.insert(others // 2, attrs.evolve(RESULT, **changes))
+    buffers = fetch_codec.encode_fetch_response(version, 9, results, throttle_time_ms=3, error_code=4, session_id=5)
+    assert b"".join(buffers) == encode_response(RequestHeader(1, version, 9, None), response_with(*results))
+    read = fetch_codec.decode_fetch_response(memoryview(write_message(response_with(*results), version)), 0, version)
+    assert read == fetch_codec.FetchResponseData(throttle_time_ms=3, error_code=4, session_id=5, partitions=results)
 
 
 def damaged(body: bytes) -> Iterator[bytes]:
@@ -81,14 +83,14 @@ def damaged(body: bytes) -> Iterator[bytes]:
 
 
 @pytest.mark.parametrize(
-    ("codec", "decode", "message"),
+    ("codec", "fast_path", "decode", "message"),
     [
-        (fetch_request_codec, fetch_codec.decode_fetch_request, declared_fetch_request(REQUEST)),
-        (fetch_response_codec, fetch_codec.decode_fetch_response, response_with(RESULT)),
+        (fetch_request_codec, "_read_single_partition", fetch_codec.decode_fetch_request, declared_fetch_request(REQUEST)),
+        (fetch_response_codec, "_read_one_topic", fetch_codec.decode_fetch_response, response_with(RESULT, RESULT)),
     ],
 )
 def test_fast_path_handles_corruption_like_general_path(
-    codec: ModuleType, decode: Any, message: object, monkeypatch: pytest.MonkeyPatch
+    codec: ModuleType, fast_path: str, decode: Any, message: object, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def outcome(body: bytes) -> object:
         try:
@@ -97,7 +99,7 @@ def test_fast_path_handles_corruption_like_general_path(
             return str(error)
 
     whole = write_message(message, VERSION)
-    assert codec._read_single_partition(memoryview(whole), 0) is not None
+    assert getattr(codec, fast_path)(memoryview(whole), 0) is not None
     on_the_fast_path = list(map(outcome, damaged(whole)))
-    monkeypatch.setattr(codec, "_read_single_partition", lambda body, offset: None)
+    monkeypatch.setattr(codec, fast_path, lambda body, offset: None)
     assert on_the_fast_path == list(map(outcome, damaged(whole)))

@@ -16,7 +16,7 @@ import stat
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
     import socket
@@ -25,6 +25,9 @@ WINDOWS_MESSAGE = "raftkafka does not run on native Windows: install and run it 
 
 MAX_IO_BUFFERS = 1024
 """The most buffers that one `pwritev` or `sendmsg` call accepts (IOV_MAX) on both systems."""
+
+READ, WRITE = 0x1, 0x4
+"""The events of a `Poll`. The values are those of EPOLLIN and EPOLLOUT."""
 
 _NOT_SUPPORTED = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY, errno.ENOSYS)
 _MAX_OPEN_FILES = 1 << 20
@@ -137,6 +140,57 @@ def set_unacknowledged_timeout(sock: socket.socket, timeout_ms: int) -> None:
             sock.setsockopt(socket.IPPROTO_TCP, option, timeout_ms)
         elif is_macos():
             sock.setsockopt(socket.IPPROTO_TCP, _MACOS_TCP_RXT_CONNDROPTIME, max(1, timeout_ms // 1000))
+
+
+class Poll(Protocol):
+    """A set of watched descriptors, with the interface of `select.epoll`. Its own descriptor is readable while one of them is ready."""
+
+    def register(self, descriptor: int, events: int, /) -> None: ...
+
+    def modify(self, descriptor: int, events: int, /) -> None: ...
+
+    def unregister(self, descriptor: int, /) -> None: ...
+
+    def poll(self, timeout_s: float, max_events: int, /) -> list[tuple[int, int]]: ...
+
+    def fileno(self) -> int: ...
+
+    def close(self) -> None: ...
+
+
+def open_poll() -> Poll:
+    """Returns epoll itself on Linux, which saves a layer of Python on every wake-up, and the standard selector (kqueue) on macOS."""
+    import select
+
+    return _SelectorPoll() if is_macos() else getattr(select, "epoll", _SelectorPoll)()
+
+
+class _SelectorPoll:
+    def __init__(self) -> None:
+        import selectors
+
+        self._selector = selectors.DefaultSelector()
+        self._to_selector = {READ: selectors.EVENT_READ, WRITE: selectors.EVENT_WRITE}
+        self._to_selector[READ | WRITE] = selectors.EVENT_READ | selectors.EVENT_WRITE
+        self._from_selector = {theirs: ours for ours, theirs in self._to_selector.items()}
+
+    def register(self, descriptor: int, events: int, /) -> None:
+        self._selector.register(descriptor, self._to_selector[events])
+
+    def modify(self, descriptor: int, events: int, /) -> None:
+        self._selector.modify(descriptor, self._to_selector[events])
+
+    def unregister(self, descriptor: int, /) -> None:
+        self._selector.unregister(descriptor)
+
+    def poll(self, timeout_s: float, _max_events: int, /) -> list[tuple[int, int]]:
+        return [(key.fd, self._from_selector[events]) for key, events in self._selector.select(timeout_s) if events]
+
+    def fileno(self) -> int:
+        return self._selector.fileno()
+
+    def close(self) -> None:
+        self._selector.close()
 
 
 def port_owner_command(port: int) -> str:

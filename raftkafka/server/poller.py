@@ -16,7 +16,6 @@ Invariants
 from __future__ import annotations
 
 import contextlib
-import selectors
 import socket
 from collections import deque
 from collections.abc import Awaitable, Callable
@@ -25,8 +24,8 @@ from typing import Any
 import trio
 
 from raftkafka.base.never import NEVER_MS
+from raftkafka.operating_system import READ, open_poll
 
-READ, WRITE = selectors.EVENT_READ, selectors.EVENT_WRITE
 Callback = Callable[[], object]
 _LONGEST_POLL_MS = 60_000
 
@@ -39,7 +38,8 @@ class Poller:
         """When `on_timer` is called next. Change it with `set_timer`."""
         self.on_timer: Callback = lambda: None
         self._now_ms = now_ms
-        self._selector = selectors.DefaultSelector()
+        self._poll = open_poll()
+        self._ready: dict[int, Callable[[int], None]] = {}
         self._calls: deque[Callback] = deque()
         self._periodic: list[_Periodic] = []
         self._periodic_ms = self._latest_periodic_ms = NEVER_MS
@@ -52,18 +52,20 @@ class Poller:
         self._wake_reader, self._wake_writer = socket.socketpair()
         self._wake_reader.setblocking(False)
         self._wake_writer.setblocking(False)
-        self.watch(self._wake_reader.fileno(), READ, self._woken, before=0)
+        self.watch(self._wake_reader.fileno(), READ, self._woken)
 
-    def watch(self, descriptor: int, events: int, ready: Callable[[int], None], *, before: int) -> None:
-        """Calls `ready` in each round in which one of `events` is possible, instead of the events `before`. With 0, stops watching, which
+    def watch(self, descriptor: int, events: int, ready: Callable[[int], None]) -> None:
+        """Calls `ready` in each round in which one of `events` is possible or the socket has failed. With no events, stops watching, which
         must be done before the descriptor is closed.
         """
-        if not before:
-            self._selector.register(descriptor, events, ready)
-        elif events:
-            self._selector.modify(descriptor, events, ready)
+        if not events:
+            self._poll.unregister(descriptor)
+            del self._ready[descriptor]
+        elif descriptor in self._ready:
+            self._poll.modify(descriptor, events)
         else:
-            self._selector.unregister(descriptor)
+            self._poll.register(descriptor, events)
+            self._ready[descriptor] = ready
 
     def set_timer(self, timer_ms: int) -> None:
         self.timer_ms = timer_ms
@@ -94,7 +96,7 @@ class Poller:
                 await self._failed.wait()
             while self._failure is None:
                 with trio.move_on_after(self._timeout_s()) as self._sleep:
-                    await trio.lowlevel.wait_readable(self._selector.fileno())
+                    await trio.lowlevel.wait_readable(self._poll.fileno())
                 self._sleep = None
                 self._round(0)
             raise self._failure
@@ -121,7 +123,7 @@ class Poller:
         results[0].unwrap()
 
     def close(self) -> None:
-        self._selector.close()
+        self._poll.close()
         self._wake_reader.close()
         self._wake_writer.close()
 
@@ -139,8 +141,10 @@ class Poller:
             self._wait_for_guest()
             return
         try:
-            for key, events in self._selector.select(timeout_s):
-                key.data(events)
+            ready = self._ready
+            for descriptor, events in self._poll.poll(timeout_s, len(ready)):
+                if descriptor in ready:  # an earlier callback of this round may have closed it
+                    ready[descriptor](events)
             if self._calls:
                 for _ in range(len(self._calls)):
                     self._calls.popleft()()

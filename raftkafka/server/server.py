@@ -48,6 +48,11 @@ GC_THRESHOLDS = (20_000, 50, 100)
 would not be shorter: each connection creates new objects for every request it waits for, and they are young at any threshold.
 """
 
+RETAINED_BLOCK_BYTES = 16 * 1024 * 1024
+"""glibc returns freed memory to the kernel unless the process has freed a larger block before (mallopt(3), M_MMAP_THRESHOLD). Every large
+batch would then need newly mapped pages, which cost more than copying it.
+"""
+
 IDLE_POLL_SECONDS = 0.5
 """How often to check whether a newly started node has finished its startup tasks."""
 
@@ -177,6 +182,7 @@ async def _tune_garbage_collector(driver: NodeDriver) -> None:
 
     No collection runs before the freeze, because it would cost more than it could free.
     """
+    bytes(RETAINED_BLOCK_BYTES)  # its pages are never touched
     gc.freeze()
     gc.set_threshold(*GC_THRESHOLDS)
     while driver.node.next_deadline_ms() <= driver.now_ms():

@@ -34,8 +34,8 @@ import trio
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import DecodeError, PeerError
-from raftkafka.operating_system import MAX_IO_BUFFERS
-from raftkafka.server.poller import READ, WRITE, Poller
+from raftkafka.operating_system import MAX_IO_BUFFERS, READ, WRITE
+from raftkafka.server.poller import Poller
 
 SHARED_BYTES = 128 * 1024
 MAX_FRAMES_PER_TURN = 64
@@ -416,14 +416,14 @@ class FrameStream:
 
     def _watch(self, events: int) -> None:
         if events != self._events:
-            self._poller.watch(self._descriptor, events, self._ready, before=self._events)
+            self._poller.watch(self._descriptor, events, self._ready)
             self._events = events
 
     def _ready(self, events: int) -> None:
-        events &= self._events  # an earlier callback of this round may have closed the stream
-        if events & WRITE:
+        """Any event other than `READ` and `WRITE` is a failure, which both reading and writing will report."""
+        if events != READ and self._events & WRITE:
             self._write_rest()
-        if events & READ and not (self._is_queued or self.closed):
+        if events != WRITE and self._events & READ and not self._is_queued:
             self._read()
 
     def _queued_read(self) -> None:

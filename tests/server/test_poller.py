@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import selectors
 import socket
 import sys
 from collections import Counter
@@ -13,6 +12,7 @@ from pathlib import Path
 import pytest
 import trio
 
+from raftkafka import operating_system
 from raftkafka.broker.effects import LinkId, SendOnLink
 from raftkafka.server.clock import NodeClock
 from raftkafka.server.disk import PosixDisk
@@ -26,6 +26,13 @@ from .harness import RecordingLog, framed
 
 pytestmark = pytest.mark.slow
 REQUESTS = 200
+
+
+@pytest.fixture(autouse=True, params=["native", "selector"])
+def kind_of_poll(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """macOS polls through the standard selector."""
+    if request.param == "selector":
+        monkeypatch.setattr("raftkafka.server.poller.open_poll", operating_system._SelectorPoll)
 
 
 def host(directory: Path, client: Callable[[Callable[[bytes], bytes]], None], *, profile=None) -> None:
@@ -69,13 +76,13 @@ def host(directory: Path, client: Callable[[Callable[[bytes], bytes]], None], *,
 
 def test_a_request_takes_one_poll_one_read_and_one_write_and_does_not_involve_trio(tmp_path: Path) -> None:
     calls, measured = Counter(), Counter()
-    trio_directory, select = str(Path(trio.__file__).parent), selectors.DefaultSelector.select.__code__
+    trio_directory = str(Path(trio.__file__).parent)
 
     def count(frame, event, function) -> None:
         if event == "c_call" and isinstance(getattr(function, "__self__", None), socket.socket):
             calls["socket"] += 1
         elif event == "call":
-            calls["poll"] += frame.f_code is select
+            calls["poll"] += frame.f_code is Poller._round.__code__
             calls["trio"] += frame.f_code.co_filename.startswith(trio_directory)
 
     def client(round_trip) -> None:
@@ -90,6 +97,12 @@ def test_a_request_takes_one_poll_one_read_and_one_write_and_does_not_involve_tr
     assert REQUESTS * 0.9 < measured["poll"] < REQUESTS * 1.5
     assert REQUESTS * 1.9 < measured["socket"] < REQUESTS * 2.5
     assert measured["trio"] < REQUESTS
+
+
+def test_a_response_that_the_socket_does_not_accept_at_once_is_sent_when_it_is_writable(tmp_path: Path) -> None:
+    sizes = []
+    host(tmp_path, lambda round_trip: sizes.extend(len(round_trip(b"g" + (16 << 20).to_bytes(4))) for _ in range(2)))
+    assert sizes == [16 << 20] * 2
 
 
 def test_a_finished_fsync_wakes_the_poller(tmp_path: Path) -> None:

@@ -202,6 +202,7 @@ function feedback(index) {
   const isRight = chosen === prediction.right;
   const head = isRight ? t("lesson.right") : t("lesson.wrong", { choice: prediction.choices[chosen][language] });
   const made = sentence(head, prediction.choices[prediction.right][language], `feedback ${isRight ? "right" : "wrong"}`);
+  made.prepend(textElement("i", prediction.question[language]));
   made.setAttribute("role", "status");
   return [made];
 }

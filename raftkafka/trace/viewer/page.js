@@ -42,7 +42,7 @@ function draw() {
 
 /** Shows the time, and marks the faults on the slider. */
 function showSlider() {
-  const share = (at) => (Math.max(at, model.begin) - model.begin) / (model.end - model.begin);
+  const share = (at) => (Math.min(Math.max(at, model.begin), model.end) - model.begin) / (model.end - model.begin);
   element("clock").textContent = trace.origin_us === undefined ? `${seconds(state.cursor, 6)} s` : clockText(state.cursor);
   document.body.classList.toggle("following", state.following);
   element("slider").value = String(Math.round(share(state.cursor) * 10000));

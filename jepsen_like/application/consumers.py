@@ -34,6 +34,14 @@ class _Reading:
     log: _Log
 
 
+@attrs.frozen
+class _Skip:
+    """A commit beyond the fetched records. One that has lost records makes the better example."""
+
+    incident: Incident
+    has_lost_records: bool
+
+
 def check_consumers(seen: Observations) -> list[Incident]:
     """Checks every group in every partition."""
     joined = {(each.client, each.group) for each in seen.member_events}
@@ -44,7 +52,7 @@ def check_consumers(seen: Observations) -> list[Incident]:
     lookups = grouped(seen.lookups, lambda each: each.partition)
     sends = grouped(seen.sends, lambda each: each.partition)
     rebalances = rebalance_times(seen)
-    skips: list[Incident] = []
+    skips: list[_Skip] = []
     others: list[Incident] = []
     for partition in sorted({*commits, *positions}):
         fetchers = {each.client for each in positions[partition]}
@@ -68,7 +76,8 @@ def check_consumers(seen: Observations) -> list[Incident]:
             if not any(client in readers & fetchers and each != group for client, each in users):
                 others += _redeliveries(seen, reading, rebalances.get(group, []))
         others += _resets(seen, positions[partition])
-    return [*without_coincidences(skips), *others]
+    losses = [each.incident for each in skips if each.has_lost_records]
+    return [*losses, *without_coincidences(each.incident for each in skips if not each.has_lost_records), *others]
 
 
 class _Log:
@@ -121,7 +130,7 @@ class _Furthest:
 # Commits
 
 
-def _skipping_commits(seen: Observations, reading: _Reading, *, self_assigned: set[str]) -> Iterator[Incident]:
+def _skipping_commits(seen: Observations, reading: _Reading, *, self_assigned: set[str]) -> Iterator[_Skip]:
     """A consumer may commit any offset up to its position, which a seek or an offset reset moves as well as a delivery."""
     delivered = _Furthest((each.at_s, each.end_offset) for each in reading.deliveries)
     position = _Furthest((each.at_s, each.offset) for each in reading.positions if each.error != ErrorCode.OFFSET_OUT_OF_RANGE)
@@ -145,14 +154,26 @@ def _skipping_commits(seen: Observations, reading: _Reading, *, self_assigned: s
         yield _skip(seen, reading, commit, fetched=max(0, fetched))
 
 
-def _skip(seen: Observations, reading: _Reading, commit: Commit, *, fetched: int) -> Incident:
+def _skip(seen: Observations, reading: _Reading, commit: Commit, *, fetched: int) -> _Skip:
+    """If the group later resumed at the commit and missed records, the fault that made it resume is the cause."""
     example = (
         f"At {seen.when(commit.at_s)}, it committed offset {commit.offset} of {reading.partition} for group {reading.group}, "
         f"but the next offset to fetch was {fetched}."
     )
-    return Incident(
-        kind=findings.COMMIT_SKIPS, client=commit.client, fault=fault_during(seen.faults, commit.at_s, commit.at_s), example=example
-    )
+    resume = next((each for each in reading.resumes if each.offset == commit.offset and each.at_s > commit.at_s), None)
+    missed = _never_fetched(reading, fetched, commit.offset) if resume is not None else 0
+    until_s = commit.at_s
+    if resume is not None and missed:
+        until_s = resume.at_s
+        example += f" At {seen.when(resume.at_s)}, the group resumed at the commit, and it never fetched {counted(missed, 'record')}."
+    fault = fault_during(seen.faults, commit.at_s, until_s)
+    return _Skip(Incident(kind=findings.COMMIT_SKIPS, client=commit.client, fault=fault, example=example), has_lost_records=missed > 0)
+
+
+def _never_fetched(reading: _Reading, start_offset: int, end_offset: int) -> int:
+    spans = _merged((each.start_offset, each.end_offset) for each in reading.deliveries)
+    fetched = sum(reading.log.count(max(start, start_offset), min(end, end_offset)) for start, end in spans)
+    return reading.log.count(start_offset, end_offset) - fetched
 
 
 # Redelivery

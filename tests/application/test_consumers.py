@@ -41,12 +41,14 @@ def test_commit_of_the_high_watermark_skips_records(run: Run) -> None:
     assert run.found() == SKIP
 
 
-def test_commit_that_a_rebalance_then_follows_is_not_mistaken_for_a_seek(run: Run) -> None:
-    run.commit(11, 8)
+def test_commit_at_which_the_group_resumes_is_no_seek_and_loses_records(run: Run) -> None:
+    run.commit(2.5, 5)
+    run.commit(3, 8)
     run.join(12, resumes_at=8, generation=2)
     run.fetch(13, 8, 10)
     (finding,) = run.verdict().findings
-    assert finding.faults == [(run.fault, 1)]
+    assert finding.faults == [(run.fault, 1), (None, 1)]
+    assert "never fetched 4 records" in finding.example
 
 
 def test_fault_is_not_blamed_for_a_mistake_that_also_happens_without_it(run: Run) -> None:

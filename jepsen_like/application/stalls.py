@@ -159,7 +159,7 @@ def _stall(
     begin_s: float,
     done_s: float | None,
 ) -> Iterator[Stall]:
-    """Splits a stall into its parts. It may span further leader changes."""
+    """Splits a stall into its parts. If it spans further leader changes, the one with the longest outage names the fault."""
     old, new = change
     if new.at_s > seen.end_s:
         return
@@ -171,13 +171,15 @@ def _stall(
             reached_s = next((attempt.at_s for attempt in attempts if attempt.broker == each.broker and attempt.at_s >= from_s), math.inf)
             with_leader_s += until_s - from_s
             to_notice_s += min(reached_s, until_s) - from_s
+    spanned = [change, *(each for each in _changes(leaderships) if new.at_s < each[1].at_s <= end_s)]
+    lost, elected = max(spanned, key=lambda each: each[1].at_s - each[0].until_s)
     yield Stall(
         client=client,
         partition=new.partition,
         old_leader=old.broker.node_id,
         new_leader=new.broker.node_id,
         changed_s=new.at_s,
-        fault=cause_of_leader_change(seen.faults, new.at_s, old_leader=old.broker.node_id),
+        fault=cause_of_leader_change(seen.faults, elected.at_s, old_leader=lost.broker.node_id),
         total_s=end_s - begin_s,
         without_leader_s=max(0.0, end_s - begin_s - with_leader_s),
         to_notice_s=to_notice_s,

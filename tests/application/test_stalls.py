@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from jepsen_like.application.analysis import Criteria
-from jepsen_like.application.observations import MemberAction
+from jepsen_like.application.observations import FaultSpan, MemberAction
 from jepsen_like.application.stalls import measure_stalls
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
@@ -51,6 +51,14 @@ def test_stall_over_two_leader_changes_adds_up_the_time_without_a_leader() -> No
     run.elect(14, 3, lost_s=13)
     run.send(16, "d", created_s=[10])
     assert parts(run)[0] == (3, 3, 0)
+
+
+def test_stall_over_two_faults_names_the_one_with_the_longer_outage() -> None:
+    run = producing()
+    run.seen.faults.append(FaultSpan(kind="pause", text="", at_s=20, until_s=30))
+    run.elect(25, 3, lost_s=20)
+    run.send(26, "d", created_s=[10])
+    assert measure_stalls(run.seen)[0].fault == run.seen.faults[1]
 
 
 def test_consumer_stalls_until_it_fetches_from_the_new_leader() -> None:

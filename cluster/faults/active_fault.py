@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import attrs
 
+from raftkafka.base.ids import TopicPartition
 from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.nodes import Nodes
 from raftkafka.cluster.faults.targets import Target, find_target
@@ -73,7 +74,8 @@ class Host(Protocol):
 
     def announced(self, fault: ActiveFault) -> None: ...
 
-    def affected_by_others(self, fault: ActiveFault) -> set[int]: ...
+    @property
+    def faults(self) -> list[ActiveFault]: ...
 
     def responsive_nodes(self) -> list[NodeLayout]: ...
 
@@ -93,6 +95,8 @@ class ActiveFault:
         self.conditions = Conditions()
         self.lasting = Conditions()
         """The conditions that stay in force after the fault has ended, until the cluster is healed."""
+        self.claimed: frozenset[TopicPartition] = frozenset()
+        """The partitions whose replicas this fault may change."""
         self.error: BaseException | None = None
         self.in_effect = threading.Event()
         self.ending = threading.Event()
@@ -118,8 +122,15 @@ class ActiveFault:
         return [node_id for node_id in self.nodes.node_ids if node_id not in node_ids]
 
     def affected_by_others(self) -> set[int]:
-        """Returns the nodes of other faults that have not recovered yet."""
-        return self._host.affected_by_others(self)
+        """Returns the nodes that other faults may have taken out of service, and that have not recovered yet."""
+        harmful = [
+            each for each in self.other_faults() if each.conditions.hinders_recovery or each.released.is_set() or each.record.kind == "wipe"
+        ]
+        return {node_id for each in harmful for node_id in each.record.nodes}
+
+    def other_faults(self) -> list[ActiveFault]:
+        """Returns the cluster's other faults that are not over."""
+        return [each for each in self._host.faults if each is not self]
 
     def announce(self, text: str, target: Target, *more_nodes: int) -> None:
         """Records the start of the fault. Call it before the first effect, so that every effect is attributed to this fault."""

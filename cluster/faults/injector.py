@@ -179,9 +179,6 @@ class Injector:
     def announced(self, fault: ActiveFault) -> None:
         self._on_begin(fault.record)
 
-    def affected_by_others(self, fault: ActiveFault) -> set[int]:
-        return {node_id for other in self.faults if other is not fault for node_id in other.record.nodes}
-
     # --- internals
 
     def _run(self, fault: ActiveFault) -> None:

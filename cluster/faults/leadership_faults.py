@@ -2,12 +2,15 @@
 
 A target that names a partition affects that partition. Any other target affects all partitions that its nodes lead.
 
-Invariant: when a fault ends, its partitions get their original replicas in the original order, and their topic its original configs.
+Invariants
+- When a fault ends, its partitions get their original replicas in the original order, and their topic its original configs.
+- A partition is in at most one of these faults at a time. A second one would take the first one's changes for the original state.
 """
 
 from __future__ import annotations
 
 import contextlib
+import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
@@ -25,13 +28,14 @@ if TYPE_CHECKING:
     from raftkafka.cluster.snapshot import PartitionView
 
 MIN_ISR = "min.insync.replicas"
+_CLAIMING = threading.Lock()
 
 
 def elect_leader(fault: ActiveFault) -> None:
     target = _with_partitions(fault)
     successors = _successors(fault, target.partitions, among=find_target(fault, fault.spec.peer or "all").nodes)
-    elected = ", ".join(map(str, sorted(set(successors.values()))))
-    fault.announce(f"elect node {elected} as the leader of {_partitions_text(list(successors))}", target)
+    elected = f"node {next(iter(successors.values()))} as the leader" if len(successors) == 1 else "new leaders"
+    fault.announce(f"elect {elected} of {_partitions_text(list(successors))}", target)
     with _original_replicas(fault, target.partitions):
         _elect(fault, target.partitions, successors)
         fault.wait()
@@ -81,6 +85,8 @@ def unclean_election(fault: ActiveFault) -> None:
     partition = fault.rng.choice(target.partitions)
     if len(fault.nodes.node_ids) < 3:
         raise ClusterError("an unclean election needs three nodes, so that a controller is active while the leader is down.")
+    if any(other.spec.kind == fault.spec.kind and other.claimed for other in fault.other_faults()):
+        raise ClusterError("another unclean election is in progress.")
     leader, (follower,) = partition.leader_id, _successors(fault, [partition], among=fault.nodes.node_ids).values()
     text = f"unclean election for {partition.id}: stop node {follower} for {fault.amount} ms, kill node {leader}, elect node {follower}"
     fault.announce(text, Target(nodes=(leader, follower), text="", partitions=(partition,)))
@@ -112,18 +118,23 @@ def unclean_election(fault: ActiveFault) -> None:
 
 
 def _with_partitions(fault: ActiveFault) -> Target:
+    """Resolves the target, and claims those of its partitions that no other fault has claimed."""
     target = fault.target()
-    if target.partitions:
-        return target
-    led = [
+    partitions = target.partitions or [
         each
         for each in fault.view().partitions
         if each.leader_id in target.nodes
         and (each.topic == target.internal_topic if target.internal_topic else not each.topic.startswith("__"))
     ]
-    if not led:
+    if not partitions:
         raise ClusterError(f"no partition has its leader on {target.text}.")
-    return attrs.evolve(target, partitions=tuple(led))
+    with _CLAIMING:
+        taken = {partition for other in fault.other_faults() for partition in other.claimed}
+        free = tuple(each for each in partitions if each.id not in taken)
+        fault.claimed = frozenset(each.id for each in free)
+    if not free:
+        raise ClusterError(f"another leadership fault is active on {_partitions_text([each.id for each in partitions])}.")
+    return attrs.evolve(target, partitions=free)
 
 
 def _successors(fault: ActiveFault, partitions: Sequence[PartitionView], *, among: Sequence[int]) -> dict[TopicPartition, int]:

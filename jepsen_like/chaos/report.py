@@ -56,13 +56,13 @@ def report_text(report: Report, history: History, verdict: Verdict, *, files: Se
         lines += ["", "  fault                 times   seconds     acked    per s   availability   longest gap"]
     for row in verdict.availability:
         lines.append(
-            f"  {row.fault:<20}{row.times:>7}{row.seconds:>10.1f}{row.acknowledged:>10}{rate(row):>9.0f}{row.share:>15.1%}"
+            f"  {row.fault:<24}{row.times:>7}{row.seconds:>10.1f}{row.acknowledged:>10}{rate(row):>9.0f}{row.share:>15.1%}"
             f"{row.longest_gap_s:>12.1f} s"
         )
     if report.samples:
         lines += ["", "  fault                 times       longest offline   longest under-replicated"]
     for impact in fault_impacts(report.samples, fault_spans(history)) if report.samples else ():
-        lines.append(f"  {impact.fault:<20}{impact.times:>7}{impact.offline_s:>20.1f} s{impact.under_replicated_s:>25.1f} s")
+        lines.append(f"  {impact.fault:<24}{impact.times:>7}{impact.offline_s:>20.1f} s{impact.under_replicated_s:>25.1f} s")
     lines += ["", *(f"  {note}" for note in (*report.crashes, *report.notes))]
     operations = {op.index: op for op in history.operations}
     for group in grouped(verdict.anomalies, history):

@@ -429,7 +429,7 @@ def _options_as_text(options: Options, node_count: int) -> dict[str, str]:
         **({"like Kafka": "yes"} if options.like_kafka else {}),
         **({"set": " ".join(f"{key}={value}" for key, value in options.settings.items())} if options.settings else {}),
         **({"fault every": f"{options.fault_interval_s:g} s"} if options.fault_interval_s else {}),
-        **({"faults at once": str(options.overlap)} if options.overlap > 1 else {}),
+        **({"overlap": str(options.overlap)} if options.overlap > 1 else {}),
         **({"busy loops": str(options.busy_loops)} if options.busy_loops else {}),
         "seed": str(options.seed),
         "nodes": str(node_count),

@@ -140,9 +140,11 @@ class ManagedCluster:
         _eventually(lambda: self.leader_of(topic=topic, partition=partition) == node_id, what=f"node {node_id} to lead {topic}-{partition}")
 
     def restore(self) -> None:
-        if self._faults.remove_all():
+        self._faults.remove_all()
+        if self._faults.needs_recovery:
             self._wait_until_ready()
             self.wait_until_healthy(timeout_s=WAIT_TIMEOUT_S)
+            self._faults.needs_recovery = False
 
     def inject(self, *, fault: str, seed: int | None) -> dict[str, Any]:
         return self._faults.begin(parse_fault(fault), seed=seed)

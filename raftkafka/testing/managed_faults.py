@@ -25,7 +25,8 @@ class ManagedFaults:
         self.records: list[FaultRecord] = []
         self.injector = Injector(nodes, on_begin=self._began)
         self._nodes = nodes
-        self._needs_recovery = False
+        self.needs_recovery = False
+        """Whether a fault may have made the cluster unhealthy since it was last restored."""
         self._stop_plans = threading.Event()
 
     def begin(self, spec: Fault, *, seed: int | None = None) -> dict[str, Any]:
@@ -56,24 +57,22 @@ class ManagedFaults:
         kinds = (*NETWORK_PARTITIONS, "isolate-clients")
         self.injector.remove([fault for fault in self.injector.faults if fault.spec.kind in kinds or fault.conditions.delays_ms])
 
-    def remove_all(self) -> bool:
-        """Stops all plans, removes all faults and starts all nodes. Returns whether the cluster may need time to recover."""
+    def remove_all(self) -> None:
+        """Stops all plans, removes all faults and starts all nodes."""
         stop, self._stop_plans = self._stop_plans, threading.Event()
         stop.set()
-        needs_recovery = self._needs_recovery or len(self._nodes.running()) < len(self._nodes.node_ids)
-        self._needs_recovery = False
-        if needs_recovery:
+        self.needs_recovery |= len(self._nodes.running()) < len(self._nodes.node_ids)
+        if self.needs_recovery:
             self.injector.heal()
         else:
             self.injector.remove(self.injector.faults)
-        return needs_recovery
 
     def _is_hindered(self, fault: ActiveFault) -> bool:
         return self.injector.conditions.hinders_recovery or fault.cancelled.is_set()
 
     def _began(self, record: FaultRecord) -> None:
         self.records.append(record)
-        self._needs_recovery |= not _only_alters_responses(record.kind)
+        self.needs_recovery |= not _only_alters_responses(record.kind)
 
 
 class _PlanOutcome:

@@ -119,6 +119,8 @@ def test_reassignment_moves_the_partition_off_its_leader_and_back(kafka: Kafka, 
     replicas = replicas_of(kafka, topic)
     with cluster.inject(f"reassign leader:{topic}") as fault:
         eventually(lambda: sorted(replicas_of(kafka, topic)) == sorted({1, 2, 3} - set(fault.nodes)))
+        with pytest.raises(ClusterError, match="another leadership fault is active"):
+            cluster.inject(f"elect-leader leader:{topic}")
     eventually(lambda: replicas_of(kafka, topic) == replicas)
     assert values_of(kafka, topic) == ["a"]
 

@@ -20,7 +20,6 @@ from raftkafka.cluster.console_process import start_console, stop_console
 from raftkafka.cluster.deletion import delete_cluster
 from raftkafka.cluster.environment import environment_notices
 from raftkafka.cluster.extra_ports import with_extra_ports
-from raftkafka.cluster.faults.nodes import KILL_TIMEOUT_S, LocalNodes
 from raftkafka.cluster.fork_server import start_together
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
@@ -42,6 +41,7 @@ from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.ports import free_range, is_free, require_free
 from raftkafka.cluster.process_table import owner_of
 from raftkafka.cluster.processes import (
+    KILL_TIMEOUT_S,
     SHUTDOWN_STALL_S,
     ProcessState,
     opening_progress,
@@ -233,6 +233,7 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
     """
     from raftkafka.cluster.faults.injector import Injector
     from raftkafka.cluster.faults.network_faults import link_faults
+    from raftkafka.cluster.faults.nodes import LocalNodes
 
     nodes = LocalNodes(existing_layout(name))
     injector = Injector(nodes)
@@ -246,6 +247,8 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
 
 def heal(*, name: str) -> None:
     """Removes all network partitions and delays, and the other faults that the nodes inject themselves."""
+    from raftkafka.cluster.faults.nodes import LocalNodes
+
     LocalNodes(existing_layout(name)).remove_fault_files()
     print("all network partitions and delays were removed.")
 

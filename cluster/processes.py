@@ -24,6 +24,7 @@ from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of, write_node_files
 from raftkafka.cluster.process_table import command_line_of, is_paused, writes_output_to
 
+KILL_TIMEOUT_S = 5.0
 SHUTDOWN_STALL_S = 30.0
 """A stopping node that logs nothing for this long counts as stuck. A node that logs progress has no time limit."""
 PROGRESS_BYTES = 16_384

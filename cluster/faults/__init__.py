@@ -9,5 +9,5 @@ Read in this order:
 - `conditions`: what faults hold in force. `nodes` is the interface that applies it, and `fault_files` passes it to the nodes.
 - `injector`: starts and ends faults, combines those that overlap, and waits for recovery. `active_fault` is one running fault.
 - `actions`: what each kind does. It lists `process_faults`, `network_faults` and `leadership_faults`.
-- `plans`, `scenarios` and `runner`: faults over time.
+- `plans`, `scenarios` and `runner`: faults over time. `command` is `raftkafka cluster inject`.
 """

@@ -12,9 +12,7 @@ from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.fault_files import update_fault_file
 from raftkafka.cluster.faults.vocabulary import Needs
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
-from raftkafka.cluster.processes import pid_of, send_signal, start_node, wait_until_exited, wait_until_stopped
-
-KILL_TIMEOUT_S = 5.0
+from raftkafka.cluster.processes import KILL_TIMEOUT_S, pid_of, send_signal, start_node, wait_until_exited, wait_until_stopped
 
 
 class Nodes(Protocol):

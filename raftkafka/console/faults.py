@@ -17,8 +17,10 @@ from starlette.routing import Route
 from raftkafka.base.ids import TopicPartition
 from raftkafka.base.program import program
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.cluster.faults.nodes import LocalNodes
+from raftkafka.cluster.faults.plans import scenario_plan
 from raftkafka.cluster.faults.scenarios import SCENARIOS, catalogue
-from raftkafka.cluster.faults.vocabulary import KINDS, InvalidFault, Needs, parse_fault
+from raftkafka.cluster.faults.vocabulary import KINDS, InvalidFault, parse_fault
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.leadership import make_leader
 from raftkafka.console.console import Console
@@ -44,7 +46,12 @@ def routes(console: Console) -> list[Route]:
             return {"said": await _run(["cluster", command[0], "--name", console.target.name, *command[1:]])}
 
     async def fault_kinds(_request: Request) -> object:
-        return catalogue()
+        everything = catalogue()
+        kinds = [each for each in everything["kinds"] if _is_available(each["name"])]
+        scenarios = [
+            each for each in everything["scenarios"] if all(_is_available(step.fault.kind) for step in scenario_plan(each["name"]))
+        ]
+        return {"kinds": kinds, "scenarios": scenarios}
 
     async def move_leader(cluster: ClusterClient, body: dict[str, Any]) -> dict[str, Any]:
         partition = f"{string_field(body, 'topic')}-{integer_field(body, 'partition')}"
@@ -91,11 +98,13 @@ def _inject(body: dict[str, Any]) -> Sequence[str]:
         fault = parse_fault(text)
     except InvalidFault as error:
         raise BadRequest(str(error)) from None
-    if (needs := KINDS[fault.kind].needs) is Needs.CONTROL_SOCKET:
-        raise BadRequest(f"{fault.kind} needs {needs.value}.")
     if not text.isprintable():
         raise BadRequest("`fault` must not contain control characters.")
     return ["inject", "--time", str(seconds), "--", str(fault)]
+
+
+def _is_available(kind: str) -> bool:
+    return KINDS[kind].needs in (None, *LocalNodes.supports)
 
 
 def _ids(body: Body, key: str) -> str:

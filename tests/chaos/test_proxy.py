@@ -17,7 +17,7 @@ import pytest
 from jepsen_like.chaos import run
 from jepsen_like.chaos.proxy import Proxies, node_of_connection
 from jepsen_like.chaos.systems import Cluster
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.systems import Node, System
 
 SHORT_S = 0.15
 
@@ -146,7 +146,7 @@ def test_the_node_behind_a_connection_is_found_by_its_process() -> None:
 def test_run_fails_when_the_proxies_cannot_identify_a_node(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Node 1 has connected through a proxy. The process of node 2 has no connection, like a wrapper whose child is the JVM."""
     proxies = Proxies(pids=lambda: {1: os.getpid(), 2: os.getppid()})
-    cluster = Cluster("Apache Kafka", "", System("Apache Kafka", [], lambda _: []), proxies, {})
+    cluster = Cluster("Apache Kafka", "", System("Apache Kafka", [Node(1, 1, tmp_path)], lambda _: ["sleep", "60"]), proxies, {})
     monkeypatch.setattr(run, "make_cluster", lambda *_, **__: cluster)
     monkeypatch.setattr(Cluster, "is_healthy", lambda _: True)
     with socket.create_server(("127.0.0.1", 0)) as listener:

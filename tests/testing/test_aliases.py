@@ -20,7 +20,7 @@ class FakeSupervisor:
 
     def call(self, method: str, /, **arguments: object) -> dict[str, object]:
         self.calls.append((method, arguments))
-        return {"number": 1, "tally": "unused"}
+        return {"number": 1, "text": "", "nodes": [], "counter_file": "unused", "skip": 0, "times": None}
 
 
 Use = Callable[[Any], Any]

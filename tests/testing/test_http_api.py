@@ -116,8 +116,8 @@ def test_every_method_of_cluster_has_an_operation_with_its_arguments_and_default
 def test_requests_without_the_token_are_rejected(api: Api) -> None:
     token = api.printed["api_token"]
     for headers in ({}, {"Authorization": f"Bearer {token[:-1]}"}, {"Authorization": token}, {"Authorization": "Bearer \xe9"}):
-        for method, path in (("POST", "/v1/kill"), ("DELETE", "/v1/cluster"), ("GET", "/openapi.json"), ("GET", "/nothing")):
-            assert api.request(method, path, {"node_ids": [1]}, headers)[0] == 401
+        for method, path in (("POST", "/v1/restart"), ("DELETE", "/v1/cluster"), ("GET", "/openapi.json"), ("GET", "/nothing")):
+            assert api.request(method, path, None, headers)[0] == 401
     assert all(map(command_line_of, pids_of(api.printed)))
     assert not any(token in command_line_of(pid) for pid in pids_of(api.printed))
     listening = [each.laddr for each in psutil.Process(api.printed["pid"]).net_connections() if each.status == psutil.CONN_LISTEN]

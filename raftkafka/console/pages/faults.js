@@ -1,13 +1,14 @@
 // The dialogs for fault injection. Each fault is shown with the equivalent command, whose output says how to undo it.
 
 import { clusterCommand } from "./commands.js";
-import { openDialog } from "./dialogs.js";
+import { openDialog, wholeNumber } from "./dialogs.js";
 import { h } from "./dom.js";
 import { attempt, note } from "./parts.js";
-import { live, post } from "./server.js";
+import { get, live, post } from "./server.js";
 import { t } from "./texts.js";
 
 const LATENCY_MS = 100;
+const DEFAULT_SECONDS = 5;
 const OUT_OF_ISR_DELAY_MS = 2500; // A follower with this fetch delay is removed from the ISR when producers are waiting for it.
 
 /** Injects a fault immediately and shows the command's output. */
@@ -45,5 +46,30 @@ export function openFaultDialog(node) {
       ),
     equivalent: (values) => faultCommand(choices[values.choice][1]),
     act: async (values) => note((await post("api/faults", choices[values.choice][1])).said),
+    secondary: { button: t("fault.all"), act: () => openAnyFaultDialog(node) },
+  });
+}
+
+/** Replaces the open dialog with one for any fault or scenario. These end by themselves, so the dialog does not wait for them. */
+async function openAnyFaultDialog(node) {
+  const { kinds, scenarios } = await get("api/fault-kinds");
+  const entries = new Map([...scenarios, ...kinds].map((each) => [each.name, each]));
+  const textOf = (name) => (entries.get(name).example ?? name).replace(/ any\b/, ` n${node.id}`);
+  const isScenario = (values) => entries.has(values.fault.trim()) && !entries.get(values.fault.trim()).example;
+  const values = { name: "stall", fault: textOf("stall"), seconds: DEFAULT_SECONDS };
+  document.querySelector("dialog").close();
+  openDialog({
+    title: t("fault.all"),
+    values,
+    button: t("fault.do"),
+    dangerous: true,
+    describe: (form) => [
+      form.select(t("fault.kind"), "name", [...entries.keys()], (name) => (values.fault = textOf(name))),
+      h("p", { key: "summary", lang: "en" }, entries.get(values.name).summary),
+      form.input(t("fault.text"), "fault", { required: true }),
+      !isScenario(values) && form.input(t("fault.seconds"), "seconds", wholeNumber()),
+    ],
+    equivalent: () => clusterCommand("inject", values.fault.trim(), !isScenario(values) && ["--time", values.seconds]),
+    act: () => void injectFault("inject", { fault: values.fault, seconds: values.seconds }),
   });
 }

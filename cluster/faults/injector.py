@@ -199,7 +199,7 @@ class Injector:
         """Puts the combined conditions into force. A node starts last, so that it finds its fault file up to date."""
         before, after = self.conditions, combined([self._lasting, *(fault.conditions for fault in self._faults)])
         after = attrs.evolve(after, paused=after.paused - after.down)
-        self.nodes.signal(sorted(before.paused - after.paused), signal.SIGCONT)
+        self.nodes.signal(sorted(before.paused - after.paused - after.down), signal.SIGCONT)  # A node that is killed must not run first.
         self.nodes.signal(sorted(after.paused - before.paused), signal.SIGSTOP)
         self.conditions = after
         self.nodes.apply(before, after)

@@ -37,7 +37,7 @@ class Nodes(Protocol):
         """Sends SIGKILL to all these nodes, and then waits for them to exit."""
 
     def stop(self, node_ids: Sequence[int]) -> None:
-        """Shuts nodes down gracefully, and waits for them to exit."""
+        """Shuts nodes down gracefully, even if they are paused, and waits for them to exit."""
 
     def signal(self, node_ids: Sequence[int], number: signal.Signals) -> None: ...
 
@@ -53,7 +53,7 @@ def apply_in_nodes(nodes: Nodes, before: Conditions, after: Conditions, *, contr
         return
     nodes.signal([node_id for node_id in changed if node_id in after.paused], signal.SIGUSR1)  # It takes effect when the node resumes.
     for node_id in nodes.node_ids:
-        if node_id not in after.paused and nodes.is_running(node_id):
+        if node_id not in after.paused | after.down and nodes.is_running(node_id):
             if node_id in changed:
                 control_sockets.send(node_id, {"reload": True})
             control_sockets.set_rules(node_id, {number: rule.fields for number, rule in after.rules.items() if node_id in rule.nodes})

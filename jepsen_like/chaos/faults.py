@@ -50,6 +50,7 @@ class ChaosNodes:
         self._cluster.kill(node_ids)
 
     def stop(self, node_ids: Sequence[int]) -> None:
+        self._cluster.resume(node_ids)
         self._cluster.stop(node_ids)
 
     def signal(self, node_ids: Sequence[int], number: signal.Signals) -> None:

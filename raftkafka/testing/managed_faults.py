@@ -48,7 +48,8 @@ class ManagedFaults:
     def run(self, steps: Sequence[Step]) -> list[dict[str, Any]]:
         """Executes a plan, and returns the records of its faults. Raises `ClusterError` if one failed, or if all were skipped."""
         outcome = _PlanOutcome()
-        PlanRunner(self.injector, outcome, stop=self._stop_plans, patient=False).run(steps)
+        patient = not self.injector.conditions.hinders_recovery  # A fault that the test holds would make the plan wait for ever.
+        PlanRunner(self.injector, outcome, stop=self._stop_plans, patient=patient).run(steps)
         if problems := outcome.failures or ([] if outcome.records else outcome.skipped):
             raise ClusterError(" ".join(problems))
         return [attrs.asdict(record) for record in sorted(outcome.records, key=lambda record: record.number)]

@@ -30,6 +30,7 @@ class FakeNodes:
         self.node_ids = list(range(1, count + 1))
         self.running = set(self.node_ids)
         self.paused: set[int] = set()
+        self.killed_while_paused: set[int] = set()
         self.applied = Conditions()
         self.catch_up_polls = 0
         self.behind: dict[int, int] = {}
@@ -47,6 +48,7 @@ class FakeNodes:
 
     def kill(self, node_ids: Sequence[int]) -> None:
         self.events.append(f"{list(node_ids)} go down while {sorted(self.out_of_sync())} are out of sync")
+        self.killed_while_paused = self.paused.intersection(node_ids)
         self.running -= set(node_ids)
         self.paused -= set(node_ids)
 
@@ -136,6 +138,7 @@ def test_pause_ends_with_its_process(monkeypatch: pytest.MonkeyPatch) -> None:
     injector, nodes = cluster_of(3, monkeypatch)
     injector.begin(parse_fault("pause n1"))
     injector.begin(parse_fault("kill n1"))
+    assert nodes.killed_while_paused == {1}
     injector.start([1])
     assert (nodes.running, nodes.paused, injector.faults) == ({1, 2, 3}, set(), [])
 

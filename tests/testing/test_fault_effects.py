@@ -304,6 +304,16 @@ def test_response_faults_affect_only_their_target(kafka: Kafka) -> None:
     assert values_of(kafka, topic) == ["first", "twice", "twice"]
 
 
+def test_paused_node_can_be_killed_or_stopped_while_a_rule_is_added(kafka: Kafka) -> None:
+    cluster = kafka.cluster
+    for end_process in (cluster.kill, cluster.stop):
+        cluster.pause(1)
+        with cluster.delay_responses("ListGroups", ms=1):
+            end_process(1)
+        cluster.start(1)
+        assert not is_paused(pid_of(cluster, 1))
+
+
 def test_rule_that_is_removed_during_a_pause_is_gone_afterwards(kafka: Kafka) -> None:
     with kafka.cluster.drop_response("ApiVersions", times=None):
         kafka.cluster.pause(1)

@@ -145,7 +145,7 @@ class ActiveFault:
         self._host.hold(self, conditions)
 
     def wait(self, seconds: float | None = None) -> bool:
-        """Reports that the fault is in effect, and waits for this long or until the fault must end. Returns whether it goes on."""
+        """Reports that the fault is in effect, and waits for this long or until the fault must end. Returns whether it continues."""
         self.in_effect.set()
         return not self.ending.wait(seconds)
 

@@ -240,7 +240,7 @@ def kind_named(word: str) -> str:
 
 
 def suggestion(word: str, names: Iterable[str]) -> str:
-    """Returns a question that proposes the closest name, or an empty string."""
+    """Returns a hint that names the closest match, or an empty string."""
     near = difflib.get_close_matches(word, list(names), n=1, cutoff=0.5)
     return f"Did you mean {near[0]}? " if near else ""
 

@@ -97,7 +97,7 @@ class Options:
     after_plan_s: float | None = None
     """If this is set, the run ends this long after the last fault has recovered, even before `time_s`."""
     min_after_plan_s: float | None = None
-    """If this is set, the run goes on for at least this long after the last fault has recovered, even beyond `time_s`."""
+    """If this is set, the run continues for at least this long after the last fault has recovered, even beyond `time_s`."""
     command: str = ""
     """The command that repeats the run."""
     workload: WorkloadSettings = attrs.field(factory=WorkloadSettings)

@@ -16,7 +16,7 @@ from tests.broker.test_hot_paths import QUIET
 from tests.simulation.test_leases import has_session, is_fenced
 
 pytestmark = pytest.mark.slow
-BURSTS = {"producers": 1, "batches_per_second": 200, "burst_interval_ms": 8_000, "acks_one_share": 0.0, "crash_share": 0.0}
+BURSTS = {"producers": 1, "batches_per_second": 200, "burst_interval_ms": 6_000, "acks_one_share": 0.0, "crash_share": 0.0}
 
 
 def start(seed=1, *, node_count=3, properties=None, **workload):
@@ -112,17 +112,18 @@ def test_first_record_after_idleness_does_not_wait_and_ends_idleness():
     world, recording = run.world, run.clients.recording
     become_idle(world)
     count = recording.acknowledged_count
-    world.run_for(7_999 - world.now_us // 1_000)
+    world.run_for(5_999 - world.now_us // 1_000)
     assert world.run_until(lambda: recording.acknowledged_count > count, timeout_ms=20)
     assert world.run_until(lambda: idle_count(world) == 0, timeout_ms=700)
 
 
 def test_follower_whose_fetch_was_held_is_not_silent():
-    world = start(**BURSTS).world
+    world = start(partitions=1, **BURSTS).world
     become_idle(world)
     isrs = newest_image(world).topics
-    world.run_for(7_999 - world.now_us // 1_000)
-    world.machines[victim_of(world, "broker")].stall(700_000)
+    world.run_for(5_999 - world.now_us // 1_000)
+    follower = next(name for name in world.machines if name not in (controller_of(world), *leaders_of(world)))
+    world.machines[follower].stall(700_000)
     assert not world.run_until(lambda: newest_image(world).topics is not isrs, timeout_ms=2_000)
 
 

@@ -72,6 +72,12 @@ def test_lessons_do_not_depend_on_their_seeds() -> None:
         play(attrs.evolve(part, script=attrs.evolve(part.script, seed=106)))
 
 
+@pytest.mark.slow
+def test_verdict_counts_as_many_lost_records_as_the_lesson() -> None:
+    played = play(find_lesson(LESSONS, "acks").parts[0])
+    assert played.closing["en"].startswith(f"{run_of(played.script).run().allowed_losses} acknowledged records are lost")
+
+
 @each_lesson
 def test_every_run_asks_for_a_prediction_and_checks_the_result(lesson: Lesson) -> None:
     for part in lesson.parts:

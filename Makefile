@@ -189,7 +189,7 @@ REST := long or java or go or node or browser
 test: $(VENV)/.dev lint types layers ## run all checks, and the tests that need only Python | T=tests/raft (all tests of one part)
 	@$(if $(filter tests,$(T)),$(MAKE) -j2 -k computing-tests waiting-tests MARKERS='not ($(REST))',$(PY) -m pytest $(call setting,T))
 
-test-rest: $(VENV)/.dev ## run the long tests, and those that need Java, Go, Node.js or a browser
+test-rest: $(VENV)/.dev ## run the long tests, and those that need more than Python
 	@$(MAKE) -j2 -k computing-tests waiting-tests MARKERS='$(REST)'
 
 test-all: ## make test, and then make test-rest

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import threading
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -111,8 +110,16 @@ def _longest(samples: Sequence[Sample], what: str) -> float:
 
 
 def _periods(samples: Sequence[Sample], what: str) -> Iterator[tuple[float, float]]:
-    """Yields the periods in which this count was never zero. A sample without a response counts as nonzero."""
-    for is_zero, group in itertools.groupby(samples, key=lambda sample: getattr(sample, what) == 0):
-        times = [sample.at_s for sample in group]
-        if not is_zero:
-            yield times[0], times[-1] + SAMPLE_INTERVAL_S
+    """Yields the periods in which this count was never zero. A sample without a response counts as nonzero.
+
+    A period lasts until the next sample, which can be seconds later if a node does not respond.
+    """
+    since_s = None
+    for sample in samples:
+        if getattr(sample, what) != 0:
+            since_s = sample.at_s if since_s is None else since_s
+        elif since_s is not None:
+            yield since_s, sample.at_s
+            since_s = None
+    if since_s is not None:
+        yield since_s, samples[-1].at_s + SAMPLE_INTERVAL_S

@@ -24,6 +24,13 @@ PIPELINED_PRODUCERS = 2
 AFTER_THE_LAST_FAULT_S = 5.0
 
 
+def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seconds: float | None) -> float | None:
+    """Unlike `click.FloatRange`, this also rejects "nan", which no outage would exceed."""
+    if seconds is not None and not seconds > 0:
+        raise click.BadParameter(f"{seconds:g} is not a positive number of seconds.")
+    return seconds
+
+
 @click.command("chaos")
 @application_options
 @click.option(
@@ -53,7 +60,8 @@ AFTER_THE_LAST_FAULT_S = 5.0
 @click.option(
     "--max-outage",
     "max_outage_s",
-    type=click.FloatRange(min=0, min_open=True),
+    type=float,
+    callback=_positive_seconds,
     metavar="SECONDS",
     help="Fail the run if an outage lasts longer. By default, outages are only reported.",
 )

@@ -76,7 +76,7 @@ def test_a_fencing_after_the_warm_up_fails_a_run_with_a_valid_history() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("options", [["--consumers", "share"], ["--rate", "5"], ["--workers", "0"]])
+@pytest.mark.parametrize("options", [["--consumers", "share"], ["--rate", "5"], ["--workers", "0"], ["--pipelined-producers", "1"]])
 def test_options_that_a_steady_load_would_ignore_are_rejected(options: list[str], tmp_path: Path) -> None:
     result = CliRunner().invoke(chaos, ["--steady-rate", "300", "--output", str(tmp_path), *options])
     assert result.exit_code == 2

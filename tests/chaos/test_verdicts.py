@@ -5,12 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from click.testing import CliRunner
 
 from jepsen_like.chaos.availability_monitor import Sample, sampled_outages
 from jepsen_like.chaos.comparison import Impact, impacts
 from jepsen_like.chaos.verdicts import Report, Status, Verdicts, verdicts_of
 from jepsen_like.checker import Outage
 from jepsen_like.history import OpType
+from raftkafka.cli.chaos_commands import chaos
 from tests.jepsen_like.build import Script
 
 LONG_OUTAGE = (Outage(begin_s=6, end_s=80, subject="records-1", fault="pause"),)
@@ -46,7 +48,7 @@ def test_lost_record_fails_a_run_that_was_not_read_back() -> None:
 
 
 def test_run_without_clients_takes_its_outages_from_the_samples() -> None:
-    samples = [Sample(at_s=second, offline=int(2 <= second <= 5), under_replicated=0) for second in range(8)]
+    samples = [Sample(at_s=at_s, offline=offline, under_replicated=0) for at_s, offline in ((1, 0), (2, 1), (5, 0))]
     found = verdicts(Script(), has_own_clients=False, max_outage_s=2, outages=sampled_outages(samples, (), min_s=1))
     assert (found.safety.status, found.availability.status) == (Status.NOT_CHECKED, Status.FAILED)
 
@@ -60,3 +62,9 @@ def test_comparison_gives_each_fault_its_own_outage_and_errors() -> None:
         Impact(outage_s=pytest.approx(9, abs=0.1), errors=frozenset("AB")),
         Impact(outage_s=pytest.approx(0, abs=0.1), errors=frozenset()),
     ]
+
+
+@pytest.mark.parametrize("limit", ["0", "-1", "nan"])
+def test_limit_must_be_positive(limit: str) -> None:
+    done = CliRunner().invoke(chaos, ["--max-outage", limit, "--list"])
+    assert (done.exit_code, "not a positive number" in done.output) == (2, True)

@@ -8,7 +8,7 @@ import attrs
 
 from jepsen_like.checker import Anomaly
 from jepsen_like.checker.availability import FaultSpan, fault_spans
-from jepsen_like.history import History, Op
+from jepsen_like.history import History, Op, OpType
 
 BEFORE = "no fault yet"
 
@@ -38,7 +38,9 @@ def fault_of(operations: Sequence[Op], spans: Sequence[FaultSpan]) -> str:
 
     Otherwise it returns the most recent earlier fault as `after ...`, because the damage of a fault often shows later.
     """
-    ordered = sorted(operations, key=lambda op: op.time_ns)
+    # A send can wait through several faults. It takes effect shortly before it completes, so its start counts only if it never does.
+    completed = {op.process for op in operations if op.type is not OpType.INVOKE}
+    ordered = sorted((op for op in operations if op.type is not OpType.INVOKE or op.process not in completed), key=lambda op: op.time_ns)
     for op in ordered:
         for span in spans:
             if span.begin_ns <= op.time_ns <= span.end_ns:

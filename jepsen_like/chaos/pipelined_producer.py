@@ -101,7 +101,7 @@ class PipelinedProducer(Worker):
 
 
 class ProducerWithoutRetries(PipelinedProducer):
-    """A producer that never retries, so that the history shows the errors that other producers hide."""
+    """A producer with `retries=0` and no idempotence, so that the history shows the errors that other producers hide."""
 
     def _config(self) -> Mapping[str, Any]:
         timeouts = {"request.timeout.ms": 3_000, "socket.timeout.ms": 4_000, "message.timeout.ms": 5_000}

@@ -94,8 +94,6 @@ class Options:
     """The name of a running cluster to use instead of a temporary one."""
     script: tuple[Step, ...] = ()
     """Faults at fixed times, instead of random faults from the seed."""
-    after_plan_s: float | None = None
-    """If this is set, the run ends this long after the last fault has recovered, even before `time_s`."""
     min_after_plan_s: float | None = None
     """If this is set, the run continues for at least this long after the last fault has recovered, even beyond `time_s`."""
     command: str = ""
@@ -365,8 +363,6 @@ def _watch(
         load.check()
         if options.min_after_plan_s is not None and nemesis.is_alive():
             end_s = max(end_s, now_s + options.min_after_plan_s)
-        if options.after_plan_s is not None and not nemesis.is_alive():
-            end_s = min(end_s, now_s + options.after_plan_s)
 
 
 def _note_events(options: Options, cluster: Cluster, directory: Path, recording: Recording, report: Report) -> None:

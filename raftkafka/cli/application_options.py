@@ -16,7 +16,16 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 DEFAULT_TIME_S = 20.0
 LIKE_KAFKA_TIME_S = 60.0
-_FOR_BUILT_IN_CLIENTS = ("workers", "transactional_workers", "rate", "consumers", "subscribe", "steady_rate", "busy_loops")
+_FOR_BUILT_IN_CLIENTS = (
+    "workers",
+    "transactional_workers",
+    "pipelined_producers",
+    "rate",
+    "consumers",
+    "subscribe",
+    "steady_rate",
+    "busy_loops",
+)
 _FAULT_CHOICES = ("faults", "plan_file", "scenario", "fault_interval_s", "overlap")
 
 

@@ -8,11 +8,12 @@ from html.parser import HTMLParser
 from pathlib import Path
 from typing import Any
 
-from jepsen_like.chaos.grouping import grouped
+from jepsen_like.chaos.grouping import fault_of, grouped
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.report import report_page, report_text, write_report
 from jepsen_like.chaos.verdicts import Report
 from jepsen_like.checker import check
+from jepsen_like.checker.availability import FaultSpan
 from jepsen_like.history import History, Op, OpType, read_history
 
 SECOND = 1_000_000_000
@@ -119,6 +120,12 @@ def test_anomalies_are_grouped_by_kind_and_fault() -> None:
     )
     lost = [each for each in grouped(check(history).anomalies, history) if each.kind == "lost-write"]
     assert [(each.fault, len(each.anomalies)) for each in lost] == [("pause", 2), ("after pause", 1)]
+
+
+def test_a_send_that_waited_through_two_faults_belongs_to_the_one_in_which_it_completed() -> None:
+    spans = [FaultSpan(fault=name, nodes="", begin_ns=at_s * SECOND, end_ns=(at_s + 3) * SECOND) for name, at_s in (("a", 2), ("b", 9))]
+    operations = history_of(*a_send(2.5, 10.0, 0)).operations
+    assert (fault_of(operations, spans), fault_of(operations[:1], spans)) == ("b", "a")
 
 
 def test_a_recording_is_a_history_with_its_times_in_order(tmp_path: Path) -> None:

@@ -20,6 +20,8 @@ from tests.trace.browser import PHONE, expect, needs_browser, opened
 
 pytestmark = [
     pytest.mark.slow,
+    pytest.mark.browser,
+    pytest.mark.node,
     needs_browser,
     pytest.mark.skipif(shutil.which("npm") is None or shutil.which("node") is None, reason="npm is not installed: `apt install npm`"),
 ]

@@ -10,7 +10,7 @@ import os
 import signal
 import sys
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from importlib import metadata
 
 import attrs
@@ -68,13 +68,16 @@ def up(
     with_console: bool = False,
     advertised_host: str | None = None,
     secured: bool = False,
+    before_start: Callable[[ClusterLayout], None] = lambda layout: None,
     like_kafka: bool | None = None,
     settings: Mapping[str, str] | None = None,
 ) -> None:
     """Starts every stopped node, waits until all brokers are unfenced, and prints the cluster. Optionally starts the console.
 
     `advertised_host` is the name by which remote clients reach this host. None keeps the current value. `secured` enables TLS, SASL and
-    ACLs in a new cluster. An existing cluster keeps its security config. It also keeps `like_kafka` and `settings` for later starts.
+    ACLs in a new cluster. An existing cluster keeps its security config.
+
+    `before_start` may add files to the cluster's directory. It also keeps `like_kafka` and `settings` for later starts.
     """
     if advertised_host:
         advertised_host = checked_host(advertised_host)
@@ -99,6 +102,7 @@ def up(
             write_node_files(layout, node)
         for notice in environment_notices():
             print(notice, file=sys.stderr)
+        before_start(layout)
         start_together(stopped)
         _wait_ready(layout, stopped)
         if not layout.formed:

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from raftkafka.cluster.console_process import CONSOLE_FILE, CONSOLE_LOG
-from raftkafka.cluster.layout import CLUSTER_FILE, ROLL_FILE, THROTTLES_FILE, ClusterError, NodeLayout
+from raftkafka.cluster.layout import CLUSTER_FILE, LAB_SOLUTIONS_FILE, ROLL_FILE, THROTTLES_FILE, ClusterError, NodeLayout
 from raftkafka.cluster.node_files import log_directories
 from raftkafka.cluster.securing import FILES, FOLDER, NODE_FILE
 
@@ -22,7 +22,7 @@ def delete_cluster(directory: Path, nodes: Iterable[NodeLayout]) -> None:
     for name in FILES:
         (directory / FOLDER / name).unlink(missing_ok=True)
     _remove_if_empty(directory / FOLDER)
-    for name in (CONSOLE_FILE, CONSOLE_LOG, THROTTLES_FILE, ROLL_FILE, f"{CLUSTER_FILE}.tmp", CLUSTER_FILE):
+    for name in (CONSOLE_FILE, CONSOLE_LOG, THROTTLES_FILE, ROLL_FILE, LAB_SOLUTIONS_FILE, f"{CLUSTER_FILE}.tmp", CLUSTER_FILE):
         (directory / name).unlink(missing_ok=True)
     _remove_if_empty(directory)
 

@@ -39,6 +39,8 @@ HOST = "127.0.0.1"
 
 OWN_HOME = ".raftkafka"
 """The directory that holds the clusters, relative to the working directory."""
+LAB_SOLUTIONS_FILE = "lab-solutions.json"
+"""If a cluster's directory has this file, its nodes run the students' functions in it (`raftkafka lab cluster`)."""
 CLUSTER_FILE = "cluster.json"
 FORMAT_VERSION = 1
 """The format version of `cluster.json` and of the commands' other state files."""

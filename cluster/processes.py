@@ -20,7 +20,7 @@ from raftkafka.base.program import program
 from raftkafka.cluster.advertising import listener_settings
 from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.hints import advise
-from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of, write_node_files
 from raftkafka.cluster.process_table import command_line_of, is_paused, writes_output_to
 
@@ -53,7 +53,11 @@ def broker_command(node: NodeLayout) -> list[str]:
     overrides = listener_settings(node.advertised, settings)
     if node.http_port and HTTP_LISTENER_KEY not in settings:
         overrides[HTTP_LISTENER_KEY] = http_address(node)
-    return program("broker", str(node.properties_path), *(word for key in overrides for word in ("--override", f"{key}={overrides[key]}")))
+    options = [word for key in overrides for word in ("--override", f"{key}={overrides[key]}")]
+    solutions = node.directory.parent / LAB_SOLUTIONS_FILE
+    if solutions.exists():
+        options.append(f"--lab-solutions={solutions}")
+    return program("broker", str(node.properties_path), *options)
 
 
 def startup_failure(node: NodeLayout) -> ClusterError:

@@ -230,6 +230,15 @@ def raise_open_file_limit() -> int:
     return open_file_limit()
 
 
+def limit_cpu_time(seconds: int) -> None:
+    """Makes the kernel end this process with SIGXCPU, and without a core file, once it has used this much CPU time."""
+    import resource
+
+    for kind, wanted in ((resource.RLIMIT_CORE, 0), (resource.RLIMIT_CPU, seconds)):
+        hard = resource.getrlimit(kind)[1]
+        resource.setrlimit(kind, (wanted if hard == resource.RLIM_INFINITY else min(wanted, hard), hard))
+
+
 def usable_cpu_count() -> int:
     """The number of CPUs that this process may run on."""
     affinity = getattr(os, "sched_getaffinity", None)

@@ -21,6 +21,8 @@ Usage: raftkafka broker CONFIG.properties [--override KEY=VALUE]...
 
 
 CONTROL_SOCKET_OPTION = "--leash="
+LAB_OPTION = "--lab-solutions="
+"""`raftkafka lab cluster` passes a file with students' code this way. It is not a config, so that no config can make a node run code."""
 
 
 class UsageError(Exception):
@@ -35,8 +37,9 @@ def run_broker_command(arguments: Sequence[str]) -> int:
     control_fd: int | None = None
     if arguments and arguments[-1].startswith(CONTROL_SOCKET_OPTION):  # `raftkafka.testing` passes its control socket this way
         control_fd, arguments = int(arguments[-1].removeprefix(CONTROL_SOCKET_OPTION)), arguments[:-1]
+    lab_files = [argument.removeprefix(LAB_OPTION) for argument in arguments if argument.startswith(LAB_OPTION)]
     try:
-        path, overrides = parse_arguments(arguments)
+        path, overrides = parse_arguments([argument for argument in arguments if not argument.startswith(LAB_OPTION)])
     except UsageError as error:
         print(f"{_usage()}\nError: {error}", file=sys.stderr)
         return 2
@@ -49,6 +52,14 @@ def run_broker_command(arguments: Sequence[str]) -> int:
         for problem in error.problems:
             print(problem, file=sys.stderr)
         return 1
+    if lab_files:
+        from raftkafka.teaching.labs.real_nodes import with_solutions
+
+        try:
+            config = with_solutions(config, lab_files[-1])
+        except ValueError as error:
+            print(error, file=sys.stderr)
+            return 1
     from raftkafka.server.main import run_broker
 
     gc.freeze()  # Otherwise the first collections would scan every imported object.

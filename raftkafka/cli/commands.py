@@ -19,6 +19,7 @@ from raftkafka.cli.elastic_commands import roll, scale_in, scale_out, secure, wi
 from raftkafka.cli.fault_commands import disposable, inject
 from raftkafka.cli.generate_commands import generate
 from raftkafka.cli.help_sections import SectionedGroup
+from raftkafka.cli.lab_commands import lab_group
 from raftkafka.cli.rules import rules
 from raftkafka.cli.sim_commands import profiles, sim, sim_coverage, sim_many, sim_shrink, sim_speed
 from raftkafka.cli.teaching_commands import learn, site
@@ -29,7 +30,7 @@ CONTEXT = {"help_option_names": ["-h", "--help"]}
 
 SECTIONS = {
     "Run a cluster": ("cluster", "broker", "console", "balance"),
-    "Learn": ("learn", "rules", "site"),
+    "Learn": ("learn", "lab", "rules", "site"),
     "Simulate": ("sim", "sim-many", "sim-shrink", "sim-coverage", "sim-speed", "profiles"),
     "Test and measure": ("chaos", "check", "bench"),
     "Configure and integrate": ("config", "apis", "generate"),
@@ -153,6 +154,7 @@ commands.add_command(chaos)
 commands.add_command(check)
 commands.add_command(console)
 commands.add_command(generate)
+commands.add_command(lab_group)
 commands.add_command(learn)
 commands.add_command(profiles)
 commands.add_command(sim)

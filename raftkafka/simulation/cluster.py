@@ -7,7 +7,7 @@ only `controller.quorum.bootstrap.servers`, start as observers, and get a new di
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 import attrs
 
@@ -47,7 +47,7 @@ class SimCluster:
         dynamic_quorum: bool = False,
         default_timeouts: bool = False,
         overrides: Mapping[str, str] | None = None,
-        replacements: Replacements | None = None,
+        replacements: Callable[[int], Replacements] | None = None,
     ) -> None:
         self.rng = random.Random(f"{seed}/cluster")
         self.cluster_id = id_to_text(random_id(self.rng))
@@ -86,8 +86,8 @@ class SimCluster:
             write_meta_properties(disk, LOG_DIR, meta)
             if self._is_dynamic:
                 self._write_initial_voters(node_id, disk, erasures=erasures)
-        if self._replacements:
-            config = attrs.evolve(config, decisions=config.decisions.replace(self._replacements))
+        if self._replacements is not None:
+            config = attrs.evolve(config, decisions=config.decisions.replace(self._replacements(node_id)))
         return BrokerNode(config=config, disk=disk, rng=rng, meta=meta)
 
     def _write_initial_voters(self, node_id: int, disk: Disk, *, erasures: int) -> None:

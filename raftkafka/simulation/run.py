@@ -119,7 +119,7 @@ class Run:
         sink: Callable[[str], None] | None,
         detailed: bool,
         make_node: MakeNode | None = None,
-        replacements: Replacements | None = None,
+        replacements: Callable[[int], Replacements] | None = None,
     ) -> None:
         self.given_profile = profile
         self._allowed_losses = 0

@@ -29,7 +29,7 @@ PYTHON, PLATFORM = "3.14", "pyemscripten_2026_0_wasm32"
 WHEELS = ("attrs==26.1.0", "cramjam==2.15.0", "msgpack==1.2.4", "xxhash==4.1.0")
 PYODIDE_FILES = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm", "pyodide-lock.json", "python_stdlib.zip")
 
-DATA = (("simulation", "counterexamples"),)
+DATA = (("simulation", "counterexamples"), ("teaching", "labs"))
 """The data directories that Python reads in the browser."""
 HISTORY = ("__init__.py", "history.py", "checker")
 """The parts of `jepsen_like` that check the history of a run."""

@@ -1,0 +1,128 @@
+"""`raftkafka lab ...`: exercises in which a student's function runs inside the nodes. The grader is imported only when a command runs."""
+
+from __future__ import annotations
+
+import functools
+import os
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from raftkafka.cli.cluster_commands import reports_errors
+from raftkafka.cli.help_sections import SectionedGroup
+from raftkafka.cluster.output_files import writable_file
+
+if TYPE_CHECKING:
+    from raftkafka.cli.lab_actions import LabActions
+
+SECTIONS = {"For students": ("list", "start", "check", "cluster"), "For lecturers": ("grade",)}
+
+
+def _language(_context: click.Context, _parameter: click.Parameter, given: str | None) -> str:
+    return given or ("ko" if (os.environ.get("LC_ALL") or os.environ.get("LANG", "")).startswith("ko") else "en")
+
+
+def lab_command(name: str) -> Callable[[Callable[..., bool | None]], click.Command]:
+    """Declares a command with the shared options. It gets a `LabActions`, and exits with 1 if it returns False or fails."""
+
+    def declare(function: Callable[..., bool | None]) -> click.Command:
+        @lab_group.command(name)
+        @click.option(
+            "--labs",
+            "folder",
+            type=click.Path(exists=True, file_okay=False, path_type=Path),
+            envvar="RAFTKAFKA_LABS",
+            help="A folder with a lecturer's own labs. Default: $RAFTKAFKA_LABS.",
+        )
+        @click.option("--lang", "language", type=click.Choice(["en", "ko"]), callback=_language, help="Default: the terminal's locale.")
+        @functools.wraps(function)
+        def run(folder: Path | None, language: str, **options: Any) -> None:
+            from raftkafka.cli.lab_actions import LabActions
+            from raftkafka.teaching.labs.catalog import LabError
+            from raftkafka.teaching.labs.texts import printable
+
+            try:
+                succeeded = function(LabActions(folder, language), **options)
+            except BrokenPipeError:
+                raise
+            except (LabError, OSError) as error:
+                click.echo(printable(str(error)), err=True)
+                sys.exit(1)
+            sys.exit(1 if succeeded is False else 0)
+
+        return run
+
+    return declare
+
+
+seeds_option = click.option("--seeds", type=click.IntRange(0, 10_000), default=20, show_default=True, help="The number of random runs.")
+
+
+@click.group("lab", cls=SectionedGroup, sections=SECTIONS)
+def lab_group() -> None:
+    """Write a part of Raft or Kafka, and have it graded.
+
+    Each lab asks for one small decision, such as granting a vote. Your function then runs inside the real nodes.
+    """
+
+
+@lab_command("list")
+def list_labs(actions: LabActions) -> None:
+    """List the labs."""
+    actions.list_labs()
+
+
+@lab_command("start")
+@click.argument("name")
+@click.option("--student", help="Your name or student number, which selects your variant of the fault-plan exercise.")
+def start(actions: LabActions, name: str, student: str | None) -> None:
+    """Write a file with the task and an empty function."""
+    actions.start(name, student)
+
+
+@lab_command("check")
+@click.argument("files", nargs=-1, type=click.Path(path_type=Path))
+@seeds_option
+def check(actions: LabActions, files: tuple[Path, ...], seeds: int) -> bool:
+    """Grade your solutions, and explain what fails.
+
+    Without FILES, this checks every lab file in the current directory. For a failing run it writes a page, such as vote.failure.html. The
+    exit code is 1 unless every file scores 100.
+    """
+    return actions.check(files, seeds=seeds)
+
+
+@lab_command("cluster")
+@click.argument("files", nargs=-1, type=click.Path(path_type=Path))
+@click.option("--name", default="lab", show_default=True, help="The name of the local cluster.")
+@click.option("--port", "first_port", type=int, help="The port of the first node. Default: 9092 if it is free.")
+@click.option("--console/--no-console", "with_console", default=True, help="Also start the web console (the default).")
+def cluster(actions: LabActions, files: tuple[Path, ...], name: str, first_port: int | None, with_console: bool) -> None:
+    """Start three real brokers that run your functions.
+
+    Without FILES, this uses every lab file in the current directory. If the cluster is running, it is restarted with the files as they are
+    now. Manage it with `raftkafka cluster ... --name lab`.
+    """
+    reports_errors(actions.cluster)(files, name=name, first_port=first_port, with_console=with_console)
+
+
+@lab_command("grade")
+@click.argument("submissions", type=click.Path(exists=True, file_okay=False, path_type=Path))
+@click.option("--csv", "csv_path", type=click.Path(path_type=Path), default="grades.csv", show_default=True, callback=writable_file)
+@click.option("--json", "json_path", type=click.Path(path_type=Path), default="grades.json", show_default=True, callback=writable_file)
+@seeds_option
+@click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds for each file. Default: 20, plus 1 per seed.")
+@click.option("--memory-limit", "memory_limit_mb", type=click.IntRange(100), default=1024, show_default=True, help="MB for each file.")
+@click.option("--jobs", type=click.IntRange(1, 256), help="The number of files to grade at once. Default: the number of CPUs.")
+def grade(actions: LabActions, submissions: Path, **options: Any) -> None:
+    """Grade a folder of submissions to CSV and JSON.
+
+    SUBMISSIONS holds STUDENT.py files, or one folder for each student. Each file is graded in its own process, with limits on time and
+    memory.
+
+    This is not a sandbox: a submission runs with your permissions. Grade in a container or a virtual machine.
+    """
+    actions.grade(submissions, **options)

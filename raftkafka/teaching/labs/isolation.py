@@ -1,0 +1,149 @@
+"""Grades files in separate processes, with limits on time and memory.
+
+This protects the grader against accidents, such as an endless loop or a huge list. It is not a sandbox: a submission can read and write the
+user's files, use the network and forge its own report. The parent measures each process itself, because macOS does not enforce a limit on
+address space.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections import deque
+from collections.abc import Generator, Sequence
+from pathlib import Path
+
+import attrs
+import psutil
+
+from raftkafka.base.program import module
+from raftkafka.operating_system import limit_cpu_time
+from raftkafka.teaching.fault_plans import check_plan
+from raftkafka.teaching.labs.catalog import load_labs
+from raftkafka.teaching.labs.grader import check
+from raftkafka.teaching.labs.report import Report
+from raftkafka.teaching.labs.submissions import FAULT_PLAN
+from raftkafka.teaching.labs.texts import printable, say
+
+POLL_S = 0.05
+WALL_CLOCK_FACTOR = 10
+"""Waiting for a busy CPU does not count against the time limit, but no process may take longer than this many times the limit."""
+
+
+@attrs.frozen(kw_only=True)
+class Job:
+    """A file to grade, and the limits for its process. `labs_folder` is the absolute path of the lecturer's labs, if any."""
+
+    lab: str
+    source: str
+    file_name: str
+    language: str
+    seeds: int
+    labs_folder: str | None
+    time_limit_s: int
+    memory_limit_mb: int
+    student: str | None = None
+    """The student whose variant a fault plan must solve. None accepts the student that the plan names."""
+
+
+def grade_in_processes(jobs: Sequence[Job], *, parallel: int) -> Generator[tuple[int, Report], None, None]:
+    """Yields the index and the report of each job as it finishes. No process outlives the iteration."""
+    waiting = deque(enumerate(jobs))
+    running: dict[int, _Worker] = {}
+    try:
+        while waiting or running:
+            while waiting and len(running) < parallel:
+                index, job = waiting.popleft()
+                running[index] = _Worker(job)
+            time.sleep(POLL_S)
+            for index, worker in list(running.items()):
+                report = worker.poll()
+                if report is not None:
+                    running.pop(index).close()
+                    yield index, report
+    finally:
+        for worker in running.values():
+            worker.close()
+
+
+class _Worker:
+    """The process that grades one job. Its temporary directory holds the job and the report."""
+
+    def __init__(self, job: Job) -> None:
+        self._job = job
+        self._directory = tempfile.TemporaryDirectory(prefix="raftkafka-lab-", ignore_cleanup_errors=True)
+        self._folder = Path(self._directory.name)
+        (self._folder / "job.json").write_text(json.dumps(attrs.asdict(job)))
+        null = subprocess.DEVNULL
+        self._process = subprocess.Popen(module(__name__, str(self._folder)), stdin=null, stdout=null, stderr=null, start_new_session=True)
+        self._started_s = time.monotonic()
+        self._asleep_s = 0.0
+
+    def poll(self) -> Report | None:
+        """Returns the report if the process has finished or exceeded a limit, and otherwise None."""
+        job = self._job
+        has_exited = self._process.poll() is not None
+        with contextlib.suppress(OSError, ValueError, TypeError):
+            return Report(**json.loads((self._folder / "report.json").read_text()))
+        if has_exited:
+            is_out_of_time = self._process.returncode == -signal.SIGXCPU
+            return self._unfinished("time-limit" if is_out_of_time else "crashed")
+        try:
+            process = psutil.Process(self._process.pid)
+            cpu_s, resident_bytes, status = sum(process.cpu_times()[:2]), process.memory_info().rss, process.status()
+        except psutil.Error:  # It has just exited.
+            return None
+        self._asleep_s += POLL_S if status == psutil.STATUS_SLEEPING else 0
+        if resident_bytes > job.memory_limit_mb * 2**20:
+            return self._unfinished("memory-limit")
+        if cpu_s + self._asleep_s > job.time_limit_s or time.monotonic() - self._started_s > WALL_CLOCK_FACTOR * job.time_limit_s:
+            return self._unfinished("time-limit")
+        return None
+
+    def close(self) -> None:
+        """Kills the process and any that it has started, and deletes its directory."""
+        with contextlib.suppress(ProcessLookupError, PermissionError):  # macOS reports a group of exited processes as not permitted.
+            os.killpg(self._process.pid, signal.SIGKILL)
+        self._process.wait()
+        self._directory.cleanup()
+
+    def _unfinished(self, status: str) -> Report:
+        job = self._job
+        text = say(status, job.language, seconds=job.time_limit_s, megabytes=job.memory_limit_mb, code=self._process.returncode)
+        return Report(lab=job.lab, status=status, summary=text, text=f"{text}\n\n{say('score', job.language, score=0)}")
+
+
+def _work(folder: Path) -> None:
+    job = Job(**json.loads((folder / "job.json").read_text()))
+    limit_cpu_time(job.time_limit_s + 1)  # This ends the process even if its parent has been killed.
+    labs = load_labs(None if job.labs_folder is None else Path(job.labs_folder))
+    os.chdir(folder)
+    if job.lab == FAULT_PLAN:
+        report = _check_fault_plan(job)
+    else:
+        report = check(labs[job.lab], job.source, language=job.language, seeds=job.seeds, file_name=job.file_name)
+    (folder / "report.json").write_text(json.dumps(report.as_json()))
+
+
+def _check_fault_plan(job: Job) -> Report:
+    grade = check_plan(job.source, student=job.student, language=job.language)
+    status, score, text = ("passed", 100, printable(grade.text)) if grade.passed else ("failed", 0, printable(grade.text))
+    summary = "" if grade.passed else " ".join(text.split())
+    return Report(
+        lab=FAULT_PLAN,
+        status=status,
+        score=score,
+        summary=summary,
+        text=f"{text}\n\n{say('score', job.language, score=score)}",
+        trace=grade.trace,
+    )
+
+
+if __name__ == "__main__":
+    _work(Path(sys.argv[1]))

@@ -1,0 +1,135 @@
+"""Loads a student's file and calls its functions. Whatever goes wrong in the student's code becomes a `SolutionError`.
+
+An endless loop is stopped by a step counter that is compiled into every loop and function, which needs no clock, thread or signal. This is
+not a sandbox: the code runs with all permissions of the process.
+"""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import io
+import reprlib
+import sys
+import traceback
+import types
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from raftkafka.teaching.labs.calls import Call, parameters_of
+from raftkafka.teaching.labs.contracts import CONTRACTS
+from raftkafka.teaching.labs.texts import say
+
+MAX_STEPS_PER_CALL = 1_000_000
+MAX_PRINTED_CHARS = 1_000
+MODULE = "lab_solution"
+_STEP = "__count_step__"
+
+
+class SolutionError(Exception):
+    """A solution cannot be loaded, or one of its calls produced no usable answer."""
+
+    def __init__(self, key: str, **values: Any) -> None:
+        super().__init__(say(key, "en", **values))
+        self._key = key
+        self._values = values
+        self.call: Call | None = None
+        self.printed = ""
+
+    def explanation(self, language: str) -> str:
+        return say(self._key, language, **self._values)
+
+
+class _OutOfSteps(BaseException):
+    """Stops the student's code. It is not an `Exception`, so that `except Exception` does not catch it."""
+
+
+class Solution:
+    """The functions in one student's file. Raises `SolutionError` if the file does not define them all."""
+
+    def __init__(self, source: str, functions: Sequence[str], *, file_name: str = "solution.py") -> None:
+        self._file_name = file_name
+        self._lines = source.split("\n")
+        self._output = io.StringIO()
+        self._steps = 0
+        try:
+            code = compile(_with_step_counter(ast.parse(source, file_name)), file_name, "exec", dont_inherit=True)
+        except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
+            line = getattr(error, "lineno", None) or 1
+            raise SolutionError("syntax-error", error=getattr(error, "msg", error), place=self._place(line)) from None
+        module = sys.modules[MODULE] = types.ModuleType(MODULE)  # `dataclasses` looks for the module of a class there.
+        vars(module).update({"print": self._print, _STEP: self._count_step})
+        self._guarded(lambda: exec(code, vars(module)))
+        self.functions = {name: self._function(name, vars(module).get(name)) for name in functions}
+
+    @property
+    def printed(self) -> str:
+        """The output of the `print` calls during the last call."""
+        return self._output.getvalue()[:MAX_PRINTED_CHARS]
+
+    def answer(self, call: Call) -> Any:
+        """Calls a function with a copy of the arguments and returns its answer, which has the right type. Raises `SolutionError`."""
+        arguments = Call.of(call.function, call.arguments).arguments
+        contract = CONTRACTS[call.function]
+        self._output = io.StringIO()
+        try:
+            answer = self._guarded(lambda: self.functions[call.function](**arguments))
+            if not contract.has_type(answer):
+                key = "returns-nothing" if answer is None else "wrong-type"
+                raise SolutionError(key, function=call.function, answer=self._guarded(lambda: reprlib.repr(answer)), type=contract.returns)
+        except SolutionError as error:
+            error.call, error.printed = call, self.printed
+            raise
+        return answer
+
+    def _function(self, name: str, function: Any) -> Callable[..., Any]:
+        parameters = parameters_of(name)
+        try:
+            inspect.signature(function).bind(**dict.fromkeys(parameters))
+        except (TypeError, ValueError):
+            key = "wrong-parameters" if callable(function) else "missing-function"
+            raise SolutionError(key, function=name, signature=f"def {name}({', '.join(parameters)}):") from None
+        return function  # type: ignore[no-any-return]
+
+    def _print(self, *values: Any, sep: str = " ", end: str = "\n", **_: Any) -> None:
+        if self._output.tell() < MAX_PRINTED_CHARS:
+            print(*values, sep=sep, end=end, file=self._output)
+
+    def _count_step(self) -> bool:
+        self._steps += 1
+        if self._steps > MAX_STEPS_PER_CALL:
+            raise _OutOfSteps
+        return True
+
+    def _guarded(self, action: Callable[[], Any]) -> Any:
+        self._steps = 0
+        try:
+            return action()
+        except KeyboardInterrupt:
+            raise
+        except BaseException as error:
+            raise self._described(error) from None
+
+    def _described(self, error: BaseException) -> SolutionError:
+        lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame.f_code.co_filename == self._file_name]
+        place = self._place(lines[-1]) if lines else self._file_name
+        if isinstance(error, _OutOfSteps):
+            return SolutionError("endless-loop", steps=MAX_STEPS_PER_CALL, place=place)
+        if isinstance(error, NotImplementedError):
+            return SolutionError("not-written", place=place)
+        return SolutionError("exception", error=traceback.format_exception_only(error)[-1].strip()[:MAX_PRINTED_CHARS], place=place)
+
+    def _place(self, line: int) -> str:
+        text = self._lines[line - 1].strip() if 0 < line <= len(self._lines) else ""
+        return f"{self._file_name}:{line}: {text[:200]}"
+
+
+def _with_step_counter(tree: ast.Module) -> ast.Module:
+    """Adds a call of the step counter to each loop, comprehension and function. Line numbers do not change."""
+    for node in list(ast.walk(tree)):
+        step = ast.Call(ast.Name(_STEP, ast.Load()), [], [])
+        if isinstance(node, ast.While | ast.For | ast.FunctionDef):
+            node.body.insert(0, ast.Expr(step))
+        elif isinstance(node, ast.comprehension):
+            node.ifs.insert(0, step)
+    return ast.fix_missing_locations(tree)

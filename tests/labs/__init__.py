@@ -1,0 +1,1 @@
+"""Tests of the labs: the decision functions, the grader and the `raftkafka lab` commands."""

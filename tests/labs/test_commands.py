@@ -1,0 +1,182 @@
+"""`raftkafka lab`, as a student and a lecturer use it."""
+
+from __future__ import annotations
+
+import csv
+import json
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner, Result
+
+from raftkafka.base.program import program
+from raftkafka.cli.commands import commands
+from raftkafka.cluster.ports import free_range
+from tests.labs.solutions import CORRECT, LABS, source
+
+pytestmark = pytest.mark.slow
+
+ROOT = Path(__file__).parents[2]
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path / "clusters"))
+    monkeypatch.setenv("LC_ALL", "C.UTF-8")
+    monkeypatch.delenv("RAFTKAFKA_LABS", raising=False)
+
+
+def lab(*arguments: str) -> Result:
+    return CliRunner().invoke(commands, ["lab", *arguments], catch_exceptions=False)
+
+
+def write(name: str, text: str) -> None:
+    Path(name).parent.mkdir(parents=True, exist_ok=True)
+    Path(name).write_text(text, encoding="utf-8")
+
+
+def test_student_starts_a_lab_fails_and_then_passes() -> None:
+    assert all(name in lab("list").output for name in LABS)
+    assert lab("start", "commit-index", "--lang", "ko").exit_code == 0
+    starter = Path("commit_index.py").read_text(encoding="utf-8")
+    write("commit_index.py", starter.replace("raise NotImplementedError", "return max(match_indexes)"))
+    write("other.py", "open('was-run', 'w')")
+    failed = lab("check", "--seeds", "0")
+    assert failed.exit_code == 1
+    assert "Safety:   VIOLATED" in failed.output
+    assert "That is not a majority" in Path("commit_index.failure.html").read_text(encoding="utf-8")
+    write("commit_index.py", CORRECT["commit-index"])
+    passed = lab("check", "commit_index.py", "--seeds", "1")
+    assert (passed.exit_code, passed.output.splitlines()[-1]) == (0, "Score: 100/100")
+    assert sorted(path.name for path in Path().iterdir()) == ["commit_index.py", "other.py"]
+
+
+def test_start_never_overwrites_a_solution() -> None:
+    write("vote.py", "mine")
+    result = lab("start", "vote")
+    assert (result.exit_code, Path("vote.py").read_text()) == (1, "mine")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        (("start", "votes"), "There is no lab 'votes'. Try: vote."),
+        (("start", "fault-plan"), "--student NAME"),
+        (("check",), "There is no lab file in this directory"),
+        (("check", "gone.py"), "There is no file gone.py"),
+        (("list", "--labs", "."), "has no labs"),
+        (("grade", "."), "has no submissions"),
+    ],
+)
+def test_bad_input_gets_a_message(arguments: tuple[str, ...], expected: str) -> None:
+    result = lab(*arguments)
+    assert result.exit_code == 1
+    assert expected in result.output
+
+
+def test_folder_is_graded_to_csv_and_json() -> None:
+    write("class/가영/week2/truncate.py", CORRECT["truncate"])
+    write("class/=1+1.py", LABS["vote"].starter("en"))
+    write("class/exits.py", source("vote", "import os; os._exit(3)"))
+    write("class/greedy.py", source("vote", "import time; data = b'x' * 400_000_000; time.sleep(600)"))
+    write("class/huge.py", "#" * 200_000)
+    write("class/lazy/notes.md", "")
+    assert lab("start", "fault-plan", "--student", "somebody-else").exit_code == 0
+    write("class/copier/fault-plan.txt", Path("fault-plan.txt").read_text(encoding="utf-8"))
+    result = lab("grade", "class", "--seeds", "0", "--memory-limit", "300", "--time-limit", "120")
+    assert result.exit_code == 0
+    assert "not a sandbox" in result.output
+    rows = json.loads(Path("grades.json").read_text(encoding="utf-8"))
+    assert {row["student"]: (row["status"], row["score"]) for row in rows} == {
+        "가영": ("passed", 100),
+        "=1+1": ("error", 0),
+        "exits": ("crashed", 0),
+        "greedy": ("memory-limit", 0),
+        "huge": ("unreadable", 0),
+        "lazy": ("missing", 0),
+        "copier": ("failed", 0),
+    }
+    with Path("grades.csv").open(encoding="utf-8-sig", newline="") as file:
+        table = {row["student"]: row for row in csv.DictReader(file)}
+    assert (table["가영"]["lab"], table["가영"]["safety"], table["'=1+1"]["score"]) == ("truncate", "ok", "0")
+    assert "somebody-else" in table["copier"]["summary"]
+
+
+def test_code_that_the_step_counter_cannot_stop_reaches_the_time_limit() -> None:
+    write("class/spins.py", source("vote", "return sum(range(10**15))"))
+    write("class/sleeps.py", source("vote", "import time; time.sleep(10**6)"))
+    assert lab("grade", "class", "--time-limit", "2").exit_code == 0
+    assert [row["status"] for row in json.loads(Path("grades.json").read_text())] == ["time-limit"] * 2
+
+
+def _write_documented_lab() -> str:
+    (table,) = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/learn/labs.md").read_text(encoding="utf-8"), re.DOTALL)
+    write("course/midterm/lab.toml", table)
+    write("course/midterm/task.en.txt", 'Any text is allowed here: """ \\N')
+    return str(table)
+
+
+def test_lab_in_the_documentation_works_from_a_lecturers_folder() -> None:
+    _write_documented_lab()
+    assert "Midterm" in lab("list", "--labs", "course", "--lang", "ko").output
+    assert lab("start", "midterm", "--labs", "course").exit_code == 0
+    write("midterm.py", Path("midterm.py").read_text() + CORRECT["vote"] + CORRECT["commit-index"])
+    result = lab("check", "--labs", "course", "--seeds", "0")
+    assert (result.exit_code, result.output.splitlines()[-1]) == (0, "Score: 100/100")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "expected"),
+    [
+        ('"grant_vote", ', '"grant", ', "functions must be a list of some of these names"),
+        ("order = 1", "orders = 1", "unknown key 'orders'"),
+        ("title.en", "title.ko", "the key 'en' is missing"),
+        (", current_term=1", "", "takes exactly these keyword arguments"),
+        ("[1, 1, 0]", "[7, 7, 0]", "contradict each other"),
+        ("isolate-controller all", "kill n9", "names the node n9"),
+        ("set duration_ms 2000", "set properties.replica.lag.time.max.ms 1", "replica.lag.time.max.ms"),
+        ("profile elections", "profile none", "none"),
+    ],
+)
+def test_invalid_lab_is_rejected_with_its_file(old: str, new: str, expected: str) -> None:
+    write("course/midterm/lab.toml", _write_documented_lab().replace(old, new))
+    result = lab("list", "--labs", "course")
+    assert result.exit_code == 1
+    assert "lab.toml" in result.output and expected in result.output
+
+
+def test_cluster_does_not_start_with_code_that_cannot_run() -> None:
+    write("vote.py", LABS["vote"].starter("en"))
+    result = lab("cluster")
+    assert (result.exit_code, "not written yet" in result.output) == (1, True)
+    assert not Path("clusters/lab").exists()
+
+
+@pytest.mark.cluster
+@pytest.mark.long
+def test_real_brokers_fail_over_with_a_students_election() -> None:
+    def run(*arguments: str) -> str:
+        done = subprocess.run(program(*arguments), capture_output=True, text=True, timeout=300)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    def leader() -> str:
+        return "".join(re.findall(r"Leader: (\w+)", run("topics", *bootstrap, "--describe", "--topic", "t")))
+
+    port = free_range(3)
+    bootstrap = ("--bootstrap-server", f"127.0.0.1:{port + 1}")
+    write("elect_leader.py", CORRECT["elect-leader"])
+    try:
+        run("lab", "cluster", "--port", str(port), "--no-console")
+        run("topics", *bootstrap, "--create", "--topic", "t", "--replica-assignment", "1:2:3", "--config", "min.insync.replicas=1")
+        run("cluster", "kill", "--name", "lab", "--node", "1")
+        logs = lambda: "".join(path.read_text() for path in Path("clusters/lab").glob("*/broker.log"))  # noqa: E731
+        leaders = (leader() for _ in range(60))
+        assert next(each for each in leaders if each in ("2", "3")) in re.findall(r"lab-call elect_leader.* returned (\d)", logs())
+        run("cluster", "start", "--name", "lab", "--node", "1")
+    finally:
+        run("cluster", "clean", "--name", "lab")
+    assert not Path("clusters/lab").exists()

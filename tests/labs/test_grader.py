@@ -1,0 +1,152 @@
+"""Correct solutions score 100, and wrong or broken ones get a report that says what went wrong."""
+
+from __future__ import annotations
+
+import string
+
+import attrs
+import pytest
+
+from raftkafka.base.rules import Rule
+from raftkafka.simulation.faults import FaultPlan
+from raftkafka.teaching.labs import cluster_runs
+from raftkafka.teaching.labs.calls import Call, parameters_of
+from raftkafka.teaching.labs.contracts import CONTRACTS, mistake_in
+from raftkafka.teaching.labs.grader import check
+from raftkafka.teaching.labs.small_inputs import small_calls
+from raftkafka.teaching.labs.solution import Solution, SolutionError
+from raftkafka.teaching.labs.texts import LANGUAGES, all_texts
+from raftkafka.unsafe_decisions import VARIANTS, decisions_without
+from tests.labs.solutions import CORRECT, LABS, WRONG, reference, source
+
+pytestmark = pytest.mark.slow
+
+
+def longest_phrase(key: str, language: str) -> str:
+    return max((literal for literal, *_ in string.Formatter().parse(all_texts()[key][language])), key=len).strip()
+
+
+def unwrapped(text: str) -> str:
+    return " ".join(text.split())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("lab", LABS)
+def test_reference_solution_scores_100(lab: str) -> None:
+    report = check(LABS[lab], reference(lab))
+    assert (report.score, report.passed, report.trace) == (100, True, None), report.text
+
+
+@pytest.mark.parametrize("lab", LABS)
+def test_differently_written_solution_scores_100(lab: str) -> None:
+    report = check(LABS[lab], CORRECT[lab], seeds=1)
+    assert (report.score, report.is_safe, report.makes_progress) == (100, True, True), report.text
+
+
+@pytest.mark.parametrize(("lab", "name"), WRONG)
+def test_wrong_solution_fails_with_a_trace_and_an_explanation(lab: str, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cluster_runs, "SHRINK_EVENTS", 0)
+    key, text = WRONG[lab, name]
+    language = LANGUAGES[list(WRONG).index((lab, name)) % 2]
+    report = check(LABS[lab], text, language=language, seeds=0)
+    assert report.score < 70
+    assert longest_phrase(key, language) in unwrapped(report.text)
+    (marked,) = (line for line in report.text.splitlines() if line.startswith(">"))
+    assert report.trace is not None
+    assert marked.split()[1:4] == [f"{report.trace['focus']['at'] / 1e6:.3f}", "s", *report.trace["focus"]["nodes"]]
+    assert report.trace["verdict"].startswith("BROKEN")
+    if name == "always says no":
+        assert (report.is_safe, report.makes_progress) == (True, False)
+
+
+def test_failing_run_is_shrunk_and_shows_the_damage() -> None:
+    plan = FaultPlan.parse("10 ms +20 slow-disk n1 20 ms\n50 ms +20 slow-network n1 n2 5 ms\n300 ms +2000 pause n2")
+    scenario = attrs.evolve(LABS["high-watermark"].scenarios[1], plan=plan)
+    text = WRONG["high-watermark", "ignores min_isr"][1]
+    load = lambda: Solution(text, ["advance_high_watermark"])  # noqa: E731
+    failed = cluster_runs.ClusterRun(load, scenario)
+    small = cluster_runs.shrunken(load, failed)
+    assert small is not None and small.damage is not None
+    assert small.damage.invariant.startswith("D2 ")
+    assert [fault.kind.value for fault in small.result.plan.faults] == ["pause"]
+    assert small.scenario.profile.node_count == 3
+
+
+@pytest.mark.parametrize("rule", [rule for rule, (function, _) in VARIANTS.items() if function in CONTRACTS], ids=lambda rule: rule.value)
+def test_contracts_reject_the_variant_of_each_disabled_rule(rule: Rule) -> None:
+    name = VARIANTS[rule][0]
+    variant = getattr(decisions_without(frozenset({rule})), name)
+    mistakes = (mistake_in(call, variant(**call.arguments)) for call in small_calls(name))
+    assert any(mistake is not None and mistake.kind == "safety" for mistake in mistakes)
+
+
+def test_mistake_that_no_run_reaches_still_fails() -> None:
+    never_wraps = CORRECT["deduplicate"].replace("(1, -2147483647)", "(1,)")
+    report = check(LABS["deduplicate"], never_wraps, seeds=0)
+    assert (report.passed, report.trace) == (False, None)
+    assert "The sequence numbers start again at 0." in report.text
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (LABS["vote"].starter("en"), "not written yet"),
+        (LABS["vote"].starter("ko"), "not written yet"),
+        (
+            source("vote", "print('term', current_term)\nreturn 1 / 0"),
+            "term 3 Your code raised ZeroDivisionError: division by zero vote.py:4",
+        ),
+        (source("vote", "while True: pass"), "endless loop. It was stopped here after 1,000,000 steps: vote.py:3: while True: pass"),
+        (source("vote", "while True:\n  try: last_log_term += 1\n  except: pass"), "endless loop"),
+        (source("vote", "return grant_vote(**locals())"), "RecursionError"),
+        (source("vote", "raise SystemExit(0)"), "SystemExit"),
+        (source("vote", "return 'yes'"), "grant_vote returned 'yes', but its result must be: bool"),
+        (source("vote", "pass"), "Is a return statement missing?"),
+        (source("vote", "raise ValueError('\\x1b[2J')"), "ValueError: \\x1b[2J"),
+        (source("vote", "return (True"), "not valid Python: '(' was never closed vote.py:3"),
+        ("while True:\n    x = 1", "endless loop"),
+        ("def grant_vote(term): return True", "must have these parameters: def grant_vote(candidate_id,"),
+        ("\0", "not valid Python"),
+        ("", "does not define the function grant_vote"),
+    ],
+    ids=lambda value: value[:24] if value.isprintable() else "",
+)
+def test_code_that_does_not_run_gets_a_clear_message(text: str, expected: str) -> None:
+    report = check(LABS["vote"], text)
+    assert (report.status, report.score) == ("error", 0)
+    assert expected in unwrapped(report.text)
+
+
+def test_exception_inside_a_node_is_shown_in_its_run() -> None:
+    report = check(
+        LABS["elect-leader"], source("elect-leader", "return [each for each in live_replicas if each in (isr or elr)][0]"), seeds=0
+    )
+    assert "YOUR elect_leader FAILS" in report.text
+    assert "IndexError" in report.summary
+    assert report.trace is not None
+
+
+def test_solution_cannot_change_the_state_of_a_node() -> None:
+    call = Call("elect_leader", {"live_replicas": [1], "isr": [1], "elr": []})
+    assert Solution(source("elect-leader", "return isr.pop()"), [call.function]).answer(call) == 1
+    assert call.arguments["isr"] == [1]
+
+
+def test_bool_is_not_accepted_as_a_number() -> None:
+    with pytest.raises(SolutionError, match="returned False"):
+        Solution(source("elect-leader", "return False"), ["elect_leader"]).answer(LABS["elect-leader"].examples[0].call)
+
+
+def test_every_message_has_both_languages_with_the_same_placeholders() -> None:
+    for key, texts in all_texts().items():
+        english, korean = ({name for _, name, *_ in string.Formatter().parse(texts[each]) if name} for each in LANGUAGES)
+        assert korean == english - {"statement"}, key  # The invariants' statements exist only in English.
+
+
+@pytest.mark.parametrize("lab", LABS)
+def test_task_describes_every_parameter_in_both_languages(lab: str) -> None:
+    each = LABS[lab]
+    for texts in (each.titles, each.tasks, *(item.situation for item in each.examples), *(item.situation for item in each.scenarios)):
+        assert texts["en"].isascii() and not texts["ko"].isascii()
+    for language in LANGUAGES:
+        assert [name for function in each.functions for name in parameters_of(function) if f"    {name} " not in each.tasks[language]] == []

@@ -11,6 +11,7 @@ Read the modules in this order:
     source_links.py   finds the functions that a lesson links to
     terminal.py       presents a lesson for `raftkafka learn`
     live.py           runs a lesson's commands on a real cluster
-    fault_plans.py    the exercise in which a student writes a fault plan that loses data
+    labs/             the exercises in which a student's function runs inside the nodes
+    fault_plans.py    the exercise in which a student writes a fault plan that loses data; its texts are in fault_plan_texts.py
     site/             builds and runs the web site
 """

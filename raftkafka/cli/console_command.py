@@ -69,7 +69,7 @@ def console(
     from raftkafka.client.bootstrap import parse_bootstrap
     from raftkafka.cluster.console_process import PORTS, address_of, listen
     from raftkafka.cluster.layout import ClusterError, existing_layout
-    from raftkafka.console.schemas import open_registry
+    from raftkafka.console.registry_option import open_registry
     from raftkafka.console.server import Options, run
     from raftkafka.console.target import Target
 

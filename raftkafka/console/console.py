@@ -99,7 +99,6 @@ class Console:
             "readOnly": self._read_only,
             "token": "" if self._read_only else self._token,
             "commandConfig": self.target.client_file(),
-            "hasRegistry": self.registry is not None,
             **command_prefixes(),
         }
 

@@ -1,7 +1,6 @@
 """Finds the schema id of a key or value, and decodes the data through the user's schema registry.
 
-Data in the registry's wire format begins with a zero byte and a four-byte schema id. The registry client and the decoders are an optional
-extra, so only `open_registry` imports them.
+Data in the registry's wire format begins with a zero byte and a four-byte schema id. `schema_decoders` builds the decoders.
 
 Invariant: data that cannot be decoded is still shown, in hexadecimal and with the reason.
 """
@@ -10,12 +9,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable
-from urllib.parse import urlsplit
 
 import attrs
 import trio
-
-from raftkafka.cluster.layout import ClusterError
 
 PREFIX_BYTES = 5
 _RETRY_S = 10.0
@@ -85,24 +81,6 @@ class SchemaRegistry:
             return Decoded(format=decoder.format, text=decoder.to_json(data))
         except Exception as error:  # a decoder may raise anything for data that does not match its schema
             return Decoded(format=decoder.format, error=f"The data does not match the schema: {_reason(error)}")
-
-
-def open_registry(url: str) -> SchemaRegistry:
-    """Returns the registry at a URL without contacting it. Raises `ClusterError` if the URL is invalid or the extra is not installed."""
-    try:
-        parts = urlsplit(url)
-        is_valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
-    except ValueError:
-        is_valid = False
-    if not is_valid:
-        raise ClusterError("--schema-registry needs an http or https URL, such as http://localhost:8081.")
-    try:
-        from raftkafka.console.schema_decoders import DecoderLoader
-    except ImportError as error:
-        raise ClusterError(
-            f"--schema-registry needs an optional extra ({error}). Install it with: pip install 'raftkafka[schema-registry]'"
-        ) from None
-    return SchemaRegistry(DecoderLoader(url).load)
 
 
 def _reason(error: Exception) -> str:

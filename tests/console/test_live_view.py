@@ -35,7 +35,7 @@ def test_killed_leader_appears_in_event_log_and_trace_can_be_rewound_and_saved(p
     viewer.locator("#search").fill(f"orders-0 LEADS n{successor}")
     line = viewer.locator("#events li", has_text="LEADS in epoch").last
     expect(line).to_contain_text(re.compile(r"LEADS in epoch [1-9]"), timeout=TIMEOUT_MS)
-    moment = f"{line.locator('span').first.inner_text()} s"
+    moment = line.locator("span").first.inner_text()
     line.click()
     expect(viewer.locator("#clock")).to_have_text(moment, timeout=TIMEOUT_MS)
     page.wait_for_timeout(1_000)  # the live trace keeps growing meanwhile

@@ -17,7 +17,8 @@ from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, text_format, timestamp_pb2
 
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.console.schemas import Decoded, open_registry, schema_id_of
+from raftkafka.console.registry_option import open_registry
+from raftkafka.console.schemas import Decoded, schema_id_of
 from tests.console.mock_registry import CONTEXT, avro_order, mock_registry
 
 pytestmark = pytest.mark.slow

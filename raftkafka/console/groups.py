@@ -1,6 +1,6 @@
 """Consumer groups: members, assignments, consumer lag, and offset resets with a preview.
 
-Invariant: the lag of all groups is polled only while a page is open, and polling takes at most `1 / _PAUSE_FACTOR` of the time.
+Invariant: the lag of all groups is polled only while a page is open, and a slow round is followed by a longer pause.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from raftkafka.console.live_state import LiveState
 from raftkafka.console.records import read
 from raftkafka.console.share_groups import describe_share_group, share_lags, supports_share_groups
 from raftkafka.console.target import Target
-from raftkafka.console.topic_stats import log_offsets
+from raftkafka.console.topic_stats import MAX_PAUSE_S, log_offsets
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.tools.consumer_groups.describing import offset_rows
 from raftkafka.tools.consumer_groups.failure import CommandFailed, raise_for
@@ -180,7 +180,7 @@ class LagPoller:
                         began = trio.current_time()
                         self._live_state.put("groups", await lags(cluster))
                         self._live_state.put("groupsFailure", "")
-                        await trio.sleep(max(INTERVAL_S, _PAUSE_FACTOR * (trio.current_time() - began)))
+                        await trio.sleep(max(INTERVAL_S, min(MAX_PAUSE_S, _PAUSE_FACTOR * (trio.current_time() - began))))
             except (RequestFailed, PeerError, CommandFailed, ToolError) as error:
                 self._live_state.put("groupsFailure", str(error).rpartition("Exception: ")[2])
                 await trio.sleep(_RETRY_S)

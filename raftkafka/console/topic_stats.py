@@ -3,7 +3,7 @@
 End offsets change quickly and are requested in every round. Start offsets and sizes are requested only every few rounds.
 
 Invariants
-- One request to each broker covers all its partitions, and polling takes at most `1 / _PAUSE_FACTOR` of a broker's time.
+- One request to each broker covers all its partitions, and a slow round is followed by a longer pause.
 - A partition without a response is omitted, not counted as 0. A rate uses only the partitions that responded in both rounds.
 """
 
@@ -30,6 +30,8 @@ from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, offset
 INTERVAL_S = 1.0
 HISTORY = 600
 """The number of rate samples that are kept for the chart."""
+MAX_PAUSE_S = 5.0
+"""The longest pause between two rounds. A round that waited for a broker that hangs must not freeze the numbers for minutes."""
 _PAUSE_FACTOR = 50
 _RETRY_S = 0.5
 _ALL_EVERY = 5
@@ -113,7 +115,7 @@ class TopicStats:
                         await self._measure(cluster, partitions, with_all=turn % _ALL_EVERY == 0)
                         turn += 1
                         least_s = INTERVAL_S if partitions else _RETRY_S
-                        await trio.sleep(max(least_s, _PAUSE_FACTOR * (trio.current_time() - began)))
+                        await trio.sleep(max(least_s, min(MAX_PAUSE_S, _PAUSE_FACTOR * (trio.current_time() - began))))
             except (RequestFailed, PeerError):
                 await trio.sleep(_RETRY_S)
 

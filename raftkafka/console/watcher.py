@@ -3,7 +3,7 @@
 Invariants
 - A node that hangs delays neither the other nodes nor the snapshot. It is shown as not responding.
 - The first snapshot waits until every node has responded or failed once, so that a healthy node is never shown as failed.
-- Polling takes at most `1 / _PAUSE_FACTOR` of a node's time, however many partitions there are.
+- A slow poll is followed by a longer pause, so that a cluster with many partitions is polled less often.
 - Brokers and partitions are rarely requested while the metadata is unchanged. Snapshots then share them, so `is` detects that nothing
   changed.
 """
@@ -32,6 +32,8 @@ FAST_INTERVAL_S = 0.08
 """The polling interval after a fault was injected, and while a partition is unhealthy."""
 _FAST_POLLING_S = 10.0
 _PAUSE_FACTOR = 25
+_MAX_PAUSE_S = 1.0
+"""A poll is also slow while it waits for an election, which is when the page must not fall behind."""
 _MIN_INTERVAL_S = 0.04
 """The minimum time between two snapshots."""
 _METADATA_APPLIED_S = 1.0
@@ -204,7 +206,7 @@ class Watcher:
 
     def _pause_s(self, took_s: float) -> float:
         is_fast = trio.current_time() < self._fast_polling_until or (self.snapshot is not None and not self.snapshot.is_fully_replicated)
-        return max(FAST_INTERVAL_S if is_fast else INTERVAL_S, _PAUSE_FACTOR * took_s)
+        return max(FAST_INTERVAL_S if is_fast else INTERVAL_S, min(_MAX_PAUSE_S, _PAUSE_FACTOR * took_s))
 
     async def _follow(self, key: tuple[int, str, int]) -> None:
         """Polls one node until it is removed from the cluster."""

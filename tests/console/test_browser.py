@@ -91,8 +91,10 @@ def test_counts_leave_out_internal_topics(page: playwright.Page, cluster: Runnin
     visible = sum(len(topic.partitions) for name, topic in cluster.admin.list_topics(timeout=30).topics.items() if name[0] != "_")
     page.goto("/#/overview")
     expect(page.locator(".counts .total")).to_have_text(str(visible))
-    led = re.findall(r"(\d+) partitions?", page.locator(".nodes").inner_text())
-    assert sum(map(int, led)) == visible
+    page.wait_for_function(
+        "(total) => document.querySelector('.nodes').innerText.match(/\\d+(?= partition)/g).reduce((sum, led) => sum + +led, 0) === total",
+        arg=visible,
+    )
 
 
 def test_long_topic_name_does_not_hide_the_partition_number(page: playwright.Page, cluster: Running) -> None:
@@ -120,6 +122,7 @@ def test_topic_gets_configs_at_creation_and_its_partition_is_reassigned_and_empt
     click(page, "Create topic")
     dialog_of(page).get_by_label("Topic", exact=True).fill("moving")
     dialog_of(page).get_by_label("Partitions").fill("1")
+    dialog_of(page).get_by_label("Replication factor").fill("3")
     click(page, "Add config")
     dialog_of(page).get_by_label("Config", exact=True).fill("retention.ms")
     dialog_of(page).get_by_label("Value").fill("7200000")

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import select
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -63,7 +64,7 @@ class Terminal:
             command, shell=True, env=self._environment, stdout=subprocess.PIPE, text=True, start_new_session=True
         ) as process:
             try:
-                assert process.stdout is not None
+                assert process.stdout is not None and select.select([process.stdout], [], [], 120)[0], command
                 return process.stdout.readline()
             finally:
                 with contextlib.suppress(ProcessLookupError):
@@ -104,6 +105,7 @@ def test_topic_and_group_commands(page: Any, terminal: Terminal) -> None:
     fill(page, Topic="a-b")
     submit(page)
     page.goto("/#/topics/a.b")
+    expect(page.locator("h2")).to_have_text("Topics / a.b")
     assert "retention.ms=-1" in terminal.run_shown("kafka-topics")
     click(page, "Add partitions")
     fill(page, New="4")
@@ -150,7 +152,7 @@ def test_topic_and_group_commands(page: Any, terminal: Terminal) -> None:
     click(page, "Delete topic")
     terminal.run_dialog()
     page.goto("/#/topics")
-    expect(page.locator("td.name a")).to_have_text(["a-b"])
+    expect(page.get_by_role("link", name=re.compile("^a.b$"))).to_have_text(["a-b"])
 
 
 def test_config_commands(page: Any, terminal: Terminal) -> None:
@@ -256,6 +258,14 @@ def test_console_does_not_lock_itself_out(page: Any) -> None:
     expect(dialog_of(page).locator(".failure")).to_contain_text("would lock it out")
 
 
+def test_command_of_a_fault_that_ends_by_itself(page: Any, terminal: Terminal) -> None:
+    click(page, "More faults")
+    click(page, "All faults and scenarios")
+    fill(page, Duration="0")
+    assert "stall: over" in terminal.run_dialog()
+    expect(page.locator(".banner")).to_contain_text("The cluster is healthy")
+
+
 def test_fault_and_reassignment_commands(page: Any, terminal: Terminal) -> None:
     token = {"x-console-token": page.request.get("/api/session").json()["token"]}
     assert page.request.post("/api/topics/create", data={"name": "moved", "partitions": 1, "replicationFactor": 1}, headers=token).ok
@@ -281,6 +291,7 @@ def test_fault_and_reassignment_commands(page: Any, terminal: Terminal) -> None:
         run_button(name, state)
     expect(page.locator(".banner")).to_contain_text("The cluster is healthy")
     run_button("Pause", "paused")
+    expect(page.locator(".node.up", has_text="leader, epoch")).to_be_visible()
 
     # A reassignment to a paused broker cannot finish, so it can be cancelled.
     page.goto("/#/topics/moved")

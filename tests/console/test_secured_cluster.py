@@ -12,9 +12,13 @@ from typing import Any
 
 import attrs
 import pytest
+from starlette.routing import Route
 
 from raftkafka.base.program import program
 from raftkafka.cluster.ports import unused_ports
+from raftkafka.console.app import application
+from raftkafka.console.console import Console
+from raftkafka.console.target import Target
 from raftkafka.security.basic import authorization
 from tests.cluster.secured_system import ADMIN, PASSWORDS, client_keys, secured_system
 
@@ -61,7 +65,9 @@ def page(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Page]:
 
 
 def test_wrong_password_is_rejected_on_every_route(page: Page) -> None:
-    for path in ("/", "/api/session", "/api/live", "/metrics"):
+    paths = {route.path for route in application(Console(Target())).routes if isinstance(route, Route)}
+    assert {"/api/live", "/metrics", "/api/messages/download", "/api/users/set"} <= paths
+    for path in paths - {"/{path:path}"} | {"/"}:
         with pytest.raises(urllib.error.HTTPError, match="401"):
             Page(page.address, authorization=authorization(ADMIN, "wrong")).open(path)
 
@@ -76,6 +82,24 @@ def test_administrator_changes_topics_messages_and_configs(page: Page) -> None:
         setting["name"]: setting["value"] for setting in page.get("/api/settings?kind=topic&name=notes")
     }.items()
     page.post("/api/topics/delete", name="notes", repeated="notes")
+
+
+@pytest.mark.parametrize(
+    ("path", "body", "message"),
+    [
+        ("/api/acls/delete", {"type": "ANY"}, "`type` must be one of"),
+        ("/api/acls/add", {"operations": []}, "at least one operation"),
+        ("/api/users/set", {"name": "carol", "mechanism": "SCRAM-SHA-256", "password": ""}, "not empty"),
+        ("/api/quotas", {"entity": {"user": "carol"}, "values": {"producer_byte_rate": "nan"}}, "must be a number"),
+        ("/api/topics/create", {"name": "huge", "partitions": 2**31}, "out of range"),
+        ("/api/topics/reassign", {"name": "notes", "partition": 0, "replicas": "1,2"}, "list of integers"),
+        ("/api/settings", {"kind": "broker", "name": "one", "setting": "log.retention.ms"}, "must be an integer"),
+    ],
+)
+def test_invalid_change_is_rejected_with_its_reason(page: Page, path: str, body: dict[str, Any], message: str) -> None:
+    with pytest.raises(urllib.error.HTTPError, match="400") as rejection:
+        page.post(path, **body)
+    assert message in json.load(rejection.value)["error"]
 
 
 def test_demo_clients_authenticate_and_their_offsets_can_be_reset(page: Page) -> None:

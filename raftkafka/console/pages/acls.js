@@ -21,8 +21,8 @@ export const acls = {
       [t("acls.principal"), (each) => each.principal, "full name"],
       [t("acls.permission"), (each) => tag(each.permission, each.permission === "ALLOW" ? "good" : "bad")],
       [t("acls.operation"), (each) => each.operation, "double"],
-      [t("acls.type"), (each) => each.type],
-      [t("acls.resource"), (each) => [h("span", { class: "mono" }, each.name), each.pattern === "PREFIXED" && tag(t("acls.prefix"))], "name"],
+      [t("acls.type"), (each) => each.type, "full"],
+      [t("acls.resource"), (each) => [h("span", { class: "mono" }, each.name), each.pattern === "PREFIXED" && tag(t("acls.prefix"))], "name double"],
       [t("acls.host"), (each) => each.host],
       actions((each) => action(t("shell.delete"), () => remove(each, refresh), "quiet")),
     ];

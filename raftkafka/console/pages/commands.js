@@ -14,8 +14,9 @@ export function command(text) {
       await navigator.clipboard.writeText(text);
       note(t("shell.copied"));
     });
+  const words = text.split(/(?<= )(--[\w-]+)/).map((part, index) => (index % 2 ? h("span", { class: "nowrap" }, part) : part));
   // Browsers offer the clipboard only to pages from this machine or over HTTPS.
-  return h("p", { class: "command" }, h("code", null, text), navigator.clipboard && h("button", { type: "button", class: "quiet", title: t("shell.copy"), "aria-label": t("shell.copy"), onclick: copy }, COPY));
+  return h("p", { class: "command" }, h("code", null, words), navigator.clipboard && h("button", { type: "button", class: "quiet", title: t("shell.copy"), "aria-label": t("shell.copy"), onclick: copy }, COPY));
 }
 
 /** Returns the command line of a Kafka tool for this cluster. A word is a string or an [option, value] pair, and false is omitted. */

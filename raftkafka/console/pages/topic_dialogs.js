@@ -16,7 +16,7 @@ export function createTopic() {
   const optional = { ...wholeNumber({ required: false }), placeholder: t("topics.brokerDefault") };
   openDialog({
     title: t("topics.create"),
-    values: { name: "", partitions: "3", replicas: String(Math.min(3, live.nodes?.nodes.filter((node) => node.state === "up").length || 1)), configs: [] },
+    values: { name: "", partitions: "3", replicas: String(Math.min(3, live.nodes?.nodes.filter((node) => node.state === "up").length ?? 0) || ""), configs: [] },
     button: t("topics.create"),
     describe: (form) => [form.input(t("topics.topic"), "name", { autofocus: true, required: true }), h("div", { class: "pair" }, form.input(t("topics.partitions"), "partitions", optional), form.input(t("topics.replicas"), "replicas", optional)), configFields(form)],
     equivalent: (values) => tool("kafka-topics", "--create", ["--topic", values.name], values.partitions && ["--partitions", values.partitions], values.replicas && ["--replication-factor", values.replicas], ...configsOf(values).map((pair) => ["--config", pair.join("=")])),

@@ -34,12 +34,17 @@ function quorum() {
 }
 
 function load(sections) {
-  return [sections.map((section, index) => h("div", { key: index }, h("p", null, translate(section.sentence)), section.rows.length > 0 && sectionTable(section))), command(balanceCommand())];
+  return [sections.map((section, index) => h("div", { key: index }, h("p", null, translate(section.sentence)), section.rows.length > 0 && sectionTable(section))), h("p", { class: "hint" }, t("balance.internal")), command(balanceCommand())];
 }
 
 function sectionTable({ headings, rows }) {
   const cell = (value) => (typeof value === "string" ? translate(value) : bar(value));
-  return table(headings.map(({ text, isNumber }, index) => [translate(text), (row) => cell(row[index]), isNumber ? "number" : index === headings.length - 1 ? "full name" : "name"]), rows);
+  return table(headings.map(({ text, isNumber }, index) => [heading(translate(text)), (row) => cell(row[index]), isNumber ? "number" : index === headings.length - 1 ? "full name" : "name"]), rows);
+}
+
+/** The terminal's headings are in upper case, and the page's are not. */
+function heading(text) {
+  return /^[A-Z /]+$/.test(text) && text !== "ISR" ? text[0] + text.slice(1).toLowerCase() : text;
 }
 
 /** Draws a broker's load as a bar, with a mark at the mean load. */

@@ -81,10 +81,9 @@ const ERROR_EVENTS = ["node.down", "quorum.none", "partitions.offline", "isr.lef
 
 function eventLog() {
   const lines = [...(live.story || [])].reverse();
-  return h(
-    "section",
-    { class: "card" },
-    h("h2", null, t("story.title")),
+  return card(
+    t("story.title"),
+    null,
     !lines.length && h("p", { class: "empty" }, t("story.empty")),
     h(
       "ol",
@@ -121,7 +120,7 @@ function load() {
 
 function traffic() {
   const volumes = Object.entries(live.volumes || {}).filter(([name]) => !isInternal(name)).map(([, volume]) => volume);
-  const total = (name) => (live.volumes ? volumes.reduce((sum, each) => sum + (each[name] ?? 0), 0) : null);
+  const total = (name) => (live.volumes && volumes.length === new Set(partitions().map((each) => each.topic)).size ? volumes.reduce((sum, each) => sum + (each[name] ?? 0), 0) : null);
   const points = live.rates || [];
   return h(
     "section",

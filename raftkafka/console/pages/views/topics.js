@@ -30,7 +30,7 @@ function openAll(root) {
       filterField(text, (value) => { text = value; draw(); }),
       action(t("topics.create"), createTopic, "primary"),
     ];
-    show(root, card(t("topics.name"), controls, !live.topics ? loading() : shown.length ? topicTable(shown.slice(0, rows)) : empty(all.length ? t("shell.noMatch") : t("overview.noTopics"))));
+    show(root, card(t("topics.name"), controls, !live.topics ? loading() : shown.length ? [topicTable(shown.slice(0, rows)), h("p", { class: "hint" }, t("topics.counted"))] : empty(all.length ? t("shell.noMatch") : t("overview.noTopics"))));
   };
   const end = follow(["topics", "volumes", "groups"], draw);
   afterFrame(() => {
@@ -62,7 +62,7 @@ function topicTable(names) {
 function stateTags(all) {
   return Object.entries(PARTITION_LEVELS).map(([state, level]) => {
     const count = all.filter((each) => each.state === state).length;
-    return count > 0 && tag(`${t(`partition.state.${state}`)} ${number(count)}`, level);
+    return count > 0 && tag(`${t(`partition.state.${state}`)}: ${number(count)}`, level);
   });
 }
 

@@ -49,7 +49,7 @@ def report_folder(directory: Path) -> Path:
 
 
 def nodes_of(directory: Path) -> list[str]:
-    """Returns the command lines of the live nodes that this test's run has started."""
+    """Returns the command lines of the live nodes and the reaper that this test's run has started."""
     return [line for line in own_command_lines() if f"{directory / 'data'}/" in line]
 
 
@@ -88,7 +88,7 @@ def test_ctrl_c_ends_a_run_with_a_report_and_no_process(tmp_path: Path) -> None:
         while time.monotonic() < deadline and not list(tmp_path.glob("reports/*/history.jsonl")):
             time.sleep(0.2)
         time.sleep(8)  # until the first fault is active
-        assert len(nodes_of(tmp_path)) == 3
+        assert sum("server.properties" in line for line in nodes_of(tmp_path)) == 3
         run.send_signal(signal.SIGINT)
         text, _ = run.communicate(timeout=TIMEOUT_S)
     assert run.returncode == 0, text
@@ -157,6 +157,7 @@ def test_chaos_runs_on_apache_kafka(tmp_path: Path) -> None:
     assert check(history).counts["leader epochs"] > 0
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("rule", "faults", "time_s", "kinds"),
     [

@@ -25,7 +25,7 @@ from raftkafka.teaching.labs.submissions import FAULT_PLAN, Submission, find_sub
 from raftkafka.teaching.labs.texts import printable, say
 from raftkafka.trace.page import page
 
-BASE_TIME_LIMIT_S = 20
+BASE_TIME_LIMIT_S = 30
 MEMORY_LIMIT_MB = 1024
 
 

@@ -114,7 +114,7 @@ def cluster(actions: LabActions, files: tuple[Path, ...], name: str, first_port:
 @click.option("--csv", "csv_path", type=click.Path(path_type=Path), default="grades.csv", show_default=True, callback=writable_file)
 @click.option("--json", "json_path", type=click.Path(path_type=Path), default="grades.json", show_default=True, callback=writable_file)
 @seeds_option
-@click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds for each file. Default: 20, plus 1 per seed.")
+@click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds for each file. Default: 30, plus 1 per seed.")
 @click.option("--memory-limit", "memory_limit_mb", type=click.IntRange(100), default=1024, show_default=True, help="MB for each file.")
 @click.option("--jobs", type=click.IntRange(1, 256), help="The number of files to grade at once. Default: the number of CPUs.")
 def grade(actions: LabActions, submissions: Path, **options: Any) -> None:

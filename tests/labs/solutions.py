@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import textwrap
 
+from raftkafka.decisions import partitions, raft
 from raftkafka.teaching.labs.calls import parameters_of
 from raftkafka.teaching.labs.catalog import load_labs
 
@@ -13,8 +14,6 @@ LABS = load_labs()
 
 def reference(lab: str) -> str:
     """Returns the source of the product's module that holds the lab's functions."""
-    from raftkafka.decisions import partitions, raft
-
     return inspect.getsource(raft if hasattr(raft, LABS[lab].functions[0]) else partitions)
 
 

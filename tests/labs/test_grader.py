@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import string
 
 import attrs
@@ -12,7 +13,7 @@ from raftkafka.simulation.faults import FaultPlan
 from raftkafka.teaching.labs import cluster_runs
 from raftkafka.teaching.labs.calls import Call, parameters_of
 from raftkafka.teaching.labs.contracts import CONTRACTS, mistake_in
-from raftkafka.teaching.labs.grader import check
+from raftkafka.teaching.labs.grader import DEFAULT_SEEDS, check
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
 from raftkafka.teaching.labs.texts import LANGUAGES, all_texts
@@ -30,10 +31,9 @@ def unwrapped(text: str) -> str:
     return " ".join(text.split())
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("lab", LABS)
 def test_reference_solution_scores_100(lab: str) -> None:
-    report = check(LABS[lab], reference(lab))
+    report = check(LABS[lab], reference(lab), seeds=DEFAULT_SEEDS if "SOAK" in os.environ else 3)
     assert (report.score, report.passed, report.trace) == (100, True, None), report.text
 
 

@@ -96,20 +96,25 @@ def _teach_live(lesson: Lesson, terminal: Terminal) -> None:
     "--output", type=click.Path(path_type=Path), default=Path("site"), show_default=True, help="The output directory, which is replaced."
 )
 @lessons_option
-def site(output: Path, folder: Path | None) -> None:
+@click.option(
+    "--labs", "labs_folder", type=click.Path(exists=True, file_okay=False, path_type=Path), help="Also publish the labs in this folder."
+)
+def site(output: Path, folder: Path | None, labs_folder: Path | None) -> None:
     """Build a static web site that runs a cluster in the browser.
 
     The build needs npm and node. It plays every lesson, and fails if one does not match its run.
     """
     from raftkafka.teaching.course import course
+    from raftkafka.teaching.labs.catalog import LabError
     from raftkafka.teaching.lessons import LessonError
     from raftkafka.teaching.site.build import BuildError, build
 
-    if folder is not None and folder.resolve().is_relative_to(output.resolve()):
-        raise click.UsageError(f"the build replaces {output}, and would delete your lessons in {folder}; choose another --output")
+    for what, own in (("lessons", folder), ("labs", labs_folder)):
+        if own is not None and own.resolve().is_relative_to(output.resolve()):
+            raise click.UsageError(f"the build replaces {output}, and would delete your {what} in {own}; choose another --output")
     try:
-        size = build(output, Path("build") / "site-parts", lessons=course(folder))
-    except (BuildError, LessonError, OSError) as error:
+        size = build(output, Path("build") / "site-parts", lessons=course(folder), labs_folder=labs_folder)
+    except (BuildError, LabError, LessonError, OSError) as error:
         click.echo(str(error), err=True)
         sys.exit(1)
     click.echo(f"{output}: {size / 1e6:.0f} MB. To view it, run: python3 -m http.server --bind 127.0.0.1 --directory {output} 8000")

@@ -85,7 +85,7 @@ async def _follow(address: str, password: str | None, send: trio.MemorySendChann
 
 
 async def _send_node_states(snapshot: Callable[[], Snapshot | None], send: trio.MemorySendChannel[str]) -> None:
-    """Sends the process state and the network faults of all nodes, and the counts of unhealthy partitions, whenever they change."""
+    """Sends the process state and the network faults of all nodes, and the counts of unhealthy partitions, from each new snapshot."""
     payload: dict[str, Any] = {}
     while True:
         now = snapshot()
@@ -99,10 +99,10 @@ async def _send_node_states(snapshot: Callable[[], Snapshot | None], send: trio.
                 for node in now.nodes
             }
             own, internal = ([each for each in now.partitions if each.topic.startswith("__") is wanted] for wanted in (False, True))
-            current = {"machines": machines, "health": {**_health(own), "internal": _health(internal)}}
+            current = {"now": now.at_ms * 1000, "machines": machines, "health": {**_health(own), "internal": _health(internal)}}
             if current != payload:
                 payload = current
-                await send.send(json.dumps({**current, "now": now.at_ms * 1000}))
+                await send.send(json.dumps(current))
         await trio.sleep(NODE_STATE_INTERVAL_S)
 
 

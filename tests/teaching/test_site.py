@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import http.server
+import re
 import shutil
 import threading
 from collections.abc import Iterator
@@ -52,7 +53,10 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     folder = tmp_path_factory.mktemp("site") / "site"
     own = tmp_path_factory.mktemp("lessons")
     (own / "mine.txt").write_text(OWN_LESSON, encoding="utf-8")
-    build(folder, PARTS, lessons=[lesson for lesson in course(own) if lesson.name in ("acks", "vote", "mine")])
+    (own / "my-vote").mkdir()
+    (own / "my-vote" / "lab.toml").write_text('functions = ["grant_vote"]\ntitle = "<i>My lab</i>"\n', encoding="utf-8")
+    (own / "my-vote" / "task.en.txt").write_text("<b>Vote.</b>", encoding="utf-8")
+    build(folder, PARTS, lessons=[lesson for lesson in course(own) if lesson.name in ("acks", "vote", "mine")], labs_folder=own)
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), functools.partial(Quiet, directory=str(folder)))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     yield f"http://127.0.0.1:{server.server_port}/index.html"
@@ -142,6 +146,7 @@ def test_config_is_changed_from_the_cursor_onwards(site: str) -> None:
         expect(page.locator("select[data-key='min.insync.replicas']")).to_have_value("2")
 
 
+@pytest.mark.long
 def test_student_drops_a_raft_message_and_forces_a_timeout(site: str) -> None:
     is_done = "site.trace && site.trace.digest && !site.isComputing"
     with opened(f"{site}#seed=2&profile=lesson&set=duration_ms:1500&plan=") as page:
@@ -159,3 +164,34 @@ def test_student_drops_a_raft_message_and_forces_a_timeout(site: str) -> None:
         page.get_by_role("button", name="Force an election timeout").click()
         page.wait_for_function(is_done, timeout=SIMULATION_TIMEOUT_MS)
         assert page.evaluate("model.events.filter((event) => event.text.startsWith('times out')).map((event) => event.who)") == [name]
+
+
+@pytest.mark.long
+def test_lab_in_the_browser_grades_a_wrong_solution_and_shows_its_failed_run(site: str) -> None:
+    with opened(site.replace("index.html", "labs.html#vote")) as page:
+        source = page.locator("#source")
+        source.fill(source.input_value().partition("    raise NotImplementedError")[0] + "    return False\n")
+        page.reload()
+        page.get_by_role("button", name="Check").click()
+        page.locator("#status:is(.passed, .failed, .error)").wait_for(timeout=SIMULATION_TIMEOUT_MS)
+        expect(page.locator("#status.failed")).to_contain_text("Score: ")
+        expect(page.locator("#report")).to_contain_text("grant_vote(candidate_id=")
+        failed_run = page.frame_locator("#failed-run")
+        expect(failed_run.locator(".card.highlighted")).to_contain_text("votedFor", timeout=SIMULATION_TIMEOUT_MS)
+
+
+@pytest.mark.long
+def test_lab_in_the_browser_stops_an_endless_loop(site: str) -> None:
+    with opened(site.replace("index.html", "labs.html#my-vote")) as page:
+        expect(page.locator("#task")).to_have_text("<i>My lab</i><b>Vote.</b>")
+        source = page.locator("#source")
+        head = source.input_value().partition("    raise NotImplementedError")[0]
+        source.fill(f"{head}    return sum(iter(int, 1))\n")  # This loop runs in C, where the grader cannot count lines.
+        page.evaluate("editor.limitsS.firstChecks = 1")
+        source.press("Control+Enter")
+        expect(page.locator("#status.error")).to_contain_text("without progress", timeout=SIMULATION_TIMEOUT_MS)
+
+        page.evaluate("editor.limitsS.firstChecks = 300")
+        source.fill(f"{head}    while True:\n        pass\n")
+        source.press("Control+Enter")
+        expect(page.locator("#status.error")).to_contain_text(re.compile("Score: 0 %.*loop"), timeout=SIMULATION_TIMEOUT_MS)

@@ -13,13 +13,14 @@ import subprocess
 import sys
 import tarfile
 import zipfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from importlib import resources
 from pathlib import Path
 
 import raftkafka
 from raftkafka.base.data_files import CONFIGS
 from raftkafka.teaching.lessons import Lesson
+from raftkafka.teaching.site.lab_page import lecturer_files, write_lab_page
 from raftkafka.teaching.site.texts import page_data, source_pages
 from raftkafka.trace.page import SCRIPTS, hosted_page, viewer_file
 
@@ -53,19 +54,20 @@ class BuildError(Exception):
     """Raised if a download or a build step fails."""
 
 
-def build(output: Path, cache: Path, *, lessons: Sequence[Lesson]) -> int:
-    """Builds the site and replaces `output` with it. Returns its size in bytes. Raises `BuildError` or `LessonError`."""
+def build(output: Path, cache: Path, *, lessons: Sequence[Lesson], labs_folder: Path | None = None) -> int:
+    """Builds the site and replaces `output` with it. Returns its size in bytes. Raises `BuildError`, `LessonError` or `LabError`."""
     data, sources = page_data(lessons), source_pages(lessons)
     cache.mkdir(parents=True, exist_ok=True)
     fresh = output.with_name(f"{output.name}.new")
     shutil.rmtree(fresh, ignore_errors=True)
     (fresh / "pyodide").mkdir(parents=True)
+    write_lab_page(fresh, labs_folder)
     pyodide, hash_wasm = _npm(PYODIDE, cache), _npm(HASH_WASM, cache)
     for name in PYODIDE_FILES:
         shutil.copy(pyodide / name, fresh / "pyodide" / name)
     shutil.copy(hash_wasm / "dist" / "crc32.umd.min.js", fresh / "hash-wasm.js")
     program = cache / "program.zip"
-    _write_program(program, fresh / "files.gz", _wheels(cache))
+    _write_program(program, fresh / "files.gz", _wheels(cache), dict(lecturer_files(labs_folder)))
     _run(
         ["node", str(resources.files(__package__) / "freeze.mjs"), str(fresh), str(program)],
         "Node.js could not create Python's memory snapshot",
@@ -128,13 +130,13 @@ def _wheels(cache: Path) -> list[Path]:
     return sorted(folder.glob("*.whl"))
 
 
-def _write_program(program: Path, files: Path, wheels: list[Path]) -> None:
+def _write_program(program: Path, files: Path, wheels: list[Path], more_files: Mapping[str, Path]) -> None:
     """Writes two archives.
 
     `program` holds the Python modules for the memory snapshot. `files` holds the native extensions and data files, which the browser needs
     on its file system.
     """
-    kept: dict[str, bytes] = {}
+    kept = {name: path.read_bytes() for name, path in more_files.items()}
     with zipfile.ZipFile(program, "w", zipfile.ZIP_DEFLATED) as frozen:
         for wheel in wheels:
             with zipfile.ZipFile(wheel) as parts:

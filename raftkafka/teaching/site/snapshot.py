@@ -15,7 +15,7 @@ from types import CodeType, ModuleType
 
 NATIVE_EXTENSIONS = {"msgpack": "msgpack._cmsgpack", "xxhash": "xxhash._xxhash"}
 """The name of the native extension of each package that has one."""
-PROGRAM = "raftkafka.teaching.site.tab"
+PROGRAMS = ("raftkafka.teaching.site.tab", "raftkafka.teaching.site.lab_tab")
 STAND_INS = ("crc32c",)
 IMPORTED_LATE = ("raftkafka.unsafe_decisions",)
 """Modules outside the packages of `PROGRAM` that only some runs import."""
@@ -33,10 +33,10 @@ def freeze(program: str) -> None:
         init_code = loader.get_code(name)
         assert init_code is not None
         _init_code[name] = init_code
-    for name in (PROGRAM, *STAND_INS, *IMPORTED_LATE):
+    for name in (*PROGRAMS, *STAND_INS, *IMPORTED_LATE):
         importlib.import_module(name)
     # Some modules are imported lazily, so import every module of each package that is in use. The exception is `teaching`, of which only
-    # the entry module runs in the browser.
+    # the entry modules run in the browser.
     needed = tuple({".".join(name.split(".")[:2]) + "." for name in sys.modules if name.startswith("raftkafka.")} - {"raftkafka.teaching."})
     for module in pkgutil.walk_packages([program]):
         if module.name.startswith(needed):

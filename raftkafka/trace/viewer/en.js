@@ -54,6 +54,7 @@ const ENGLISH = {
   "view.logs": "Logs",
   "view.raft": "Raft",
   "view.timeline": "Timeline",
+  "loading": "Loading the trace …",
   "partition": "Partition",
   "step.previous": "Previous step",
   "step.next": "Next step",

@@ -56,6 +56,7 @@ const KOREAN = {
     "view.logs": "로그",
     "view.raft": "Raft",
     "view.timeline": "타임라인",
+    "loading": "트레이스를 불러오는 중 …",
     "partition": "파티션",
     "step.previous": "이전 단계",
     "step.next": "다음 단계",

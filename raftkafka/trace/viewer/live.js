@@ -99,6 +99,7 @@ class LiveTrace {
   /** Records the states of the hosts: {name: {state, cut: [ids of unreachable nodes], text}}, and the counts of unhealthy partitions. */
   addHostStates({ machines, health, now }) {
     const at = this.time(now);
+    this.now = Math.max(this.now, at); // Time also passes while no node is running.
     this.health.push([at, health]);
     for (const [name, { state, cut, text }] of Object.entries(machines)) {
       const states = (this.machines[name] ??= []);
@@ -154,6 +155,9 @@ function addLiveButton(id, text, act) {
 }
 
 function openLive() {
+  writeTexts();
+  followTheme(() => {});
+  document.body.classList.toggle("embedded", Boolean(outerRoot()));
   let live = null;
   let isOpen = false;
   let dueAt = 0;

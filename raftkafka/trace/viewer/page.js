@@ -107,6 +107,7 @@ function begin() {
 
 function openTrace(first) {
   showTrace(first);
+  element("loading").hidden = true;
   writeTexts();
   element("search").placeholder = t("events.search");
   for (const key of Object.keys(SPEEDS)) element("speed").append(new Option(t(`speed.${key}`), key, key === "normal", key === "normal"));
@@ -114,7 +115,6 @@ function openTrace(first) {
     buildFilters();
     redraw();
   });
-  document.body.classList.toggle("embedded", Boolean(outerRoot()) && trace.live === true);
   buildHead();
   buildSummary();
   buildSubjects();

@@ -43,7 +43,7 @@ function messageLabel(message, subject) {
 function raftDetail({ name, isResponse, text }) {
   if (isResponse && name === "Append") return t(text.includes("accepted") ? "message.success" : "message.rejected");
   if (isResponse) return name === "Snapshot" ? "" : t(text.includes("granted") ? `message.granted${name}` : "message.rejected");
-  if (name !== "Append") return `term ${/^epoch (\d+)/.exec(text)?.[1] ?? "?"}`;
+  if (name !== "Append") return `term ${Number(/^epoch (\d+)/.exec(text)[1]) + (name === "PreVote" ? 1 : 0)}`; // A pre-vote is for the next term.
   const [, first, last = first] = /entr(?:y|ies) (\d+)(?:\.\.(\d+))?/.exec(text) ?? [];
   return first === undefined ? t("message.heartbeat") : `index ${offsetRange(Number(first) + 1, Number(last) + 1)}`;
 }

@@ -5,6 +5,7 @@
 addTexts({
   en: {
     "lesson.all": "Lessons",
+    "lesson.labs": "Labs: write the code yourself",
     "lesson.unknown": "There is no lesson “{name}”. Choose one from the list.",
     "lesson.run": "Run {number}: {title}",
     "lesson.predict": "Predict:",
@@ -17,6 +18,7 @@ addTexts({
   },
   ko: {
     "lesson.all": "레슨 목록",
+    "lesson.labs": "실습: 코드를 직접 작성하기",
     "lesson.unknown": "“{name}” 레슨이 없습니다. 목록에서 선택하세요.",
     "lesson.run": "실행 {number}: {title}",
     "lesson.predict": "예측해 보세요:",
@@ -55,6 +57,8 @@ function buildLessons() {
     line.append(lessonLink(lesson, lesson.title[language]));
     box.lastChild.append(line);
   });
+  box.append(document.createElement("h3"));
+  box.lastChild.append(Object.assign(textElement("a", t("lesson.labs")), { href: `labs.html?lang=${language}` }));
   return box;
 }
 

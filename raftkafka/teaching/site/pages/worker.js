@@ -1,5 +1,5 @@
-// Runs the simulator in Python and streams its trace to the page. To start another run early, the page terminates this worker.
-//   in:  { script, randomFaults }      out: { json } (JSON of `tab.py`), { failed }
+// Runs the simulator or the grader of the labs in Python, and streams the output to the page. To stop early, the page terminates this worker.
+//   in:  { script, randomFaults } or { lab, source, language }      out: { json } (JSON of `tab.py` or `lab_tab.py`), { failed }
 
 const CASTAGNOLI = 0x82f63b78;
 const PROGRAM = "/program";
@@ -52,6 +52,7 @@ async function load() {
   return python.runPython(`
 import js
 from pyodide.ffi import to_js
+from raftkafka.teaching.site.lab_tab import check_lab
 from raftkafka.teaching.site.snapshot import complete
 from raftkafka.teaching.site.tab import run
 
@@ -63,17 +64,19 @@ def run_and_send(script, random_faults, send):
     run(script, random_faults, send_and_preload)
 
 complete(lambda data: js.checksum(to_js(memoryview(data))))
-run_and_send
+to_js([run_and_send, check_lab])
 `);
 }
 
 const loaded = load();
 loaded.catch(() => {}); // The error is reported when the page requests a run.
 
-self.onmessage = async ({ data: { script, randomFaults } }) => {
+self.onmessage = async ({ data: { script, randomFaults, lab, source, language } }) => {
   try {
-    const run = await loaded;
-    run(script, randomFaults, (json) => self.postMessage({ json }));
+    const [run, checkLab] = await loaded;
+    const send = (json) => self.postMessage({ json });
+    if (lab) checkLab(lab, source, language, send);
+    else run(script, randomFaults, send);
   } catch (error) {
     self.postMessage({ failed: String(error) });
   }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import statistics
 import subprocess
 import sys
@@ -52,6 +53,8 @@ class Table:
         except (KafkaException, TimeoutError, subprocess.SubprocessError, psutil.Error) as error:
             self.failures += 1
             log(f"{system:13} {what}: failed: {error}")
+            if isinstance(error, subprocess.CalledProcessError) and error.stderr:
+                log(os.fsdecode(error.stderr))
 
     def row(self, title: str) -> Row:
         return self.rows.setdefault(title, Row())

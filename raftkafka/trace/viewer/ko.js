@@ -697,6 +697,8 @@ const KOREAN = {
     "ring": "링 형태의 네트워크 파티션",
     "bridge": "브리지 형태의 네트워크 파티션",
     "clog": "연결 정체",
+    "nodes {nodes} acknowledged writes to {key} in leader epoch {epoch} (operations {operations})": "노드 {nodes}{이/가} 같은 리더 에포크 {epoch}에서 {key}의 쓰기에 확인 응답했습니다 (연산 {operations})",
+    "producer {producer} sent {first} to {key} and later {second}, but {one} got offset {a} and {other} got offset {b} (operations {operations})": "프로듀서 {producer}{이/가} {key}에 {first}{을/를} 보낸 뒤 {second}{을/를} 보냈지만, {one}의 오프셋은 {a}이고 {other}의 오프셋은 {b}입니다 (연산 {operations})",
     "drop-message": "메시지 유실",
     "election-timeout": "선출 타임아웃",
     "swizzle-clog": "순차적 연결 정체",

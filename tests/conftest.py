@@ -13,6 +13,7 @@ from hypothesis import HealthCheck, settings
 from raftkafka.cluster.apache_kafka import missing_reason
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.operating_system import is_linux, raise_open_file_limit
+from tests.chromium import CHROMIUM
 
 # Tests talk only to servers on this machine, which a proxy cannot reach.
 os.environ["no_proxy"] = ",".join(filter(None, ("127.0.0.1,localhost", os.environ.get("no_proxy") or os.environ.get("NO_PROXY"))))
@@ -38,6 +39,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def pytest_runtest_setup(item: pytest.Item) -> None:
     if item.get_closest_marker("java") and (reason := missing_reason()):
         pytest.skip(reason)
+    if item.get_closest_marker("browser") and CHROMIUM is None:
+        pytest.skip("Chromium is not installed: `apt install chromium`")
     for program in ("go", "node"):
         if item.get_closest_marker(program) and shutil.which(program) is None:
             pytest.skip(f"{program} is not installed")

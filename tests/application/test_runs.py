@@ -23,7 +23,6 @@ from raftkafka.cluster.apache_kafka import java_command
 from raftkafka.cluster.systems import wait_until
 from tests.application.test_process import has_exited
 from tests.chaos.test_runs import TIMEOUT_S, chaos, command, environment, nodes_of, report_folder
-from tests.java.apache_kafka import requires_java
 
 pytestmark = pytest.mark.slow
 
@@ -88,7 +87,6 @@ def test_corrected_service_passes(tmp_path: Path) -> None:
 @pytest.mark.cluster
 @pytest.mark.long
 @pytest.mark.java
-@requires_java
 def test_apache_console_clients_are_judged_by_their_settings(tmp_path: Path) -> None:
     def tool(name: str, *settings: str, options: str = "") -> str:
         properties = " ".join(f"--command-property {each}" for each in settings)

@@ -20,7 +20,7 @@ from jepsen_like.history import OpType, read_history
 from raftkafka.cluster.process_table import own_command_lines
 from raftkafka.cluster.processes import pid_of
 from tests.cluster.real_cluster import RealCluster
-from tests.java.apache_kafka import kafka_home, requires_java
+from tests.java.apache_kafka import kafka_home
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
@@ -143,7 +143,6 @@ def test_an_unknown_rule_exits_2(tmp_path: Path) -> None:
 
 
 @pytest.mark.java
-@requires_java
 def test_chaos_runs_on_apache_kafka(tmp_path: Path) -> None:
     """The run warms the JVMs up before its clock starts. How much they acknowledge still depends on the machine, so it is not asserted."""
     kafka_home()

@@ -14,9 +14,9 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 from tests.cluster.real_cluster import RealCluster, eventually
-from tests.java.apache_kafka import ToolResult, requires_java, run_tool
+from tests.java.apache_kafka import ToolResult, run_tool
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 Names = Callable[[str], str]
 Tool = Callable[..., ToolResult]

@@ -16,7 +16,6 @@ from raftkafka.metadata.acls import CLUSTER_NAME, AclResource, Operation
 from raftkafka.protocol import messages
 from raftkafka.protocol.registry import APIS
 from tests.cluster.secured_system import ADMIN, BOB, allow, as_user, delete_acls_of, secured_system
-from tests.java.apache_kafka import requires_java
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -430,7 +429,7 @@ def test_every_api_has_a_case() -> None:
     assert served - _SESSION - _OTHERS == {case.name for case in CASES}
 
 
-@pytest.fixture(scope="module", params=["ours", pytest.param("apache", marks=[pytest.mark.java, requires_java])])
+@pytest.fixture(scope="module", params=["ours", pytest.param("apache", marks=[pytest.mark.java])])
 def system(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[System]:
     with secured_system(request.param, tmp_path_factory.mktemp(request.param)) as running:
 

@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from tests.cluster.real_cluster import RealCluster, eventually
-from tests.java.apache_kafka import requires_java, run_tool
+from tests.java.apache_kafka import run_tool
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -81,7 +81,6 @@ def dumped(cluster: RealCluster, *node_ids: int) -> list[str]:
     return result.lines
 
 
-@requires_java
 @pytest.mark.java
 def test_a_compacted_topic_keeps_last_values_on_every_replica(own_cluster: Callable[..., RealCluster]) -> None:
     cluster = own_cluster(node_count=3, settings=SETTINGS)

@@ -143,7 +143,6 @@ def test_group_rebalances_across_a_coordinator_failure(own_cluster: Start, reade
 
 
 @pytest.mark.java
-@apache_kafka.requires_java
 @pytest.mark.parametrize("protocol", ["consumer", "classic"])
 def test_partitions_of_a_killed_java_consumer_are_reassigned(own_cluster: Start, readers_of: ReadersOf, protocol: str) -> None:
     """The group coordinator is killed first."""

@@ -18,10 +18,9 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.cluster.ports import unused_ports
 from tests.cluster.real_cluster import RealCluster, eventually
-from tests.java.apache_kafka import requires_java
 from tests.java.applications import ask_connect, connect_worker, word_count
 
-pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.java]
 
 PARTITIONS = 2
 WORDS = ("one", "two", "three", "four", "five")

@@ -13,7 +13,7 @@ from raftkafka.cluster.apache_kafka import TOOL_TIMEOUT_S, source_command
 from tests.cluster.real_cluster import RealCluster
 from tests.java import apache_kafka
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, apache_kafka.requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 CLIENT = Path(apache_kafka.__file__).with_name("TopicIdClient.java")
 

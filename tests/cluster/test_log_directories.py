@@ -20,7 +20,6 @@ from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDi
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult
 from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
 from tests.cluster.real_cluster import RealCluster, eventually
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 
 pytestmark = pytest.mark.cluster
@@ -142,7 +141,6 @@ def replicas_of(cluster: Cluster, partition: int) -> list[int]:
     return list(replicas)
 
 
-@requires_java
 @pytest.mark.java
 def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, tmp_path: Path) -> None:
     load = Load(cluster.bootstrap)

@@ -15,9 +15,9 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 from raftkafka.cluster import systems
 from raftkafka.testing import Cluster
-from tests.java.apache_kafka import java_command, kafka_home, requires_java
+from tests.java.apache_kafka import java_command, kafka_home
 
-pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.java]
 
 PAGE = Path(__file__).parents[2] / "docs" / "operate" / "moving-on.md"
 PARTITIONS = 2

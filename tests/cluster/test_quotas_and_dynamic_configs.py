@@ -11,10 +11,9 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 
 from tests.cluster.real_cluster import RealCluster, eventually
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 RATE = 200_000
 """The quota in bytes per second. With two windows of one second, one second's worth of bytes is not throttled."""

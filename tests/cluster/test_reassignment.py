@@ -16,10 +16,10 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from tests.cluster.real_cluster import RealCluster, eventually
-from tests.java.apache_kafka import ToolResult, requires_java
+from tests.java.apache_kafka import ToolResult
 from tests.java.tool_server import run_tool
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 Assignment = dict[int, list[int]]
 RECORD_BYTES = 1_000

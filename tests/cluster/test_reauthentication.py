@@ -22,7 +22,6 @@ from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.cluster import secured_system
 from tests.cluster.secured_system import ADMIN, BOB, PASSWORDS, allow, as_user
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -132,7 +131,6 @@ def test_aiokafka_reconnects_instead_of_reauthenticating_and_loses_nothing(syste
     assert read == sent
 
 
-@requires_java
 @pytest.mark.java
 def test_java_client_reauthenticates_while_producing(system: systems.System, tmp_path: Path) -> None:
     login = tmp_path / "bob.properties"

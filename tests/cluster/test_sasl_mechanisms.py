@@ -27,7 +27,7 @@ from raftkafka.cluster.certificates import CertificateAuthority
 from raftkafka.cluster.ports import free_range
 from tests.cluster import secured_system
 from tests.cluster.secured_system import ADMIN, PASSWORDS
-from tests.java.apache_kafka import java_command, requires_java
+from tests.java.apache_kafka import java_command
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -173,7 +173,7 @@ sasl.oauthbearer.token.endpoint.url={token}"""
 @pytest.mark.parametrize("protocol", ["SASL_PLAINTEXT", "SASL_SSL"])
 @pytest.mark.parametrize(
     "run_client",
-    [with_confluent_kafka, with_kafka_python, with_aiokafka, pytest.param(with_apaches_tools, marks=[requires_java, pytest.mark.java])],
+    [with_confluent_kafka, with_kafka_python, with_aiokafka, pytest.param(with_apaches_tools, marks=[pytest.mark.java])],
 )
 def test_clients_authenticate(
     listeners: Mapping[str, Listener], run_client: Callable[[Listener, str], None], protocol: str, mechanism: str

@@ -51,7 +51,6 @@ from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.security.scram import MECHANISM_CODES, salted_password
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.secured_system import allow
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -247,7 +246,6 @@ def test_metrics_are_served_with_the_password(secured_cluster: RealCluster) -> N
         assert b"kafka_server" in page.read()
 
 
-@requires_java
 @pytest.mark.java
 def test_apache_kafka_tools_manage_users_and_acls(secured_cluster: RealCluster) -> None:
     """`--producer` and `--consumer` suffice for a Java client, which is idempotent by default. The user name needs SCRAM escaping."""

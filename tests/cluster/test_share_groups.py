@@ -90,7 +90,6 @@ def outcomes(events: Iterable[MemberEvent]) -> tuple[dict[tuple[int, int], int],
 
 
 @pytest.mark.java
-@apache_kafka.requires_java
 def test_every_record_is_accepted_once_while_members_and_brokers_die(own_cluster: Start, tmp_path: Path) -> None:
     """Kills a member, then the group coordinator, then a partition leader."""
     cluster = own_cluster(node_count=3, settings=QUICK)

@@ -13,10 +13,9 @@ from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.test_exactly_once import PARTITIONS, Reader
-from tests.java.apache_kafka import requires_java
 from tests.java.applications import word_count
 
-pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.java]
 
 GROUP = "word-count"
 THREADS = 2

@@ -19,7 +19,6 @@ from raftkafka.cluster.processes import send_signal, start_process, wait_until_e
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.workload import load_on
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool as apache_run_tool
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -138,7 +137,7 @@ def test_a_node_joins_the_quorum_and_its_leader_leaves_under_load(
     assert failed == []
 
 
-@requires_java
+@pytest.mark.java
 def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
     own_cluster: Callable[..., RealCluster], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -6,7 +6,6 @@ import contextlib
 import functools
 import os
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -22,12 +21,10 @@ from raftkafka.cluster.ports import free_range
 
 playwright = pytest.importorskip("playwright.sync_api", reason="playwright is not installed")
 expect = playwright.expect
-CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome")
 NEEDS_BROWSER = [
     pytest.mark.slow,
     pytest.mark.cluster,
     pytest.mark.browser,
-    pytest.mark.skipif(CHROMIUM is None, reason="Chromium is not installed: `apt install chromium`"),
 ]
 
 NAME = "browsed"

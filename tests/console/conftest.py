@@ -24,7 +24,8 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
 
 @pytest.fixture(scope="module")
 def chromium() -> Iterator[Any]:
-    from tests.console.browser import CHROMIUM, TIMEOUT_MS, playwright
+    from tests.chromium import CHROMIUM
+    from tests.console.browser import TIMEOUT_MS, playwright
 
     playwright.expect.set_options(timeout=TIMEOUT_MS)
     with playwright.sync_playwright() as starter:

@@ -9,9 +9,9 @@ from typing import Any
 import pytest
 
 from tests.console.browser import running_cluster
-from tests.trace.browser import expect, needs_browser, opened
+from tests.trace.browser import expect, opened
 
-pytestmark = [pytest.mark.cluster, pytest.mark.browser, pytest.mark.long, needs_browser]
+pytestmark = [pytest.mark.cluster, pytest.mark.browser, pytest.mark.long]
 
 TIMEOUT_MS = 60_000
 RECORD_FRAMES = """() => {

@@ -5,7 +5,6 @@ from __future__ import annotations
 import ast
 import json
 import re
-import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -90,7 +89,7 @@ def test_korean_texts_leave_no_particle_undecided() -> None:
         assert re.findall(r"이\(가\)|을\(를\)|은\(는\)|과\(와\)|\(으\)로", path.read_text(encoding="utf-8")) == []
 
 
-@pytest.mark.skipif(shutil.which("node") is None, reason="Node.js is not installed")
+@pytest.mark.node
 def test_korean_particles_match_the_preceding_number() -> None:
     script = (PAGES / "texts.js").read_text(encoding="utf-8")
     script += 'for (const x of [1, 2, 3, 10, "1 및 4", "orders-6"]) console.log(fill("{x}{이/가} {x}{으로/로}", { x }));'

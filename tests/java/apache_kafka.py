@@ -1,6 +1,5 @@
 """Runs Apache Kafka's command-line tools from tests. It wraps `cluster.apache_kafka`, and skips the test if the tools are unavailable.
 
-requires_java                               the mark for every test that needs the tools
 run_tool("kafka-topics", "--bootstrap-server", ..., "--list")
 """
 
@@ -14,8 +13,6 @@ import pytest
 from raftkafka.cluster import apache_kafka
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION as KAFKA_VERSION
 from raftkafka.cluster.apache_kafka import TOOL_TIMEOUT_S, KafkaUnavailable, ToolResult
-
-requires_java = pytest.mark.java
 
 
 def kafka_home() -> Path:

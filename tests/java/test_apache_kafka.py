@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.java.apache_kafka import KAFKA_VERSION, requires_java, run_tool
+from tests.java.apache_kafka import KAFKA_VERSION, run_tool
 
-pytestmark = [pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.java]
 
 
 def test_tools_run_and_print_their_version() -> None:

@@ -28,7 +28,7 @@ from raftkafka.tools.configs.settings_text import parse_pairs
 from raftkafka.tools.errors import ToolError
 from tests.java import apache_kafka
 
-pytestmark = [pytest.mark.java, apache_kafka.requires_java]
+pytestmark = [pytest.mark.java]
 
 CASES = int(os.environ.get("RAFTKAFKA_PARSER_CASES", "500"))
 ORACLE = Path(__file__).with_name("ParserOracle.java")

@@ -9,10 +9,10 @@ import pytest
 
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.record_batch import Record
-from tests.java.apache_kafka import requires_java, run_tool
+from tests.java.apache_kafka import run_tool
 from tests.tools.segments import TIME, write_log
 
-pytestmark = [pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.java]
 
 
 def plain_records(index: int) -> list[Record]:

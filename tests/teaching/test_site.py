@@ -17,13 +17,12 @@ from raftkafka.simulation.run import run_seed
 from raftkafka.teaching.course import course
 from raftkafka.teaching.site.build import build
 from tests.simulation.counterexample import read
-from tests.trace.browser import PHONE, expect, needs_browser, opened
+from tests.trace.browser import PHONE, expect, opened
 
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.browser,
     pytest.mark.node,
-    needs_browser,
     pytest.mark.skipif(shutil.which("npm") is None or shutil.which("node") is None, reason="npm is not installed: `apt install npm`"),
 ]
 

@@ -11,7 +11,7 @@ import pytest
 from raftkafka.simulation.profiles import DEFAULT, load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.teaching.site.tab import run
-from tests.trace.viewer_scripts import left_in_english, needs_node
+from tests.trace.viewer_scripts import left_in_english
 
 
 def messages_of(script: str, *, random_faults: bool = False) -> list[Any]:
@@ -67,6 +67,6 @@ def test_invalid_script_is_rejected_with_a_message(script: str) -> None:
     assert error_of(script)
 
 
-@needs_node
+@pytest.mark.node
 def test_error_messages_are_translated() -> None:
     assert left_in_english([*map(error_of, WRONG)]) == []

@@ -10,11 +10,10 @@ import pytest
 
 from raftkafka.cluster.apache_kafka import ToolResult
 from tests.cluster.secured_system import ADMIN, client_keys, secured_system
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, run_ours
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 Tool = Callable[..., ToolResult]
 

@@ -15,12 +15,11 @@ from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, A
 
 from raftkafka.cluster.systems import System
 from tests.cluster.real_cluster import eventually
-from tests.java.apache_kafka import requires_java
 from tests.java.apache_kafka import run_tool as run_as_process
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, both, ours_only, replacing, run_ours, with_bootstrap
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 Arguments = str
 

@@ -16,7 +16,6 @@ from confluent_kafka import Producer
 
 from raftkafka.cluster import systems
 from tests.cluster.real_cluster import RealCluster, eventually
-from tests.java.apache_kafka import requires_java
 
 pytestmark = pytest.mark.cluster
 
@@ -83,7 +82,6 @@ def test_balance_shows_load_and_plans_no_moves_when_balanced(our_cluster: RealCl
 
 
 @pytest.mark.java
-@requires_java
 def test_apache_kafka_gets_the_metadata_only_report(apache_cluster: systems.System) -> None:
     shown = balance(apache_cluster.bootstrap)
     assert shown.returncode == 0, shown

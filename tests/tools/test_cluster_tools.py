@@ -14,11 +14,10 @@ import pytest
 from confluent_kafka import Producer
 
 from tests.cluster.real_cluster import RealCluster
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, both, ours_only, replacing, sorted_lines, with_bootstrap
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 OFFSETS = "kafka-get-offsets"
 DELETE = "kafka-delete-records"

@@ -19,7 +19,6 @@ from raftkafka.tools.configs.key_list import settable_keys
 from raftkafka.tools.configs.settings_text import parse_pairs
 from raftkafka.tools.errors import ToolError
 from tests.cluster.real_cluster import RealCluster
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 from tests.tools.compare import HasBootstrap, assert_same, replacing, sorted_lines
 from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
@@ -29,7 +28,7 @@ TOOL = "kafka-configs"
 
 def on_a_cluster(test: Callable[..., None]) -> Callable[..., None]:
     """Marks a test that runs both tools."""
-    return pytest.mark.cluster(pytest.mark.java(requires_java(test)))
+    return pytest.mark.cluster(pytest.mark.java(pytest.mark.java(test)))
 
 
 def matrix(cluster: HasBootstrap, *lines: str, stderr: str = "all") -> None:
@@ -64,7 +63,6 @@ def test_invalid_pair_is_rejected(text: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.java
-@requires_java
 def test_help_lists_the_same_keys_as_apache_kafka() -> None:
     """In Apache Kafka's help the column is 40 characters wide. Each key starts with a tab and may wrap to the next line."""
     column = run_tool(TOOL, "--help").stderr.partition("--add-config <")[2].partition("Entity types")[0]

@@ -19,7 +19,6 @@ from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import ToolResult
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster, eventually
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool as run_apaches
 from tests.tools.compare import assert_same, both, ours_only, run_ours
 
@@ -204,7 +203,6 @@ CONSUMER_MATRIX: list[tuple[str, ...]] = [
 
 
 @pytest.mark.java
-@requires_java
 @pytest.mark.parametrize("arguments", CONSUMER_MATRIX, ids=" ".join)
 def test_consumer_output_matches_apache_kafka(cluster: RealCluster, topic: str, arguments: tuple[str, ...]) -> None:
     limit = "3" if "2" in arguments else "2" if "3" in arguments else "5"
@@ -216,7 +214,6 @@ def test_consumer_output_matches_apache_kafka(cluster: RealCluster, topic: str, 
 
 
 @pytest.mark.java
-@requires_java
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -240,7 +237,6 @@ def test_consumer_usage_errors_match_apache_kafka(cluster: RealCluster, argument
 
 
 @pytest.mark.java
-@requires_java
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -257,7 +253,6 @@ def test_producer_usage_errors_match_apache_kafka(cluster: RealCluster, argument
 
 
 @pytest.mark.java
-@requires_java
 @pytest.mark.parametrize(
     ("tool", "arguments"),
     [
@@ -281,7 +276,6 @@ def test_invalid_client_configs_give_java_messages(cluster: RealCluster, tool: s
 
 
 @pytest.mark.java
-@requires_java
 def test_conflicting_separators_match_apache_kafka(cluster: RealCluster) -> None:
     ours, apaches = both(cluster, PRODUCER, "--topic", "a", "--reader-property", "null.marker=,")
     assert (ours.exit_code, ours.stdout) == (apaches.exit_code, apaches.stdout) == (1, "")
@@ -307,7 +301,6 @@ PRODUCER_MATRIX: list[tuple[tuple[str, ...], str]] = [
 
 
 @pytest.mark.java
-@requires_java
 def test_produced_records_match_apache_kafka(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     """Each tool produces to its own topics. The test compares the output, and each record's partition, key, value and headers."""
     stem = fresh_name("p")
@@ -324,7 +317,6 @@ def test_produced_records_match_apache_kafka(cluster: RealCluster, fresh_name: C
 
 
 @pytest.mark.java
-@requires_java
 def test_invalid_topic_name_stops_the_consumer(cluster: RealCluster) -> None:
     """Without --timeout-ms, librdkafka itself would retry forever."""
     ours, apaches = both(cluster, CONSUMER, "--topic", "bad topic")
@@ -335,7 +327,6 @@ def test_invalid_topic_name_stops_the_consumer(cluster: RealCluster) -> None:
 
 
 @pytest.mark.java
-@requires_java
 def test_offsets_formatter_matches_apache_kafka(cluster: RealCluster, topic: str, fresh_name: Callable[[str], str]) -> None:
     group = fresh_name("watched")
     ours_only(cluster, CONSUMER, "--topic", topic, "--group", group, "--from-beginning", "--max-messages", "5")
@@ -349,7 +340,6 @@ def test_offsets_formatter_matches_apache_kafka(cluster: RealCluster, topic: str
 
 
 @pytest.mark.java
-@requires_java
 def test_console_tools_work_with_an_apache_kafka_broker(apache_cluster: systems.System, fresh_name: Callable[[str], str]) -> None:
     topic, group = fresh_name("foreign"), fresh_name("group")
     produced = ours_only(apache_cluster, PRODUCER, "--topic", topic, *KEYS, stdin="k1:one\nk2:two\n")

@@ -15,11 +15,10 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from tests.cluster.real_cluster import RealCluster, eventually
-from tests.java.apache_kafka import requires_java
 from tests.tools.compare import HasBootstrap, assert_same, replacing
 from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 TOOL = "kafka-consumer-groups"
 TOPICS = {"alpha": 3, "beta": 2}

@@ -34,7 +34,6 @@ from raftkafka.raft.voters import Voter, encode_voters
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.record_batch import Record, build_batch
 from raftkafka.tools.run import run_tool
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool as run_apaches
 from tests.tools.compare import significant_lines, without_times
 from tests.tools.segments import NAME, TIME, write_damaged, write_log
@@ -191,7 +190,6 @@ MATRIX = [
 
 
 @pytest.mark.java
-@requires_java
 @pytest.mark.parametrize(("directory", "names", "options"), MATRIX, ids=lambda value: "-".join(value) if isinstance(value, tuple) else None)
 def test_output_matches_apache_kafka(
     directory: str, names: list[str], options: tuple[str, ...], request: pytest.FixtureRequest, capsys: pytest.CaptureFixture[str]
@@ -206,7 +204,6 @@ def test_output_matches_apache_kafka(
 
 
 @pytest.mark.java
-@requires_java
 def test_kraft_metadata_log_shows_record_types(apache_cluster: systems.System, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Our tool prints the batches, control records, record types and versions, but does not decode the records' fields."""
     growing = next(apache_cluster.nodes[0].directory.rglob(f"__cluster_metadata-0/{NAME}.log"))
@@ -220,7 +217,6 @@ def test_kraft_metadata_log_shows_record_types(apache_cluster: systems.System, t
 
 
 @pytest.mark.java
-@requires_java
 def test_offsets_log_written_by_apache_kafka_is_decoded(
     apache_cluster: systems.System, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

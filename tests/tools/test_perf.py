@@ -9,7 +9,6 @@ import pytest
 
 from raftkafka.cluster import systems
 from tests.cluster.real_cluster import RealCluster
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool as run_apaches
 from tests.tools.compare import assert_same, both, ours_only, run_ours
 
@@ -109,7 +108,6 @@ PRODUCE_MATRIX: list[tuple[str, ...]] = [
 
 
 @pytest.mark.java
-@requires_java
 @pytest.mark.parametrize("arguments", PRODUCE_MATRIX, ids=" ".join)
 def test_producer_output_matches_apache_kafka(
     cluster: RealCluster, filled: str, fresh_name: Callable[[str], str], arguments: tuple[str, ...]
@@ -120,7 +118,6 @@ def test_producer_output_matches_apache_kafka(
 
 
 @pytest.mark.java
-@requires_java
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -140,7 +137,6 @@ def test_consumer_output_matches_apache_kafka(cluster: RealCluster, filled: str,
 
 
 @pytest.mark.java
-@requires_java
 def test_latency_output_matches_apache_kafka(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
     arguments = ("--num-records", "20", "--producer-acks", "all", "--record-size", "10", "--record-key-size", "3", "--num-headers", "1")
     assert_same(*both(cluster, LATENCY, "--topic", fresh_name("l"), *arguments), normalise=without_topic_creation, stderr="ignore")
@@ -149,7 +145,6 @@ def test_latency_output_matches_apache_kafka(cluster: RealCluster, fresh_name: C
 
 
 @pytest.mark.java
-@requires_java
 @pytest.mark.parametrize(
     ("tool", "arguments"),
     [

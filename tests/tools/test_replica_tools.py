@@ -17,12 +17,11 @@ from confluent_kafka import Producer
 from raftkafka.cluster.apache_kafka import ToolResult
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.test_log_directories import Cluster as TwoDirectories
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, replacing, significant_lines
 from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 REASSIGN, ELECT, LOG_DIRS, QUORUM = "kafka-reassign-partitions", "kafka-leader-election", "kafka-log-dirs", "kafka-metadata-quorum"
 NAMES = ("moves-1", "moves-2")

@@ -7,11 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.java.apache_kafka import requires_java
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, run_ours
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 TOOL = "kafka-storage"
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"

@@ -11,11 +11,10 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.real_cluster import RealCluster
-from tests.java.apache_kafka import requires_java
 from tests.tools.compare import assert_same, both, ours_only, replacing, with_bootstrap
 from tests.tools.compare import run_ours as ours_anywhere
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 TOOL = "kafka-topics"
 WARNING = (

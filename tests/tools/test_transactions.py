@@ -13,11 +13,10 @@ import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
 from tests.cluster.real_cluster import eventually
-from tests.java.apache_kafka import requires_java
 from tests.tools.compare import HasBootstrap, assert_same, both, ours_only
 from tests.tools.transaction_fixtures import DONE_ID, OPEN_ID, begin, leave_hanging, transactional_producer
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, requires_java]
+pytestmark = [pytest.mark.cluster, pytest.mark.java]
 
 TOOL = "kafka-transactions"
 TOPIC = "in.transactions"

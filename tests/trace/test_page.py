@@ -12,9 +12,9 @@ from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.world import World
 from tests.simulation.counterexample import read
-from tests.trace.browser import PHONE, expect, needs_browser, opened
+from tests.trace.browser import PHONE, expect, opened
 
-pytestmark = [pytest.mark.slow, pytest.mark.browser, needs_browser]
+pytestmark = [pytest.mark.slow, pytest.mark.browser]
 
 
 @pytest.fixture(scope="module")

@@ -16,9 +16,9 @@ from raftkafka.simulation.settings_paths import with_settings
 from raftkafka.simulation.trace_recorder import RunRecorder, page_of
 from raftkafka.simulation.world import World
 from raftkafka.trace.focus import Focus
-from tests.trace.browser import LAPTOP, PHONE, expect, needs_browser, opened
+from tests.trace.browser import LAPTOP, PHONE, expect, opened
 
-pytestmark = [pytest.mark.slow, pytest.mark.browser, needs_browser]
+pytestmark = [pytest.mark.slow, pytest.mark.browser]
 
 CAPTION = "<b>Text stays text.</b> This caption is as long as the longer steps of a lesson, which take two lines on a laptop."
 PLAN = "600 ms +2200 isolate-leader all 1\n3300 ms +400 kill-all all"

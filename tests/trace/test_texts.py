@@ -8,12 +8,14 @@ from importlib import resources
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 import raftkafka
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.simulation.faults import FaultKind
 from raftkafka.simulation.invariants.registry import INVARIANTS
 from raftkafka.trace import phrases
-from tests.trace.viewer_scripts import evaluated, left_in_english, needs_node, translated
+from tests.trace.viewer_scripts import evaluated, left_in_english, translated
 from tests.trace.violation_messages import violation_messages
 
 OBSERVED = re.compile(r"\bobserved?\(\s*\"([a-z-]+)\"")
@@ -67,14 +69,14 @@ def test_node_events_are_translated() -> None:
     assert {each for each in plain if each not in korean and f"{{group}} {each}" not in korean} == set()
 
 
-@needs_node
+@pytest.mark.node
 def test_violation_messages_are_translated() -> None:
     message = sorted(violation_messages())
     assert len(message) > 100
     assert left_in_english(message) == []
 
 
-@needs_node
+@pytest.mark.node
 def test_nested_texts_are_translated() -> None:
     assert translated(["begins: 1500 ms +1200 kill n2", "epoch 1 → 2: node 3 asks for votes", "c1: unknown words", "n1"]) == [
         "장애 시작: 1500ms부터 1200ms 동안 강제 종료 n2",
@@ -84,7 +86,7 @@ def test_nested_texts_are_translated() -> None:
     ]
 
 
-@needs_node
+@pytest.mark.node
 def test_korean_particles_match_the_preceding_value() -> None:
     values = ["n1", "n2", "n3", "10", "리더", "파티션", "파일", "[4, 8]", "records"]
     filled = evaluated('return given.map((value) => fill("{x}{이/가} {x}{으로/로}", () => value).replaceAll(value, ""));', values)

@@ -10,10 +10,7 @@ from collections.abc import Mapping, Sequence
 from importlib import resources
 from typing import Any
 
-import pytest
-
 HAS_NODE = shutil.which("node") is not None
-needs_node = pytest.mark.skipif(not HAS_NODE, reason="node is not installed: `apt install nodejs`")
 HANGUL = re.compile("[가-힣]")
 PARTS = ("en.js", "ko.js", "texts.js", "model.js", "why.js")
 BROWSER = "const navigator = {}; const window = { location: { search: '?lang=ko', hash: '' } }; window.parent = window;"

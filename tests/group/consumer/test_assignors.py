@@ -68,7 +68,6 @@ def test_range_orders_static_members_first() -> None:
 
 
 @pytest.mark.java
-@apache_kafka.requires_java
 def test_results_match_apache_kafka() -> None:
     """The groups change randomly, and both implementations start each assignment from the previous one."""
     home = apache_kafka.kafka_home()

@@ -20,7 +20,7 @@ from tests.cluster.test_dashboards import work
 
 pytestmark = [
     pytest.mark.cluster,
-    pytest.mark.slow,
+    pytest.mark.long,
     pytest.mark.skipif(shutil.which("prometheus") is None, reason="there is no Prometheus: `apt install prometheus`"),
 ]
 

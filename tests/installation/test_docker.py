@@ -21,7 +21,7 @@ from tests.cluster.real_cluster import eventually
 from tests.installation.network import WAIT_S, Client, Network
 from tests.installation.sources import ROOT, clean_environment, run
 
-pytestmark = [pytest.mark.slow, pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.long]
 
 SERVICES = yaml.safe_load((ROOT / "compose.yaml").read_text())["services"]
 IMAGE_PATHS = re.compile(r"/opt/kafka|/usr/src/raftkafka|/var/lib/kafka|/mnt/shared")

@@ -19,7 +19,7 @@ import pytest
 from raftkafka.testing.nodes import free_port_range
 from tests.installation.sources import SUPPORTED_PYTHONS, TIMEOUT_S, find_python, run
 
-pytestmark = [pytest.mark.slow, pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.long]
 
 IS_FULL_MATRIX = os.environ.get("INSTALL_MATRIX") == "full"
 CASES = [("git", "3.11", "lowest"), ("zip", "3.15", "locked")]

@@ -11,7 +11,7 @@ import pytest
 from tests.installation.network import Client, Network
 from tests.installation.sources import ROOT
 
-pytestmark = [pytest.mark.slow, pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.long]
 
 
 def test_a_cluster_on_three_hosts_keeps_working_while_the_leader_is_disconnected(network: Network) -> None:

@@ -14,7 +14,7 @@ import pytest
 
 from raftkafka.testing.nodes import free_port_range
 
-pytestmark = [pytest.mark.slow, pytest.mark.cluster]
+pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.long]
 
 ROOT = Path(__file__).parents[2]
 OTHERS_NAMES = ("queue", "cluster", "configs", "trio", "types")

@@ -68,6 +68,7 @@ class InboundConnection:
     __slots__ = (
         "_counted",
         "_driver",
+        "_is_serial",
         "_max_pending_bytes",
         "_max_pending_requests",
         "_pause_above_bytes",
@@ -94,6 +95,7 @@ class InboundConnection:
         self._pause_above_bytes = settings.pause_above_bytes
         self._max_pending_requests = settings.max_pending_requests
         self._max_pending_bytes = settings.max_pending_bytes
+        self._is_serial = settings.serves_one_request_at_a_time
         self._counted = 0
         self._unsent_now = 0
 
@@ -108,6 +110,8 @@ class InboundConnection:
         except BaseException:
             self._driver.failed = True
             raise
+        if self._is_serial and self._awaits_response():
+            return False
         out = connection.out
         if len(out) != self._counted:
             self._unsent_now += sum(map(len, out[self._counted :]))
@@ -133,7 +137,13 @@ class InboundConnection:
             or self.stream.unsent_bytes > self._pause_above_bytes
             or len(connection.slots) >= self._max_pending_requests
             or connection.pending_request_bytes > self._max_pending_bytes
+            or (self._is_serial and self._awaits_response())
         )
+
+    def _awaits_response(self) -> bool:
+        """Other brokers are exempt, because they send independent requests over one connection."""
+        connection = self.connection
+        return bool(connection.slots) and not (connection.is_peer or connection.is_follower)
 
 
 @attrs.define(kw_only=True, eq=False)

@@ -105,6 +105,7 @@ def run_broker(config: BrokerConfig, *, control_socket: int | None = None) -> in
 def server_settings(config: BrokerConfig, *, max_descriptors: int) -> ServerSettings:
     """Returns the server's part of the config. Unless they are set explicitly, socket buffer sizes are left to the kernel's auto-tuning."""
     return ServerSettings(
+        serves_one_request_at_a_time=config.like_kafka,
         listeners=tuple(ListenerAddress(name=each.name, host=each.host, port=each.port) for each in config.listeners),
         max_frame_bytes=config.socket_request_max_bytes,
         max_unauthenticated_frame_bytes={

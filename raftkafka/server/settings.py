@@ -57,6 +57,8 @@ class ServerSettings:
     max_pending_requests: int = 1_000
     max_pending_bytes: int = MIB
     """The server stops reading from a connection whose pending requests exceed this size or reach `max_pending_requests`."""
+    serves_one_request_at_a_time: bool = False
+    """`like.kafka`: the server reads a client's next request only after it has responded to the previous one, as Apache Kafka does."""
     max_response_bytes: int = 4 * MIB
     """The limit on the records in a response, minus the connection's unsent bytes. The consumer gets the rest with its next fetch."""
     max_unsent_bytes: int = 256 * MIB

@@ -106,6 +106,23 @@ async def test_reading_pauses_at_pending_request_limit_and_resumes(tmp_path: Pat
         await eventually(lambda: node.frame_count == 16)
 
 
+async def test_a_serial_server_starts_a_request_after_the_previous_response(tmp_path: Path) -> None:
+    node = FakeNode()
+    async with running_server(tmp_path, node=node, serves_one_request_at_a_time=True) as server:
+        client, other = await server.connect(), await server.connect()
+        for _ in range(3):
+            await client.send(b"later")
+        await eventually(lambda: node.frame_count)
+        await other.send(b"g" + struct.pack(">i", 1))
+        await other.receive()
+        assert node.frame_count == 2
+        node.on_tick = lambda now_ms: node.release()
+        node.deadline_ms = 0
+        await other.send(b"swallowed")
+        assert await client.receive() == b"released"
+        await eventually(lambda: node.frame_count >= 4)
+
+
 async def test_the_timer_ticks_at_the_deadline_and_is_moved_by_an_earlier_one(tmp_path: Path) -> None:
     node = FakeNode()
     async with running_server(tmp_path, node=node) as server:

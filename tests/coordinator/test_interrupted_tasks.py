@@ -452,7 +452,7 @@ def tasks_in(node: ast.AST, prefix: str = "") -> Iterator[str]:
     """Yields the qualified names of the functions that return a background task."""
     for child in ast.iter_child_nodes(node):
         if isinstance(child, ast.FunctionDef):
-            if child.returns is not None and TASK_TYPE.fullmatch(ast.unparse(child.returns)):
+            if child.name != "__iter__" and child.returns is not None and TASK_TYPE.fullmatch(ast.unparse(child.returns)):
                 yield prefix + child.name
             yield from tasks_in(child, f"{prefix}{child.name}.<locals>.")
         elif not isinstance(child, ast.ClassDef):

@@ -31,7 +31,7 @@ COMMAND = re.compile(r"(?:\$ )?(?:\./|[\w./]*bin/)?(raftkafka|kafka-[a-z0-9-]+)(
 OPTION = re.compile(r"(?<![\w-])--?[a-zA-Z][\w.-]*")
 LINK = re.compile(r"\]\(([^)\s]+)\)")
 NO_TOOLS = {"kafka-python"}
-NO_VARIABLES = {"PATH", "CN"}  # CN= starts the subject of a certificate
+NO_VARIABLES = {"PATH", "RAFTKAFKA_INSTALLER", "CN"}  # CN= starts the subject of a certificate
 
 
 def typed(text: str) -> Iterator[str]:

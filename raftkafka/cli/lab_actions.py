@@ -64,12 +64,13 @@ class LabActions:
             click.echo(printable(self._say("checking", file=path)), err=True)
             ((_, report),) = grade_in_processes([job], parallel=1)
             click.echo(f"\n{report.text}")
-            page_path = path.with_suffix(".failure.html")
+            suffix, hint = (".html", "plan-page") if job.lab == FAULT_PLAN else (".failure.html", "page")
+            page_path = path.with_suffix(suffix)
             if report.trace is None:
                 page_path.unlink(missing_ok=True)  # It shows an earlier version of the solution.
             else:
                 page_path.write_text(page(str(report.trace.get("title", path.name)), report.trace), encoding="utf-8")
-                click.echo(printable(self._say("page", file=f"{page_path.absolute().as_uri()}?lang={self._language}")))
+                click.echo(printable(self._say(hint, file=f"{page_path.absolute().as_uri()}?lang={self._language}")))
             all_passed &= report.passed
         return all_passed
 

@@ -89,8 +89,8 @@ def start(actions: LabActions, name: str, student: str | None) -> None:
 def check(actions: LabActions, files: tuple[Path, ...], seeds: int) -> bool:
     """Grade your solutions, and explain what fails.
 
-    Without FILES, this checks every lab file in the current directory. For a failing run it writes a page, such as vote.failure.html. The
-    exit code is 1 unless every file scores 100.
+    Without FILES, this checks every lab file in the current directory. For a failing run it writes a page, such as vote.failure.html. For a
+    fault plan it writes the replay, fault-plan.html. The exit code is 1 unless every file scores 100.
     """
     return actions.check(files, seeds=seeds)
 

@@ -27,6 +27,20 @@ TEXTS: Mapping[str, Text] = {
     "task": {
         "en": """Write a fault plan that makes a flawed cluster lose an acknowledged record.
 
+BACKGROUND
+
+A partition is a log of records, and the position of a record is its offset. Three nodes (brokers) each keep a copy of it, called a \
+replica. One replica, the partition leader, appends the records that a producer sends. The others, the followers, fetch them.
+
+The ISR (in-sync replicas) is the list of the leader and the followers that keep up with it. With acks=all, the leader acknowledges a \
+record, which tells the producer that it is safe, only when every ISR member has it. The leader acknowledges nothing while the ISR has \
+fewer members than the config min.insync.replicas.
+
+The controller is the node that detects failed brokers and removes them from the ISR. If the leader fails, the controller elects another \
+ISR member. So a cluster without a flaw never elects a leader that lacks an acknowledged record.
+
+YOUR TASK
+
 The flaw (the safety rule {rule_name} is disabled): {flaw}
 
 Your goal: the record at offset {offset} is acknowledged, and later the partition has a leader that lacks it. No earlier record may be \
@@ -38,8 +52,8 @@ leader is {leader}, and the followers are {first} and {second}. If the leader fa
 A producer sends about three records per second with acks=all, and min.insync.replicas is 2. A message takes 5 ms. Without faults, the \
 leader appends the previous record at {previous_ms} ms and offset {offset} at {appended_ms} ms. The run lasts {duration_ms} ms.
 
-The controller notices a killed broker at once, and a silent one after about 2 s. A follower that cannot reach the leader stays in the \
-ISR for at least 1 s.
+The controller notices a killed broker at once, and a paused or isolated one after 1.5 to 2 s. A follower that loses only \
+its link to the leader stays in the ISR for about 2 to 3 s if an acknowledgement is waiting for it, and otherwise until the run ends.
 
 Add up to {limit} faults at the end of this file. Each line has a start time, a duration in ms, and the fault:
 
@@ -53,6 +67,20 @@ Add up to {limit} faults at the end of this file. Each line has a start time, a 
 Check your plan with `raftkafka lab check fault-plan.txt`. Keep the next line, because your variant depends on it.""",
         "ko": """결함이 있는 클러스터가 확인 응답을 보낸 레코드를 유실하도록 장애 계획을 작성하세요.
 
+배경
+
+파티션은 레코드의 로그이고, 레코드의 위치를 오프셋이라고 합니다. 노드(브로커) 세 개가 파티션의 복제본을 하나씩 보관합니다. 복제본 중 \
+하나인 파티션 리더가 프로듀서가 보낸 레코드를 추가하고, 나머지 복제본인 팔로워가 그 레코드를 가져갑니다.
+
+ISR(in-sync replicas)은 리더와, 리더를 잘 따라가는 팔로워의 목록입니다. acks=all이면 리더는 ISR의 모든 구성원이 레코드를 가진 뒤에야 \
+그 레코드가 안전하다는 확인 응답을 프로듀서에게 보냅니다. ISR의 구성원이 min.insync.replicas 설정보다 적은 동안에는 확인 응답을 \
+보내지 않습니다.
+
+컨트롤러는 장애가 난 브로커를 감지해 ISR에서 제외하는 노드입니다. 리더에 장애가 나면 컨트롤러가 ISR의 다른 구성원을 리더로 선출합니다. \
+그래서 결함이 없는 클러스터는 확인 응답을 받은 레코드가 하나라도 빠진 복제본을 리더로 선출하지 않습니다.
+
+과제
+
 결함({rule_name} 안전 규칙이 꺼져 있음): {flaw}
 
 목표: 오프셋 {offset}의 레코드가 확인 응답을 받은 뒤에, 그 레코드가 없는 복제본이 파티션 리더가 되어야 합니다. 그보다 앞의 레코드는 \
@@ -64,8 +92,8 @@ Check your plan with `raftkafka lab check fault-plan.txt`. Keep the next line, b
 프로듀서는 acks=all로 초당 약 3개의 레코드를 보내고, min.insync.replicas는 2입니다. 메시지 전달에는 5 ms가 걸립니다. 장애가 없으면 리더는 \
 직전 레코드를 {previous_ms} ms에, 오프셋 {offset}의 레코드를 {appended_ms} ms에 추가합니다. 실행 시간은 {duration_ms} ms입니다.
 
-컨트롤러는 강제 종료된 브로커를 즉시 감지하고, 응답이 없는 브로커는 약 2초 뒤에 감지합니다. 리더와 통신할 수 없는 팔로워는 적어도 1초 동안 \
-ISR에 남습니다.
+컨트롤러는 강제 종료된 브로커를 즉시 감지하고, 일시 정지되거나 격리된 브로커는 1.5~2초 뒤에 감지합니다. 리더와의 통신만 끊긴 \
+팔로워는 확인 응답이 그 팔로워를 기다리고 있으면 약 2~3초 동안, 그렇지 않으면 실행이 끝날 때까지 ISR에 남습니다.
 
 이 파일의 끝에 장애를 {limit}개까지 추가하세요. 각 줄에는 시작 시각, 지속 시간(ms), 장애를 씁니다.
 
@@ -80,8 +108,10 @@ ISR에 남습니다.
     },
     "title": {"en": "Fault plan of {student}", "ko": "{student}의 장애 계획"},
     "passed": {
-        "en": "Passed: the acknowledged record at offset {offset} is lost without the rule {rule_name}, and nothing is lost with it.",
-        "ko": "통과: {rule_name} 규칙을 끄면 확인 응답을 받은 오프셋 {offset}의 레코드가 유실되고, 켜면 아무것도 유실되지 않습니다.",
+        "en": "Passed: the acknowledged record at offset {offset} is lost at {lost_ms} ms, when the partition has a leader that lacks it. "
+        "With the rule {rule_name} enabled, nothing is lost.",
+        "ko": "통과: 확인 응답을 받은 오프셋 {offset}의 레코드가 {lost_ms} ms에 유실됩니다. 이때의 파티션 리더에게 그 레코드가 없습니다. "
+        "{rule_name} 규칙을 켜면 아무것도 유실되지 않습니다.",
     },
     "nothing lost": {
         "en": "No acknowledged record is lost. Offset {offset} must be acknowledged while a replica lacks it, and that replica must become "

@@ -108,14 +108,15 @@ def check_plan(text: str, *, student: str | None, language: str) -> PlanReport:
     except _InvalidPlan as error:
         return PlanReport(passed=False, text=say(*error.args))
     variant = variant_of(name)
-    lost, trace = _replay(variant, plan, is_broken=True)
+    lost, end_ms, trace = _replay(variant, plan, is_broken=True)
     if not lost:
         outcome = "nothing lost"
     elif lost[0] != variant.offset:
         outcome = "other record"
     else:
         outcome = "lost anyway" if _replay(variant, plan, is_broken=False)[0] else "passed"
-    message = say(outcome, {"offset": variant.offset, "first": lost[0] if lost else None, "rule_name": variant.rule.value})
+    first = lost[0] if lost else None
+    message = say(outcome, {"offset": variant.offset, "first": first, "lost_ms": end_ms, "rule_name": variant.rule.value})
     focus = Focus(view="logs", partition=PARTITION, offset=variant.offset, caption=message, at_us=trace["end_us"] if lost else None)
     trace.update(title=say("title", {"student": name}), command="", focus=focus.as_json())
     return PlanReport(passed=outcome == "passed", text=message, trace=trace)
@@ -175,8 +176,11 @@ def _observe(rule: Rule, *, seed: int, first_target: int) -> Variant | None:
     return None
 
 
-def _replay(variant: Variant, plan: FaultPlan, *, is_broken: bool) -> tuple[tuple[int, ...], dict[str, Any]]:
-    """Returns the offsets of the first acknowledged records that a partition leader lacks, and the trace of the run."""
+def _replay(variant: Variant, plan: FaultPlan, *, is_broken: bool) -> tuple[tuple[int, ...], int, dict[str, Any]]:
+    """Returns the offsets of the first acknowledged records that a partition leader lacks, the plan time at the end, and the trace.
+
+    The run ends as soon as a record is lost.
+    """
     run = run_of(variant.script(plan, is_broken=is_broken))
     state, recorder = ClusterState(run), RunRecorder(run.world)
     run.world.trace.watcher = recorder
@@ -194,7 +198,7 @@ def _replay(variant: Variant, plan: FaultPlan, *, is_broken: bool) -> tuple[tupl
 
     run.world.checks.append(watch)
     result = run.run()
-    return tuple(lost), recorder.content(result, run.broken_rules)
+    return tuple(lost), state.now, recorder.content(result, run.broken_rules)
 
 
 def _parse(text: str, student: str | None) -> tuple[str, FaultPlan]:

@@ -15,6 +15,7 @@ from raftkafka.base.program import program
 from raftkafka.cli.commands import commands
 from raftkafka.cluster.ports import free_range
 from tests.labs.solutions import CORRECT, LABS, source
+from tests.teaching.test_fault_plans import solution
 
 pytestmark = pytest.mark.slow
 
@@ -52,6 +53,16 @@ def test_student_starts_a_lab_fails_and_then_passes() -> None:
     passed = lab("check", "commit_index.py", "--seeds", "1")
     assert (passed.exit_code, passed.output.splitlines()[-1]) == (0, "Score: 100/100")
     assert sorted(path.name for path in Path().iterdir()) == ["commit_index.py", "other.py"]
+
+
+def test_fault_plan_gets_a_replay_that_is_not_called_a_failure() -> None:
+    assert lab("start", "fault-plan", "--student", "s001").exit_code == 0
+    task = Path("fault-plan.txt").read_text(encoding="utf-8")
+    write("fault-plan.txt", task + solution(task))
+    result = lab("check")
+    assert result.exit_code == 0
+    assert "the replay of your plan" in result.output
+    assert sorted(path.name for path in Path().iterdir()) == ["fault-plan.html", "fault-plan.txt"]
 
 
 def test_start_never_overwrites_a_solution() -> None:

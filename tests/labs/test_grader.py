@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import os
+import re
 import string
 
 import attrs
 import pytest
 
 from raftkafka.base.rules import Rule
-from raftkafka.simulation.faults import FaultPlan
+from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.teaching.labs import cluster_runs
 from raftkafka.teaching.labs.calls import Call, parameters_of
 from raftkafka.teaching.labs.contracts import CONTRACTS, mistake_in
+from raftkafka.teaching.labs.event_lines import fault_name
 from raftkafka.teaching.labs.grader import DEFAULT_SEEDS, check
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
@@ -21,6 +23,13 @@ from raftkafka.unsafe_decisions import VARIANTS, decisions_without
 from tests.labs.solutions import CORRECT, LABS, WRONG, reference, source
 
 pytestmark = pytest.mark.slow
+
+SIMULATOR_WORDS = re.compile(r"\b[QDT]\d+[a-z]? [a-z]+-|\d ms \+\d|refuse n\d|isolate-\w+ all|below_high_watermark")
+EXPLAINING_LINES = {
+    ("append-entries", "always truncates"): r"(n\d)  receives entry (\d+) (?s:.*)\n>.* \1 .*\n.* \1  deletes .* last index was \2\n",
+    ("truncate", "uses the high watermark"): r"\n>.* (n\d) .*\n.* \1  records-0: .*삭제합니다",
+}
+"""What a trace must show around the wrong answer: the origin of the deleted entry, and the faulty node's own deletion."""
 
 
 def longest_phrase(key: str, language: str) -> str:
@@ -55,8 +64,26 @@ def test_wrong_solution_fails_with_a_trace_and_an_explanation(lab: str, name: st
     assert report.trace is not None
     assert marked.split()[1:4] == [f"{report.trace['focus']['at'] / 1e6:.3f}", "s", *report.trace["focus"]["nodes"]]
     assert report.trace["verdict"].startswith("BROKEN")
+    page = report.trace
+    shown = [report.text, *page["violations"][0].values(), *(page["texts"][row[4]] for row in page["events"])]
+    assert [text for text in shown if SIMULATOR_WORDS.search(text)] == []
+    if (lab, name) in EXPLAINING_LINES:
+        assert re.search(EXPLAINING_LINES[lab, name], report.text), report.text
     if name == "always says no":
         assert (report.is_safe, report.makes_progress) == (True, False)
+
+
+def test_report_counts_skipped_runs_apart_from_failed_ones(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cluster_runs, "SHRINK_EVENTS", 0)
+    report = check(attrs.evolve(LABS["deduplicate"], scenarios=()), source("deduplicate", "return 'reject'"), seeds=5)
+    assert "runs with random faults: 0 passed, 3 failed, 2 skipped" in report.text
+
+
+@pytest.mark.parametrize("lab", LABS)
+def test_every_fault_of_a_built_in_lab_has_a_name(lab: str) -> None:
+    faults = [fault for scenario in LABS[lab].scenarios if scenario.plan for fault in scenario.plan.faults]
+    faults += [Fault(at_ms=0, duration_ms=1, kind=kind, node="n1") for kind in LABS[lab].random_profile.faults.kinds]
+    assert [fault for fault in faults if fault_name(fault).key == "name-other"] == []
 
 
 def test_failing_run_is_shrunk_and_shows_the_damage() -> None:
@@ -100,7 +127,7 @@ def test_mistake_that_no_run_reaches_still_fails() -> None:
         (source("vote", "while True:\n  try: last_log_term += 1\n  except: pass"), "endless loop"),
         (source("vote", "return grant_vote(**locals())"), "RecursionError"),
         (source("vote", "raise SystemExit(0)"), "SystemExit"),
-        (source("vote", "return 'yes'"), "grant_vote returned 'yes', but its result must be: bool"),
+        (source("vote", "return 'yes'"), "grant_vote returned 'yes', but its result must be True or False."),
         (source("vote", "pass"), "Is a return statement missing?"),
         (source("vote", "raise ValueError('\\x1b[2J')"), "ValueError: \\x1b[2J"),
         (source("vote", "return (True"), "not valid Python: '(' was never closed vote.py:3"),
@@ -140,7 +167,7 @@ def test_bool_is_not_accepted_as_a_number() -> None:
 def test_every_message_has_both_languages_with_the_same_placeholders() -> None:
     for key, texts in all_texts().items():
         english, korean = ({name for _, name, *_ in string.Formatter().parse(texts[each]) if name} for each in LANGUAGES)
-        assert korean == english - {"statement"}, key  # The invariants' statements exist only in English.
+        assert korean == english, key
 
 
 @pytest.mark.parametrize("lab", LABS)

@@ -38,6 +38,9 @@ def test_each_kind_of_variant_can_be_solved_from_its_text(rule: Rule) -> None:
     task = exercise_file(student, "en")
     report = check_plan(task + solution(task), student=student, language="en")
     assert report.passed, report.text
+    lost_at = re.search(r"is lost at (\d+) ms", report.text)
+    assert lost_at is not None
+    assert variant_of(student).appended_ms < int(lost_at[1]) < variant_of(student).appended_ms + 3000
     assert report.trace is not None
     assert report.trace["focus"]["offset"] == variant_of(student).offset
 
@@ -59,7 +62,7 @@ def test_copied_plan_fails() -> None:
 
 def test_plan_that_loses_data_despite_the_rule_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     student = STUDENTS[Rule.ACKS_ALL_WAITS]
-    monkeypatch.setattr("raftkafka.teaching.fault_plans._replay", lambda variant, plan, is_broken: ((variant.offset,), {"end_us": 1}))
+    monkeypatch.setattr("raftkafka.teaching.fault_plans._replay", lambda variant, plan, is_broken: ((variant.offset,), 1, {"end_us": 1}))
     report = check_plan(f"student {student}\n", student=None, language="en")
     assert not report.passed
     assert "even with the rule" in report.text

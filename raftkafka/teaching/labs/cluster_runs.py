@@ -21,7 +21,7 @@ from raftkafka.simulation.world import Violation, World
 from raftkafka.teaching.labs.calls import Call
 from raftkafka.teaching.labs.catalog import Scenario
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY, WrongAnswer, mistake_in
-from raftkafka.teaching.labs.event_lines import RAFT_FUNCTIONS, EventLine, fault_events, node_event
+from raftkafka.teaching.labs.event_lines import RAFT_FUNCTIONS, EntryHistory, EventLine, fault_events, node_event
 from raftkafka.teaching.labs.solution import Solution, SolutionError
 
 MAX_WRONG_ANSWERS = 100
@@ -43,11 +43,12 @@ _NO_DAMAGE = (WRONG_ANSWER, "simulation")
 
 @attrs.frozen(kw_only=True)
 class Moment:
-    """When and on which node a call went wrong."""
+    """When and on which node a call went wrong. `context` has lines that explain the call's arguments."""
 
     at_us: int
     node: str
     problem: WrongAnswer | SolutionError
+    context: tuple[EventLine, ...] = ()
 
 
 class ClusterRun:
@@ -59,6 +60,7 @@ class ClusterRun:
         self._stops_early = stops_early
         self._moments: list[Moment] = []
         self._events: list[EventLine] = []
+        self._entries = EntryHistory()
         self.is_raft_lab = not RAFT_FUNCTIONS.isdisjoint(self._solution.functions)
         self._run = Run(
             scenario.seed,
@@ -118,17 +120,25 @@ class ClusterRun:
         try:
             answer = self._solution.answer(call)
         except SolutionError as error:
-            self._moments.append(Moment(at_us=now_us, node=node, problem=error))
+            self._add_moment(node, call, error)
             return call.standard_answer()  # The run ends after this event.
         mistake = mistake_in(call, answer)
         if mistake is not None:
-            self._moments.append(Moment(at_us=now_us, node=node, problem=WrongAnswer(call, answer, mistake, self._solution.printed)))
+            self._add_moment(node, call, WrongAnswer(call, answer, mistake, self._solution.printed))
+        if function == "check_append":
+            self._entries.answered(now_us, node, call, answer)
         return answer
+
+    def _add_moment(self, node: str, call: Call, problem: WrongAnswer | SolutionError) -> None:
+        now_us = self._run.world.now_us
+        context = self._entries.lines_before(now_us, node, call) if call.function == "check_append" else ()
+        self._moments.append(Moment(at_us=now_us, node=node, problem=problem, context=context))
 
     def _observed(self, node: str, event: ObservedEvent) -> None:
         line = node_event(self._run.world.now_us, node, event, is_raft_lab=self.is_raft_lab)
         if line is not None:
             self._events.append(line)
+            self._entries.observed(line)
 
     def _stop_if_hopeless(self, world: World) -> None:
         if self._moments:

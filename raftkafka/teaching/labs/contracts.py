@@ -43,7 +43,7 @@ class WrongAnswer:
 
 @attrs.frozen
 class Contract:
-    """`returns` describes the type of an answer, `has_type` checks that type, and `find_mistake` checks the value."""
+    """`returns` is the key of the text that names the return type. `has_type` checks that type, and `find_mistake` checks the value."""
 
     returns: str
     has_type: Callable[[Any], bool]
@@ -192,14 +192,14 @@ def _is_verdict(answer: Any) -> bool:
 
 
 CONTRACTS: Mapping[str, Contract] = {
-    "grant_vote": Contract("bool", _is_bool, _vote),
-    "check_append": Contract("int | None", _is_int_or_none, _append),
-    "advance_commit_index": Contract("int", _is_int, _commit),
-    "advance_high_watermark": Contract("int", _is_int, _high_watermark),
-    "is_lagging": Contract("bool", _is_bool, _lagging),
-    "may_join_isr": Contract("bool", _is_bool, _joining),
-    "elect_leader": Contract("int | None", _is_int_or_none, _election),
-    "truncation_offset": Contract("int", _is_int, _truncation),
-    "check_sequence": Contract('"append" | "duplicate" | "reject"', _is_verdict, _sequence),
+    "grant_vote": Contract("type-bool", _is_bool, _vote),
+    "check_append": Contract("type-int-or-none", _is_int_or_none, _append),
+    "advance_commit_index": Contract("type-int", _is_int, _commit),
+    "advance_high_watermark": Contract("type-int", _is_int, _high_watermark),
+    "is_lagging": Contract("type-bool", _is_bool, _lagging),
+    "may_join_isr": Contract("type-bool", _is_bool, _joining),
+    "elect_leader": Contract("type-int-or-none", _is_int_or_none, _election),
+    "truncation_offset": Contract("type-int", _is_int, _truncation),
+    "check_sequence": Contract("type-verdict", _is_verdict, _sequence),
 }
 """The functions that a lab can ask for."""

@@ -9,8 +9,10 @@ import attrs
 
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.events import US_PER_MS, US_PER_SECOND
-from raftkafka.simulation.faults import FaultPlan
-from raftkafka.teaching.labs.texts import all_texts, say
+from raftkafka.simulation.faults import Fault, FaultKind, FaultPlan
+from raftkafka.simulation.world import CLIENT_PORT
+from raftkafka.teaching.labs.calls import Call
+from raftkafka.teaching.labs.texts import Phrase, all_texts, say
 
 RAFT_FUNCTIONS = frozenset({"grant_vote", "check_append", "advance_commit_index"})
 _FAULT_ENDS = {"kill": "restart", "stop": "restart", "power-off": "restart", "pause": "resume"}
@@ -42,11 +44,55 @@ def fault_events(plan: FaultPlan, *, start_us: int, duration_ms: int) -> list[Ev
     """Returns a line for the beginning and for the end of each fault. All faults end after `duration_ms`."""
     lines = []
     for fault in plan.faults:
-        kind, node = fault.kind.value, "".join(fault.machines[:1])
-        values = {"peer": fault.peer, "fault": " ".join(str(fault).split()[3:])}
+        kind, node = _described_kind(fault), "".join(fault.machines[:1])
+        values = {"peer": fault.peer, "fault": fault_name(fault)}
         begins = f"fault-{kind}" if f"fault-{kind}" in all_texts() else "fault-other"
         lines.append(EventLine(start_us + fault.at_ms * US_PER_MS, node, begins, values))
         lines.append(
             EventLine(start_us + min(fault.end_ms, duration_ms) * US_PER_MS, node, f"fault-{_FAULT_ENDS.get(kind, 'end')}", values)
         )
     return lines
+
+
+def fault_name(fault: Fault) -> Phrase:
+    """Returns the name of a fault in a student's words. A kind that only a lecturer's lab uses keeps the words of its plan."""
+    key = f"name-{_described_kind(fault)}"
+    values = {"node": fault.node, "peer": fault.peer, "plan_line": " ".join(str(fault).split()[3:])}
+    return Phrase(key if key in all_texts() else "name-other", values)
+
+
+def _described_kind(fault: Fault) -> str:
+    """The texts for `refuse` speak of fetches, which is true only for the port that followers fetch from."""
+    return "other" if fault.kind is FaultKind.REFUSE and fault.amount != CLIENT_PORT else fault.kind.value
+
+
+class EntryHistory:
+    """Remembers how each Raft entry reached each node. Nodes log no event for that, and a trace needs it to explain `check_append`."""
+
+    def __init__(self) -> None:
+        self._arrivals_us: dict[tuple[str, int, int], int] = {}
+        """The time of the latest arrival, by node, index and term."""
+        self._led_terms: set[tuple[str, int]] = set()
+
+    def observed(self, line: EventLine) -> None:
+        if line.key == "raft-became-leader":
+            self._led_terms.add((line.node, line.values["epoch"]))
+
+    def answered(self, at_us: int, node: str, call: Call, kept: int | None) -> None:
+        """Records the entries that a node adds after `check_append` has returned `kept`."""
+        for index, term in enumerate(call.arguments["entry_terms"], call.arguments["prev_log_index"] + 1):
+            if kept is not None and index > kept:
+                self._arrivals_us[node, index, term] = at_us
+
+    def lines_before(self, at_us: int, node: str, call: Call) -> tuple[EventLine, ...]:
+        """Returns lines for the origin of the entries that a call of `check_append` concerns, and for its request."""
+        log, previous = call.arguments["log"], call.arguments["prev_log_index"]
+        lines = []
+        for index in sorted({previous, previous + 1, call.arguments["last_log_index"]} & set(log)):
+            values = {"index": index, "term": log[index]}
+            if (node, log[index]) in self._led_terms:
+                lines.append(EventLine(at_us, node, "entry-own", values))
+            elif (node, index, log[index]) in self._arrivals_us:
+                lines.append(EventLine(self._arrivals_us[node, index, log[index]], node, "entry-received", values))
+        key = "request-entries" if call.arguments["entry_terms"] else "request-heartbeat"
+        return (*lines, EventLine(at_us, node, key, {"index": previous, "term": call.arguments["prev_log_term"], "first": previous + 1}))

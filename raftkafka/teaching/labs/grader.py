@@ -17,7 +17,8 @@ from raftkafka.teaching.labs.calls import Call
 from raftkafka.teaching.labs.catalog import Lab, Scenario
 from raftkafka.teaching.labs.cluster_runs import ClusterRun, shrunken
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY, WrongAnswer, mistake_in
-from raftkafka.teaching.labs.report import Report, damage_text, paragraph, problem_lines, trace_lines, viewer_data
+from raftkafka.teaching.labs.failure_page import viewer_data
+from raftkafka.teaching.labs.report import Report, damage_text, paragraph, problem_lines, trace_lines
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
 from raftkafka.teaching.labs.texts import printable, say
@@ -37,6 +38,7 @@ class _Part:
 
     name: str
     passed: int
+    failed: int
     total: int
 
     @property
@@ -94,7 +96,7 @@ class _Grading:
         return self._report()
 
     def _check_calls(self, name: str, calls: list[tuple[Call, str]]) -> None:
-        solution, passed, errors = self._load(), 0, 0
+        solution, passed, errors, failed_before = self._load(), 0, 0, len(self._wrong_calls)
         for call, situation in calls:
             try:
                 answer = solution.answer(call)
@@ -109,7 +111,7 @@ class _Grading:
                 passed += 1
             else:
                 self._wrong_calls.append((WrongAnswer(call, answer, mistake, solution.printed), situation))
-        self._add(_Part(name, passed, len(calls)))
+        self._add(_Part(name, passed, len(self._wrong_calls) - failed_before, len(calls)))
 
     def _check_runs(self, name: str, scenarios: list[Scenario], *, max_failures: int) -> None:
         passed = failed = 0
@@ -122,7 +124,7 @@ class _Grading:
             failed += 1
             if failed >= max_failures:
                 break
-        self._add(_Part(name, passed, len(scenarios)))
+        self._add(_Part(name, passed, failed, len(scenarios)))
 
     def _add(self, part: _Part) -> None:
         if part.total:
@@ -130,7 +132,9 @@ class _Grading:
             self._on_progress(self._row(part))
 
     def _row(self, part: _Part) -> str:
-        return f"  {'ok  ' if part.passed == part.total else 'FAIL'} {part.passed:>4}/{part.total:<4} {say(part.name, self._language)}"
+        skipped = part.total - part.passed - part.failed
+        counts = say("counts-skipped" if skipped else "counts", self._language, passed=part.passed, failed=part.failed, skipped=skipped)
+        return f"  {'FAIL' if part.failed else 'ok  '}  {say(part.name, self._language)}: {counts}"
 
     def _report(self) -> Report:
         language = self._language

@@ -4,23 +4,36 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import attrs
 
-from raftkafka.simulation.trace_recorder import statement_of
 from raftkafka.teaching.labs.cluster_runs import ClusterRun
 from raftkafka.teaching.labs.contracts import WrongAnswer
 from raftkafka.teaching.labs.event_lines import EventLine
 from raftkafka.teaching.labs.solution import SolutionError
 from raftkafka.teaching.labs.texts import all_texts, say
-from raftkafka.trace.focus import Focus
 
 WIDTH = 100
 LINES_BEFORE, LINES_AFTER = 12, 6
 """How many events a trace shows around the wrong answer. It always shows the faults."""
+LOGGING_DELAY_US = 5_000
+"""A node may log the events of a call this much later, because it first writes to disk."""
 _PARTITION = re.compile(r"\b[\w.]+-\d+\b")
+_NODE = re.compile(r"\bn\d+\b")
+_EFFECTS: Mapping[str, Sequence[str]] = {
+    "grant_vote": ("raft-vote-granted", "raft-vote-rejected"),
+    "check_append": ("raft-log-truncated",),
+    "advance_commit_index": (),
+    "advance_high_watermark": (),
+    "is_lagging": ("partition-isr-proposed",),
+    "may_join_isr": ("partition-isr-proposed",),
+    "elect_leader": ("partition-partition-offline", "partition-became-leader"),
+    "truncation_offset": ("partition-log-truncated",),
+    "check_sequence": (),
+}
+"""The events with which a node acts on each function's answer. A trace shows them after the call, and other simultaneous events before."""
 
 
 @attrs.frozen(kw_only=True)
@@ -68,58 +81,56 @@ def problem_lines(problem: WrongAnswer | SolutionError, language: str) -> Iterat
 def trace_lines(run: ClusterRun, language: str) -> Iterator[str]:
     """Yields the events around the wrong answer, and then the damage."""
     moment, events = run.moment, _relevant_events(run)
-    at_us = run.end_us if moment is None else moment.at_us
-    yield from _shortened([each for each in events if each.at_us < at_us], LINES_BEFORE, language)
-    if moment is not None and moment.problem.call is not None:
-        values = {"function": moment.problem.call.function, "answer": repr(getattr(moment.problem, "answer", None))}
+    if moment is None or moment.problem.call is None:
+        yield from _shortened(events, LINES_BEFORE, (), language)
+    else:
+        function = moment.problem.call.function
+        own = [each for each in events if each.node == moment.node and 0 <= each.at_us - moment.at_us <= LOGGING_DELAY_US]
+        effects = [each for each in own if each.key in _EFFECTS[function]]
+        # A node becomes the leader's follower before it checks the leader's request, although it logs that later.
+        causes = [each for each in own if (function, each.key) == ("check_append", "raft-following")]
+        before = [
+            attrs.evolve(each, at_us=min(each.at_us, moment.at_us))
+            for each in events
+            if each in causes or (each.at_us <= moment.at_us and each not in effects)
+        ]
+        after = [each for each in events if each in effects or (each.at_us > moment.at_us and each not in causes)]
+        yield from _shortened(sorted([*before, *moment.context], key=lambda each: each.at_us), LINES_BEFORE, moment.context, language)
+        values = {"function": function, "answer": repr(getattr(moment.problem, "answer", None))}
         key = "trace-wrong-answer" if isinstance(moment.problem, WrongAnswer) else "trace-error"
-        yield EventLine(at_us, moment.node, key, values).text(language, mark=">")
-    yield from _shortened([each for each in events if each.at_us >= at_us], LINES_AFTER, language)
+        yield EventLine(moment.at_us, moment.node, key, values).text(language, mark=">")
+        yield from _shortened(after, LINES_AFTER, effects, language)
     if run.damage is not None:
         yield EventLine(run.end_us, "", "trace-damage", {"damage": damage_text(run, language)}).text(language, mark="!")
-        yield paragraph(f"({run.damage.invariant}: {run.damage.text.splitlines()[0]})", " " * 17)
+        if moment is None:  # No wrong answer explains the damage, so the simulator's own message is the only lead.
+            yield paragraph(f"({run.damage.invariant}: {run.damage.text.splitlines()[0]})", " " * 17)
 
 
 def damage_text(run: ClusterRun, language: str) -> str:
-    """Returns a sentence about the check that failed in a run."""
+    """Returns a sentence about the check that failed in a run, and the partition and nodes that the check names."""
     assert run.damage is not None
     key = f"damage-{run.damage.invariant.partition(' ')[0]}"
-    return say(key if key in all_texts() else "damage-other", language, statement=statement_of(run.damage.invariant)).strip()
+    damage = say(key if key in all_texts() else "damage-other", language)
+    names = [name for name in (partition_of(run), *sorted(set(_NODE.findall(run.damage.text.splitlines()[0])))) if name]
+    return say("damage-names", language, damage=damage, names=", ".join(names)) if names else damage
 
 
-def viewer_data(run: ClusterRun, *, title: str, language: str) -> dict[str, Any]:
-    """Returns the data of a page that opens at the wrong answer."""
-    assert run.recorder is not None
-    content = {**run.recorder.content(run.result), "title": title, "command": ""}
-    focus, moment = Focus(view="raft" if run.is_raft_lab else "logs", partition=_partition_of(run)), run.moment
-    if moment is not None:
-        caption = f"{moment.node}: {moment.problem.explanation(language)}"
-        focus = attrs.evolve(focus, at_us=moment.at_us, nodes=(moment.node,), caption=caption)
-        content["moment"] = {"at": moment.at_us, "from": max(0, moment.at_us - 200_000), "to": moment.at_us + 200_000}
-        if run.damage is None:
-            content["verdict"] = f"BROKEN: {say('page-verdict', language)}"
-            content["violations"] = [
-                {"invariant": say("page-verdict", language), "statement": "", "text": caption, "before": "", "after": ""}
-            ]
-    return {**content, "focus": focus.as_json()}
-
-
-def _partition_of(run: ClusterRun) -> str | None:
+def partition_of(run: ClusterRun) -> str | None:
     """Returns the partition that the damage concerns, if it names one."""
     found = _PARTITION.search(run.damage.text) if run.damage is not None and not run.is_raft_lab else None
     return found[0] if found else None
 
 
 def _relevant_events(run: ClusterRun) -> list[EventLine]:
-    partition = _partition_of(run)
+    partition = partition_of(run)
     return [each for each in run.events() if partition is None or str(each.values.get("partition", partition)) == partition]
 
 
-def _shortened(events: list[EventLine], count: int, language: str) -> Iterator[str]:
-    """Yields the faults and the last `count` events, and marks where others are left out."""
+def _shortened(events: list[EventLine], count: int, essential: Sequence[EventLine], language: str) -> Iterator[str]:
+    """Yields the faults, the essential events and the last `count` events, and marks where others are left out."""
     is_skipping = False
     for index, event in enumerate(events):
-        if index >= len(events) - count or event.key.startswith("fault-"):
+        if index >= len(events) - count or event.key.startswith("fault-") or event in essential:
             is_skipping = False
             yield event.text(language)
         elif not is_skipping:

@@ -18,7 +18,7 @@ from typing import Any
 
 from raftkafka.teaching.labs.calls import Call, parameters_of
 from raftkafka.teaching.labs.contracts import CONTRACTS
-from raftkafka.teaching.labs.texts import say
+from raftkafka.teaching.labs.texts import Phrase, say
 
 MAX_STEPS_PER_CALL = 1_000_000
 MAX_PRINTED_CHARS = 1_000
@@ -76,7 +76,8 @@ class Solution:
             answer = self._guarded(lambda: self.functions[call.function](**arguments))
             if not contract.has_type(answer):
                 key = "returns-nothing" if answer is None else "wrong-type"
-                raise SolutionError(key, function=call.function, answer=self._guarded(lambda: reprlib.repr(answer)), type=contract.returns)
+                shown = self._guarded(lambda: reprlib.repr(answer))
+                raise SolutionError(key, function=call.function, answer=shown, type=Phrase(contract.returns))
         except SolutionError as error:
             error.call, error.printed = call, self.printed
             raise

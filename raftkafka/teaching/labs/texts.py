@@ -4,10 +4,24 @@ from __future__ import annotations
 
 import functools
 import tomllib
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+import attrs
+
 LANGUAGES = ("en", "ko")
+
+
+@attrs.frozen
+class Phrase:
+    """A value for a placeholder that is itself a message, and is translated with the message around it."""
+
+    key: str
+    values: Mapping[str, Any] = attrs.field(factory=dict)
+
+    def text(self, language: str) -> str:
+        return say(self.key, language, **self.values)
 
 
 @functools.cache
@@ -18,7 +32,8 @@ def all_texts() -> dict[str, dict[str, str]]:
 
 def say(key: str, language: str, /, **values: Any) -> str:
     """Returns a message with its placeholders filled in."""
-    return all_texts()[key][language].format(**values)
+    translated = {name: value.text(language) if isinstance(value, Phrase) else value for name, value in values.items()}
+    return all_texts()[key][language].format(**translated)
 
 
 def printable(text: str) -> str:

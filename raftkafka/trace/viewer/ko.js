@@ -477,6 +477,8 @@ const KOREAN = {
     "n{who} committed a conflicting entry at offset {offset}": "n{who} 노드가 오프셋 {offset}에 충돌하는 엔트리를 커밋했습니다",
     "n{who} has uncommitted entries in its snapshot": "n{who}의 스냅샷에 커밋되지 않은 엔트리가 있습니다",
     "n{who}'s log does not start at the end of its snapshot": "n{who}의 로그가 스냅샷의 끝에서 시작하지 않습니다",
+    "data loss": "데이터 유실",
+    "{who} is the leader, but lacks the acknowledged offset {offset}": "{who} 노드가 리더인데 확인 응답된 오프셋 {offset}의 레코드가 없습니다",
     "the leader n{who} truncated its log": "리더 n{who} 노드가 로그를 잘라냈습니다",
     "n{who} counted a vote from n{voter} in epoch {epoch} that is not durable": "n{who} 노드가 에포크 {epoch}에서 영속화되지 않은 n{voter}의 표를 셌습니다",
     "n{voter} voted for n{one} and for n{other} in epoch {epoch}": "n{voter}{이/가} 에포크 {epoch}에서 n{one}{과/와} n{other}에 모두 투표했습니다",

@@ -35,11 +35,11 @@ function recentTruncation(subject, who, at) {
   return null;
 }
 
-/** Returns the faults that are active at a time: {kind, hosts, from, to, isClusterWide}. */
+/** Returns the faults that are active at a time: {kind, hosts, from, to, label, isClusterWide}. */
 function activeFaults(at) {
   return trace.faults
     .filter(([from, to]) => from <= at && (at < to || (to === model.end && trace.live)))
-    .map(([from, to, hosts, kind, text]) => ({ kind, hosts, from, to, isClusterWide: /^\d+ ms \+\d+ \S+ all\b/.test(text) }));
+    .map(([from, to, hosts, kind, text, label]) => ({ kind, hosts, from, to, label, isClusterWide: /^\d+ ms \+\d+ \S+ all\b/.test(text) }));
 }
 
 /** Returns whether the controller has fenced a broker. */

@@ -22,10 +22,10 @@ function sentence(head, text, className) {
   return made;
 }
 
-/** Formats a fault of a plan, such as `1200 ms +300 kill n2`, for display. */
-function faultText(from, text) {
+/** Formats a fault of a plan, such as `1200 ms +300 kill n2`, for display. A lab's trace gives the fault a `label` in its own words. */
+function faultText(from, text, label) {
   const [, lasts, what] = /^\d+ ms \+(\d+) (.*)$/.exec(text) || [null, 0, text];
-  return `${seconds(from, 1)} s  ${localize(what)}${Number(lasts) ? `, ${Number(lasts) / 1000} s` : ""}`;
+  return `${seconds(from, 1)} s  ${label ?? localize(what)}${Number(lasts) ? `, ${Number(lasts) / 1000} s` : ""}`;
 }
 
 /** Builds the summary: the violation and the disabled safety rules, or the totals of a passing run, followed by the injected faults. */
@@ -52,9 +52,9 @@ function buildSummary() {
   }
   if (trace.faults.length) {
     const list = document.createElement("ul");
-    for (const [from, , , , text] of trace.faults.slice(0, 12)) {
+    for (const [from, , , , text, label] of trace.faults.slice(0, 12)) {
       const line = document.createElement("li");
-      line.append(actionButton(faultText(from, text), () => goTo(from)));
+      line.append(actionButton(faultText(from, text, label), () => goTo(from)));
       list.append(line);
     }
     parts.push(textElement("p", t("summary.faults"), "done"), list);

@@ -24,9 +24,8 @@ CAPTION = "<b>Text stays text.</b> This caption is as long as the longer steps o
 PLAN = "600 ms +2200 isolate-leader all 1\n3300 ms +400 kill-all all"
 
 
-@pytest.fixture(scope="module")
-def saved(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Saves a run in which an isolated leader acknowledges records with acks=1, and later truncates them."""
+def save_run(path: Path, plan: str) -> Path:
+    """Saves the page of a run with acks=1 and the given fault plan."""
     recorders: list[RunRecorder] = []
 
     def watch(world: World) -> RunRecorder:
@@ -34,10 +33,15 @@ def saved(tmp_path_factory: pytest.TempPathFactory) -> Path:
         return recorders[0]
 
     profile = with_settings(load_profile("lesson"), {"workload.acks_one_share": 1.0})
-    result = run_seed(2, profile=profile, plan=FaultPlan.parse(PLAN), watch=watch)
-    path = tmp_path_factory.mktemp("picture") / "page.html"
+    result = run_seed(2, profile=profile, plan=FaultPlan.parse(plan), watch=watch)
     path.write_text(page_of(recorders[0], result, focus=Focus(at_us=500_000, caption=CAPTION, nodes=("n1",))), encoding="utf-8")
     return path
+
+
+@pytest.fixture(scope="module")
+def saved(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Saves a run in which an isolated leader acknowledges records with acks=1, and later truncates them."""
+    return save_run(tmp_path_factory.mktemp("picture") / "page.html", PLAN)
 
 
 @pytest.fixture(scope="module")
@@ -100,6 +104,15 @@ def test_stale_leader_diverges_and_then_truncates(page: Any) -> None:
     expect(row).to_contain_text(f"{was - kept} truncated")
     expect(row.locator(".truncated").first).to_have_attribute("data-offset", str(kept))
     expect(page.locator("#verdict")).to_contain_text("acknowledged records lost")
+
+
+def test_wiped_records_are_still_labelled_as_erased_after_the_restart(page: Any, saved: Path) -> None:
+    page.goto(save_run(saved.with_name("wiped.html"), "1500 ms +100 wipe n2").as_uri())
+    restarted = page.evaluate(
+        "model.replicas.get('records-0').get('n2').map(replicaState).find((now, index, all) => now.end < all[index - 1]?.end).time"
+    )
+    page.evaluate("at => { viewer.show({ view: 'logs', at }); draw(); }", restarted)
+    expect(page.locator(".log[data-node=n2]")).to_contain_text("erased")
 
 
 def test_only_the_selected_messages_are_shown(page: Any) -> None:

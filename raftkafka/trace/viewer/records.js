@@ -131,7 +131,7 @@ function recordKey(scene) {
   const entry = (swatch, text) => tag("span", {}, tag("i", { class: swatch }), text);
   return [
     epochs.map((epoch) => entry(`committed ${epochClass(epoch)}`, t(scene.isRaft ? "key.term" : "key.epoch", { epoch }))),
-    entry("committed epoch-unknown", t("record.committed")), entry("uncommitted epoch-unknown", t("record.uncommitted")),
+    entry("committed epoch-unknown", t("key.committed")), entry("uncommitted epoch-unknown", t("key.uncommitted")),
     scene.brokers.some((broker) => broker.divergesAt !== null) && entry("diverged", t("key.diverged")),
     scene.isRaft && [tag("span", {}, "● matchIndex"), tag("span", {}, "▲ nextIndex"), tag("span", { class: "aside" }, t("key.raft"))],
   ];

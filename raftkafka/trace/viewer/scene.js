@@ -30,7 +30,7 @@ function recentTruncation(subject, who, at) {
     const [before, after] = [replicaState(rows[index - 1]), replicaState(rows[index])];
     const kept = { ...after, epoch: Infinity }; // One step may truncate and append, so the end offsets alone do not show a truncation.
     const start = divergence(before, kept) ?? (after.end < before.end ? after.end : null);
-    if (start !== null) return { start, end: before.end, epochs: before.epochs };
+    if (start !== null) return { start, end: before.end, epochs: before.epochs, lastSeen: before.time, goneAt: after.time };
   }
   return null;
 }
@@ -62,9 +62,11 @@ function brokerAt(subject, name, at, faults) {
   let replica = model.isRemoved(subject, name, at) ? null : model.stateAt(subject, name, at);
   let truncated = replica && recentTruncation(subject, name, at);
   const erasing = subject === QUORUM ? ["lose-disk"] : ["lose-disk", "wipe"];
-  const isErased = replica && trace.faults.some(([from, , hosts, kind]) => (
-    erasing.includes(kind) && hosts.includes(name) && replica.time < from && from <= at && model.outageAt(name, from)));
-  if (isErased) [truncated, replica] = [replica, { ...replica, start: 0, end: 0, highWatermark: 0, epochs: [] }];
+  const wasErased = (after, until) => trace.faults.some(([from, , hosts, kind]) => (
+    erasing.includes(kind) && hosts.includes(name) && after < from && from <= until && model.outageAt(name, from)));
+  const isUnreported = replica && wasErased(replica.time, at); // The node reports its empty log only after it has restarted.
+  const isErased = isUnreported || (truncated && wasErased(truncated.lastSeen, truncated.goneAt));
+  if (isUnreported) [truncated, replica] = [replica, { ...replica, start: 0, end: 0, highWatermark: 0, epochs: [] }];
   return {
     name, replica, truncated, isErased, outage: outage?.[2] ?? "", leads: leadership(subject, name, at), controls: leadership(QUORUM, name, at),
     isFenced: subject !== QUORUM && isFenced(name, at),

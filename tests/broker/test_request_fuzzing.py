@@ -42,6 +42,7 @@ TOPIC_ID = busy_node()[1]
 @pytest.mark.parametrize("api_key", [*SUPPORTED_APIS, *CUSTOM_APIS], ids=lambda key: APIS[key].name)
 @given(data=st.data())
 @settings(max_examples=max(1, settings.default.max_examples * 6 // 100))
+@pytest.mark.long
 def test_unusual_requests_cause_no_unexpected_error(api_key: int, data: st.DataObject) -> None:
     api = APIS[api_key]
     versions = st.integers(api.min_version, api.max_version)

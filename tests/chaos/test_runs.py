@@ -53,6 +53,7 @@ def nodes_of(directory: Path) -> list[str]:
     return [line for line in own_command_lines() if f"{directory / 'data'}/" in line]
 
 
+@pytest.mark.long
 def test_a_minute_of_kill_pause_and_partition_leaves_a_valid_history(tmp_path: Path) -> None:
     done = chaos(tmp_path, "--time", "60", "--faults", "kill,pause,partition", "--seed", "4")
     assert done.returncode == 0, done.stdout + done.stderr
@@ -71,6 +72,7 @@ def test_a_minute_of_kill_pause_and_partition_leaves_a_valid_history(tmp_path: P
 
 
 @pytest.mark.parametrize("consumers", ["classic", "consumer", "share"])
+@pytest.mark.long
 def test_histories_of_each_group_type_are_valid(consumers: str, tmp_path: Path) -> None:
     done = chaos(tmp_path, "--time", "20", "--faults", "kill,pause", "--consumers", consumers, "--seed", "3")
     assert done.returncode == 0, done.stdout + done.stderr
@@ -81,6 +83,7 @@ def test_histories_of_each_group_type_are_valid(consumers: str, tmp_path: Path) 
 
 
 @pytest.mark.usefixtures("interruptible")
+@pytest.mark.long
 def test_ctrl_c_ends_a_run_with_a_report_and_no_process(tmp_path: Path) -> None:
     arguments = command(tmp_path, "--time", "120", "--faults", "pause")
     with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment(tmp_path)) as run:

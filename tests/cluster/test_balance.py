@@ -29,6 +29,7 @@ PREFERRED_ELECTION_TIMEOUT_S = 5.0
 REPLICAS_S = 60.0
 
 
+@pytest.mark.long
 def test_skewed_load_is_balanced_without_oscillation(own_cluster: Callable[..., RealCluster]) -> None:
     """Broker 1 leads all 24 partitions, and two of them have 40 % of the load. Later the load shifts to the partitions of one broker."""
     cluster = own_cluster()
@@ -62,6 +63,7 @@ def test_skewed_load_is_balanced_without_oscillation(own_cluster: Callable[..., 
     assert all("MB/s" in move.reason for move in balance.recent)
 
 
+@pytest.mark.long
 def test_replicas_move_when_leader_moves_cannot_balance_the_load(own_cluster: Callable[..., RealCluster]) -> None:
     """Each partition has one replica, on broker 1. The balancer moves replicas one at a time under a throttle, then removes
     the throttle.

@@ -169,6 +169,7 @@ def test_partitions_of_a_killed_java_consumer_are_reassigned(own_cluster: Start,
 
 
 @pytest.mark.parametrize("strategy", ["range", "cooperative-sticky"])
+@pytest.mark.long
 def test_group_migrates_between_protocols_under_load(own_cluster: Start, readers_of: ReadersOf, strategy: str) -> None:
     """No record is skipped or consumed twice, because each member commits its offsets before it gives up a partition."""
     readers = readers_of(own_cluster(node_count=1, settings={"group.initial.rebalance.delay.ms": "0"}))

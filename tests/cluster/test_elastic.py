@@ -33,6 +33,7 @@ def voters(cluster: RealCluster) -> list[int]:
     return sorted(view.quorum.end_offsets) if view is not None else []
 
 
+@pytest.mark.long
 def test_all_three_nodes_are_replaced_by_new_ones_under_load(
     own_cluster: Callable[..., RealCluster], capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -114,6 +114,7 @@ def test_three_combined_nodes(run: Run, free_ports: FreePorts) -> None:
     _produce_and_ask_for_brokers(f"127.0.0.1:{ports['9092']}", brokers={1, 2, 3}, replicas=3)
 
 
+@pytest.mark.long
 def test_three_controllers_and_two_separate_brokers(run: Run, free_ports: FreePorts) -> None:
     names = ["9092", "9093", "19092", "19093", "19094"]
     ports = dict(zip(names, free_ports(5), strict=True))

@@ -340,6 +340,7 @@ def test_each_node_may_have_its_own_principal_on_both_listeners(tmp_path: Path) 
         cluster.close()
 
 
+@pytest.mark.long
 def test_security_is_enabled_without_downtime(own_cluster: Callable[..., RealCluster]) -> None:
     """No produce request fails during the change, and unauthenticated clients are locked out at the end."""
     cluster = own_cluster()

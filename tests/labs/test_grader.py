@@ -53,6 +53,7 @@ def test_differently_written_solution_scores_100(lab: str) -> None:
 
 
 @pytest.mark.parametrize(("lab", "name"), WRONG)
+@pytest.mark.long
 def test_wrong_solution_fails_with_a_trace_and_an_explanation(lab: str, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cluster_runs, "SHRINK_EVENTS", 0)
     key, text = WRONG[lab, name]

@@ -82,6 +82,7 @@ def wait_for_every_client(load: ChaosLoad, recording: Recording) -> None:
         eventually(lambda name=name, before=before: counts()[name] > before, timeout_s=90, what=f"progress of {name}")
 
 
+@pytest.mark.long
 def test_an_upgrade_from_version_1_under_a_producer_and_a_group_loses_nothing(tmp_path: Path) -> None:
     start_old = starter(checkout(RELEASES["1"], tmp_path / "old"))
     cluster = RealCluster(tmp_path / "home")

@@ -52,6 +52,7 @@ def test_report_names_unreached_lines_branches_and_functions(tmp_path: Path) -> 
 
 
 @pytest.mark.slow
+@pytest.mark.long
 def test_command_combines_its_workers_and_reports_every_package(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     profile = tmp_path / "tiny.toml"
     profile.write_text(

@@ -316,6 +316,7 @@ def test_cleaner_works_in_small_steps() -> None:
 
 
 @pytest.mark.parametrize(("first_seed", "step"), [(0, 9), *(pytest.param(seed, 1, marks=pytest.mark.slow) for seed in (0, 1000, 2000))])
+@pytest.mark.long
 def test_power_may_fail_at_any_operation(first_seed: int, step: int) -> None:
     expected = None
     position = 0

@@ -18,6 +18,7 @@ LIVE = [pytest.param(lesson, id=lesson.name) for lesson in course() if lesson.li
 @pytest.mark.slow
 @pytest.mark.cluster
 @pytest.mark.parametrize("lesson", LIVE)
+@pytest.mark.long
 def test_live_part_runs_on_real_brokers(lesson: Lesson, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     output: list[str] = []

@@ -90,6 +90,7 @@ class Walk:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [pytest.param(seed, marks=pytest.mark.slow if seed >= 6 else ()) for seed in range(60)])
+@pytest.mark.long
 def test_no_partition_has_two_owners_and_all_are_eventually_assigned(seed: int) -> None:
     walk = Walk(seed)
     for _ in range(120):

@@ -7,23 +7,22 @@ import sys
 
 import pytest
 
+pytestmark = pytest.mark.long
+
 
 def simulate(*arguments: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "raftkafka.cli.main", "sim-many", "--profile", "all", *arguments]
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
-@pytest.mark.slow
 def test_fixed_seeds_pass_in_all_profiles() -> None:
     check("--seed", "1", "--count", "150")
 
 
-@pytest.mark.slow
 def test_random_seeds_pass_in_all_profiles() -> None:
     check("--fresh", "--count", "30")
 
 
-@pytest.mark.slow
 def test_all_profiles_pass_with_mixed_clients() -> None:
     check("--seed", "1", "--count", "47", "--profile", "all+mixed")
 

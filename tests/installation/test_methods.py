@@ -32,7 +32,8 @@ import importlib, pkgutil, sys, raftkafka, jepsen_like
 assert raftkafka.__file__.startswith(sys.prefix), raftkafka.__file__
 for package in (raftkafka, jepsen_like):
     for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
-        if not module.name.endswith("__main__") and "coverage" not in module.name:  # sim-coverage needs the dev dependencies.
+        # sim-coverage needs the dev dependencies, and the schema decoders need the extra schema-registry.
+        if not module.name.endswith(("__main__", ".schema_decoders")) and "coverage" not in module.name:
             importlib.import_module(module.name)
 """
 

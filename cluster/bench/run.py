@@ -61,9 +61,9 @@ class Step:
 
 # Steps that restart a node come last, because a restarted JVM is cold again.
 _STEPS = (
-    Step(loads.cold, is_repeated=False),
-    Step(loads.lone_records, ("transactions", "leaders", "crowds"), is_repeated=False),
-    Step(loads.batches, is_repeated=False),
+    Step(loads.cold, ("load",), is_repeated=False),
+    Step(loads.lone_records, ("load", "transactions", "leaders", "crowds"), is_repeated=False),
+    Step(loads.batches, ("load",), is_repeated=False),
     Step(loads.java_producer, needs_java=True),
     Step(loads.librdkafka_transactions, ("transactions",), is_repeated=False),
     Step(loads.java_transactions, ("transactions",), needs_java=True),
@@ -78,7 +78,7 @@ _STEPS = (
 
 
 def main(*, quick: bool, output: Path | None, only: Collection[str] = (), against: str | None = None, rounds: int | None = None) -> int:
-    """Runs the benchmark, or `only` some parts: leaders, transactions, groups, crowds, tls. Returns 1 if a measurement failed."""
+    """Runs the benchmark, or `only` some parts: load, leaders, transactions, groups, crowds, tls. Returns 1 if a measurement failed."""
     raise_open_file_limit()  # hundreds of clients need more than the 256 descriptors that macOS allows by default
     plan = QUICK if quick else Plan()
     plan = attrs.evolve(plan, rounds=rounds or plan.rounds)
@@ -87,7 +87,7 @@ def main(*, quick: bool, output: Path | None, only: Collection[str] = (), agains
         scratch = Path(directory)
         subjects = [Subject("raftkafka", systems.raftkafka, program)]
         baseline = _baseline(against, scratch)
-        if not only:
+        if not only or "load" in only:
             _first_clusters(table, plan, scratch, baseline)
         elif baseline is not None:
             with baseline.first_cluster(installer="pip"):
@@ -148,7 +148,7 @@ def _measure(table: Table, plan: Plan, subjects: Sequence[Subject], directory: P
                         with table.attempt(cluster.name, step.measure.__name__.replace("_", " ")):
                             step.measure(table, plan, cluster)
 
-    if not only:
+    if not only or "load" in only:
         _start_times(table, plan, subjects, directory)
     storms = [Step(operations.rebalance_storm, ("crowds",), is_repeated=False)] if "crowds" in only else []
     run([*_STEPS, *storms], lambda make: make(directory, 3, lambda *_: defaults))

@@ -79,6 +79,7 @@ def broker(arguments: tuple[str, ...]) -> None:
 )
 @click.option("--groups", "only_groups", is_flag=True, help="Measure only rebalance times when a consumer joins or crashes.")
 @click.option("--crowds", "only_crowds", is_flag=True, help="Measure only producer latency while hundreds of group members start at once.")
+@click.option("--load", "only_load", is_flag=True, help="Measure only startup, idle CPU time, and producing and consuming.")
 @click.option("--tls", "only_tls", is_flag=True, help="Measure only the overhead of TLS.")
 @click.option("--against", metavar="COMMIT", help="Also measure this commit of raftkafka. This needs a git clone.")
 @click.option("--rounds", type=click.IntRange(1, 100), help="How often each measurement is repeated. [default: 3]")

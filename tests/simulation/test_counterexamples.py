@@ -15,6 +15,7 @@ STORED = stored()
 
 @pytest.mark.slow
 @pytest.mark.parametrize("example", STORED, ids=lambda example: example.rule.value)
+@pytest.mark.long
 def test_counterexample_fails_only_with_its_rule_disabled(example: Counterexample) -> None:
     failure = failure_without(example.rule, example.case, example.seed)
     assert failure is not None

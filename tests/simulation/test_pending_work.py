@@ -17,6 +17,7 @@ pytestmark = pytest.mark.slow
 
 @pytest.mark.parametrize("profile", ["transactions", "groups+mixed", "disks+mixed", "log-dirs+mixed", "swarm+mixed"])
 @pytest.mark.parametrize("seed", [8, 25])
+@pytest.mark.long
 def test_fast_paths_leave_no_pending_work(monkeypatch: pytest.MonkeyPatch, profile: str, seed: int) -> None:
     process_pending = BrokerNode.process_pending
 

@@ -549,6 +549,7 @@ RUNS = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", RUNS)
+@pytest.mark.long
 def test_regression_with_fixed_plan(name: str) -> None:
     profile, seed, plan = RUNS[name]
     result = run_seed(seed, profile=profile, plan=FaultPlan.parse(plan))
@@ -572,5 +573,6 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("restarts", 748130902, id="an ISR change that is committed together with the deletion of its topic"),
     ],
 )
+@pytest.mark.long
 def test_regression_with_generated_plan(profile: str, seed: int) -> None:
     assert run_seed(seed, profile=load_profile(profile)).violations == ()

@@ -100,7 +100,15 @@ def test_counts_leave_out_internal_topics(page: playwright.Page, cluster: Runnin
 def test_long_topic_name_does_not_hide_the_partition_number(page: playwright.Page, cluster: Running) -> None:
     cluster.create_topic("a-very-long-name" * 8)
     row = page.locator(".partition", has_text="a-very-long-name")
-    link, number = row.locator(".place").bounding_box(), row.get_by_text("-0", exact=True).bounding_box()
+    expect(row.get_by_text("-0", exact=True)).to_be_visible()
+    # One script measures both, because the page may replace the row between two calls.
+    link, number = page.evaluate(
+        """() => {
+            const link = [...document.querySelectorAll(".partition .place")].find((each) => each.textContent.includes("a-very-long-name"));
+            const number = [...link.querySelectorAll("*")].find((each) => each.textContent === "-0");
+            return [link, number].map((each) => each.getBoundingClientRect().toJSON());
+        }"""
+    )
     assert number["width"] > 0 and number["x"] + number["width"] <= link["x"] + link["width"] + 1
     page.set_viewport_size({"width": 400, "height": 800})
     assert page.evaluate("document.documentElement.scrollWidth") == 400

@@ -92,6 +92,6 @@ def test_korean_with_dark_theme_on_a_phone(address: str) -> None:
         expect(page.locator("#summary")).to_contain_text("리더는 시퀀스 번호로 재시도된 배치를 감지하여")
         assert page.evaluate("tone") == "dark"
         assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"]
-        page.locator("#events li", has_text="시작").first.scroll_into_view_if_needed()
+        expect(page.locator("#events")).to_contain_text("시작")
         order = page.evaluate("['brokers', 'logs', 'summary', 'events'].map((id) => element(id).getBoundingClientRect().top)")
         assert order == sorted(order)

@@ -568,6 +568,7 @@ def test_regression_with_fixed_plan(name: str) -> None:
         pytest.param("rights+mixed", 103751744, id="an ACL that is deleted just as the leader begins its graceful shutdown"),
         pytest.param("failing-disks+mixed", 103753096, id="a restart that cannot resume a log move because the disk is full"),
         pytest.param("failing-disks+mixed", 908092216, id="a log directory that fails during startup, after the broker has registered"),
+        pytest.param("failing-disks+mixed", 973114083, id="a disk that fills up between the truncation of the Raft log and the append"),
         pytest.param("disks", 748131158, id="a corrupt leader epoch in the first batch after a recovery checkpoint"),
         pytest.param("consumer-groups", 454429000, id="an offset from the new leader that is requested from the isolated old leader"),
         pytest.param("restarts", 748130902, id="an ISR change that is committed together with the deletion of its topic"),

@@ -128,11 +128,23 @@ class RaftChecker:
         memory = self._memory
         memory.directories[view.node_id] = view.directory_id
         durable = memory.durable.get(view.disk)
-        if durable is not None:
+        if durable is not None and not self._was_truncated(view, log):
             raft.durable_log_survives(view, log, durable)
         known = memory.durable_votes.get(view.disk)
         if known is not None:
             raft.epoch_monotonic(known, view)
+
+    def _was_truncated(self, view: RaftView, log: RaftLog) -> bool:
+        """Whether a restarted log ends exactly where the entry of a later epoch conflicts with the one that this node had.
+
+        A follower truncates there. If its disk fills up before it has appended the new entries, it exits in the middle of that step, and the
+        checker does not see the truncation. Q7 still checks that no committed entry is lost.
+        """
+        offset, written = log.end_offset, self._memory.written_epochs
+        own = written.get(view.disk, {})
+        if offset not in own or (offset > log.start_offset and own.get(offset - 1) != log.epoch_at(offset - 1)):
+            return False
+        return any(other.get(offset, -1) > own[offset] and other.get(offset - 1) == own.get(offset - 1) for other in written.values())
 
     def _note_durable(self, view: RaftView, log: RaftLog) -> None:
         """Updates the durable end offset. An entry stays durable until it is truncated."""

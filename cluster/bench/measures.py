@@ -174,11 +174,11 @@ def fault_gap_s(system: System, *, number: signal.Signals, controller_too: bool)
     """Sends a signal to a partition's leader, and returns the longest gap between that partition's acknowledgements. Restarts the node.
 
     The producer writes to a partition on every broker. If it knew only one broker, it would need up to a second to connect to another.
-    It limits its backoff, which would otherwise grow during a long outage and add seconds to it.
+    It limits its backoff and refreshes its metadata often, so that it does not add seconds to a long outage.
     """
     client = admin(system)
     node, topic, watched = partition_led_by(system, client, the_controller=controller_too)
-    backoff = {"retry.backoff.max.ms": 200, "reconnect.backoff.max.ms": 200}
+    backoff = {"retry.backoff.max.ms": 200, "reconnect.backoff.max.ms": 200, "topic.metadata.refresh.interval.ms": 250}
     producer = Producer({**system.client, "acks": "all", "linger.ms": 0, "log_level": 0, **backoff})
     acknowledged: list[float] = []
 

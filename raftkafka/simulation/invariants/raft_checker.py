@@ -137,8 +137,8 @@ class RaftChecker:
     def _was_truncated(self, view: RaftView, log: RaftLog) -> bool:
         """Whether a restarted log ends exactly where the entry of a later epoch conflicts with the one that this node had.
 
-        A follower truncates there. If its disk fills up before it has appended the new entries, it exits in the middle of that step, and the
-        checker does not see the truncation. Q7 still checks that no committed entry is lost.
+        A follower truncates there. If its disk fills up before it has appended the new entries, it exits in the middle of that step, and
+        the checker does not see the truncation. Q7 still checks that no committed entry is lost.
         """
         offset, written = log.end_offset, self._memory.written_epochs
         own = written.get(view.disk, {})

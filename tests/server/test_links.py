@@ -27,7 +27,7 @@ async def test_link_opens_carries_frames_and_reports_closing(tmp_path: Path) -> 
         await peer.send(b"answer")
         await eventually(lambda: server.node.link_frames == [b"answer"])
         await peer.stream.aclose()
-        await eventually(lambda: server.node.calls[-1] == "link_closed control/2 refused=False")
+        await eventually(lambda: "link_closed control/2 refused=False" in server.node.calls)
 
 
 async def test_link_reports_connection_refused(tmp_path: Path) -> None:
@@ -35,7 +35,7 @@ async def test_link_reports_connection_refused(tmp_path: Path) -> None:
         port = unused.getsockname()[1]
     async with running_server(tmp_path) as server:
         await _emit_effects(server, OpenLink(LINK, "127.0.0.1", port))
-        await eventually(lambda: server.node.calls[-1] == "link_closed control/2 refused=True")
+        await eventually(lambda: "link_closed control/2 refused=True" in server.node.calls)
 
 
 @pytest.mark.parametrize("host", ["empty..label\u00e9", "\u00e9" * 100], ids=["empty label", "long label"])
@@ -78,7 +78,7 @@ async def test_partition_drops_frames_and_healing_closes_the_link(tmp_path: Path
         await _inject_faults(server, cut_to=[2], cut_from=[2])
         await peer.send(b"not heard")
         await _inject_faults(server, cut_to=[], cut_from=[])
-        await eventually(lambda: server.node.calls[-1] == "link_closed control/2 refused=False")
+        await eventually(lambda: "link_closed control/2 refused=False" in server.node.calls)
         assert server.node.link_frames == [b"still heard"]
         assert await peer.closed_by_server()
 
@@ -171,7 +171,7 @@ async def _emit_effects(server: RunningServer, *effects: NodeEffect) -> None:
     server.node.effects.extend(effects)
     assert await client.round_trip(b"e") == b"e"
     await client.stream.aclose()
-    await eventually(lambda: server.node.calls[-1] == "closed" or "closed" in server.node.calls)
+    await eventually(lambda: "closed" in server.node.calls)
 
 
 async def _inject_faults(

@@ -46,7 +46,7 @@ The flaw (the safety rule {rule_name} is disabled): {flaw}
 Your goal: the record at offset {offset} is acknowledged, and later the partition has a leader that lacks it. No earlier record may be \
 lost. Without the flaw, the same plan must lose nothing.
 
-Your cluster has the nodes n1 to n5, and {controller} is the controller. It needs three running nodes to elect anybody. The partition \
+Your cluster has the nodes n1 to n5, and {controller} is the controller. It needs three running nodes to elect a leader. The partition \
 leader is {leader}, and the followers are {first} and {second}. If the leader fails, the controller prefers {first} to {second}.
 
 A producer sends about three records per second with acks=all, and min.insync.replicas is 2. A message takes 5 ms. Without faults, the \

@@ -100,6 +100,7 @@ class System:
     """If this is set, each node gets a control socket. It then accepts injected errors, and exits when this process does."""
     on_launch: Callable[[int], None] = lambda pid: None
     """Gets the process id of each node that is started."""
+    runs_on_jvm: bool = False
 
     @property
     def bootstrap(self) -> str:
@@ -174,7 +175,7 @@ def apache_kafka(directory: Path, node_count: int, settings: Settings = no_setti
     for node in nodes:
         properties = str(node.directory / "server.properties")
         subprocess.run(java_command("kafka-storage", "format", "-t", cluster_id, "-c", properties), check=True, capture_output=True)
-    return System("Apache Kafka", nodes, lambda path: java_command("kafka-server-start", str(path), jvm_flags=jvm_flags))
+    return System("Apache Kafka", nodes, lambda path: java_command("kafka-server-start", str(path), jvm_flags=jvm_flags), runs_on_jvm=True)
 
 
 def wait_until(condition: Callable[[], bool], *, timeout_s: float, what: str) -> float:

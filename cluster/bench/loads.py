@@ -91,6 +91,19 @@ def librdkafka_transactions(table: Table, plan: Plan, cluster: System) -> None:
     table.add(f"{_COMMIT}, librdkafka", "ms", cluster.name, transactions.commit_to_reader_ms(cluster, count=plan.commits))
 
 
+def warm_up_java_transactions(_table: Table, plan: Plan, cluster: System) -> None:
+    """The Java client uses a newer transaction protocol than librdkafka, so a JVM has more code to compile."""
+    if cluster.runs_on_jvm:
+        transactions.with_java(cluster, seconds=plan.jvm_warm_up_s, count=plan.commits)
+
+
+def warm_up_replication(_table: Table, plan: Plan, cluster: System) -> None:
+    """Prepares a new cluster for a measurement that has no warm-up of its own."""
+    if cluster.runs_on_jvm:
+        with paced_producer(cluster, LONE) as produce:
+            produce(FAST_LONE_RATE, plan.jvm_warm_up_s)
+
+
 def java_transactions(table: Table, plan: Plan, cluster: System) -> None:
     rate, to_reader_ms = transactions.with_java(cluster, seconds=2 * plan.sample_s, count=plan.commits)
     table.add(f"{_TRANSACTIONS}, Java", "per second", cluster.name, rate)
@@ -108,7 +121,7 @@ def over_tls(table: Table, plan: Plan, cluster: System) -> None:
 
 
 def _warm(table: Table, plan: Plan, cluster: System, load: str, sample: Callable[[], T], cost: Callable[[T], float]) -> list[T]:
-    warm = warm_up(sample, cost, limit_s=plan.warm_up_limit_s)
+    warm = warm_up(sample, cost, limit_s=plan.warm_up_limit_s, at_least_s=plan.jvm_warm_up_s if cluster.runs_on_jvm else 0)
     title = f"warm-up time, {load.removeprefix('warm: broker CPU per ')}"
     table.add(title, "s", cluster.name, warm.seconds)
     if not warm.is_level:

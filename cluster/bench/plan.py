@@ -14,6 +14,8 @@ class Plan:
     cold_s: float = 15.0
     sample_s: float = 3.0
     """The duration of one sample of a load."""
+    jvm_warm_up_s: float = 90.0
+    """The shortest warm-up of a JVM for one load. A JVM compiles in bursts, so its cost can look level long before it is."""
     warm_up_limit_s: float = 300.0
     """The longest warm-up for one load. The table says so if the cost was still falling by then."""
     records_1k: int = 100_000
@@ -31,6 +33,7 @@ QUICK = Plan(
     idle_s=5.0,
     cold_s=3.0,
     sample_s=1.0,
+    jvm_warm_up_s=3.0,
     warm_up_limit_s=5.0,
     records_1k=30_000,
     records_100=100_000,

@@ -66,6 +66,7 @@ _STEPS = (
     Step(loads.batches, ("load",), is_repeated=False),
     Step(loads.java_producer, needs_java=True),
     Step(loads.librdkafka_transactions, ("transactions",), is_repeated=False),
+    Step(loads.warm_up_java_transactions, ("transactions",), is_repeated=False, needs_java=True),
     Step(loads.java_transactions, ("transactions",), needs_java=True),
     Step(operations.rebalances, ("groups",)),
     Step(operations.leader_moves, ("leaders",)),
@@ -74,6 +75,10 @@ _STEPS = (
     Step(operations.failover, needs_java=True),
     Step(operations.rolling_restart, ("leaders",), is_repeated=False),
     Step(operations.returning_broker, ("leaders",), is_repeated=False),
+)
+_EQUAL_TIMEOUT_STEPS = (
+    Step(loads.warm_up_replication, is_repeated=False, needs_java=True),
+    Step(operations.failover_with_equal_timeouts, needs_java=True),
 )
 
 
@@ -152,7 +157,7 @@ def _measure(table: Table, plan: Plan, subjects: Sequence[Subject], directory: P
         _start_times(table, plan, subjects, directory)
     storms = [Step(operations.rebalance_storm, ("crowds",), is_repeated=False)] if "crowds" in only else []
     run([*_STEPS, *storms], lambda make: make(directory, 3, lambda *_: defaults))
-    run([Step(operations.failover_with_equal_timeouts, needs_java=True)], lambda make: make(directory, 3, _equal_timeouts))
+    run(_EQUAL_TIMEOUT_STEPS, lambda make: make(directory, 3, _equal_timeouts))
     run([Step(loads.over_tls, ("tls",), is_repeated=False)], lambda make: encrypted(make, directory, 3))
     if not only:
         _simulator(table, plan, subjects)

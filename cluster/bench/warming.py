@@ -36,12 +36,12 @@ def has_stopped_falling(costs: Sequence[float]) -> bool:
     return statistics.median(costs[-third:]) >= (1 - TOLERANCE) * statistics.median(costs[-2 * third : -third])
 
 
-def warm_up(sample: Callable[[], T], cost: Callable[[T], float], *, limit_s: float) -> Warm[T]:
-    """Takes samples until their cost is level, or until the time limit has passed."""
+def warm_up(sample: Callable[[], T], cost: Callable[[T], float], *, limit_s: float, at_least_s: float = 0) -> Warm[T]:
+    """Takes samples until their cost is level and `at_least_s` has passed, or until the time limit has passed."""
     begin = time.monotonic()
     samples: list[T] = []
     while True:
         samples.append(sample())
         seconds, is_level = time.monotonic() - begin, has_stopped_falling([cost(each) for each in samples])
-        if is_level or seconds >= limit_s:
+        if (is_level and seconds >= at_least_s) or seconds >= limit_s:
             return Warm(samples[-max(1, len(samples) // 3) :], seconds, is_level)

@@ -3,13 +3,15 @@
 import itertools
 import random
 import signal
+from types import SimpleNamespace
 
 import pytest
 
 from raftkafka.cluster import systems
-from raftkafka.cluster.bench import loads, measures, run
+from raftkafka.cluster.bench import loads, measures, run, warming
 from raftkafka.cluster.bench.checkouts import has_commit
 from raftkafka.cluster.bench.paced import LONE, Sample, highest_sustained_rate, paced_producer
+from raftkafka.cluster.bench.plan import Plan
 from raftkafka.cluster.bench.table import Table
 from raftkafka.cluster.bench.warming import MIN_SAMPLES, warm_up
 
@@ -27,6 +29,15 @@ def test_a_slowly_falling_cost_is_followed_to_its_floor(seed):
     costs = ((2000 + 14000 * 0.9**step) * noise.uniform(0.97, 1.03) for step in itertools.count())
     warm = warm_up(lambda: next(costs), lambda cost: cost, limit_s=60)
     assert max(warm.samples) < 2200
+
+
+@pytest.mark.parametrize(("runs_on_jvm", "expected"), [(True, 30), (False, 50)])
+def test_a_pause_in_the_compilation_does_not_end_the_warm_up_of_a_jvm(monkeypatch, runs_on_jvm, expected):
+    clock = itertools.count(step=3)
+    monkeypatch.setattr(warming, "time", SimpleNamespace(monotonic=lambda: next(clock)))
+    costs = itertools.chain([50] * 10, itertools.repeat(30))
+    cluster = systems.System("cluster", [], runs_on_jvm=runs_on_jvm)
+    assert set(loads._warm(Table(), Plan(), cluster, "load", lambda: next(costs), lambda cost: cost)) == {expected}
 
 
 def test_the_time_limit_is_reported():

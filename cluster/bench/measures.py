@@ -96,7 +96,7 @@ def produce_throughput(system: System, topic: str, *, size_bytes: int, count: in
 
 
 def consume_throughput(system: System, topic: str, *, partitions: int, count: int) -> float:
-    """Returns the records per second, timed from the first record to the last."""
+    """Returns the records per second, timed from the end of the first `consume` call that returns records."""
     consumer = Consumer(
         {
             **system.client,
@@ -108,18 +108,18 @@ def consume_throughput(system: System, topic: str, *, partitions: int, count: in
         }
     )
     consumer.assign([TopicPartition(topic, partition, 0) for partition in range(partitions)])
-    consumed, begin = 0, 0.0
+    consumed, untimed, begin = 0, 0, 0.0
     deadline = time.monotonic() + 300
     while consumed < count and time.monotonic() < deadline:
         messages = consumer.consume(BATCH, timeout=1.0)
         if not begin and messages:
-            begin = time.monotonic()
+            untimed, begin = len(messages), time.monotonic()
         consumed += len(messages)
     elapsed = time.monotonic() - begin
     consumer.close()
     if consumed < count:
         raise TimeoutError(f"only {consumed} of {count} records came from {system.name}")
-    return count / elapsed
+    return (count - untimed) / elapsed
 
 
 def java_produce_throughput(system: System, topic: str, *, count: int) -> float:

@@ -121,7 +121,7 @@ def over_tls(table: Table, plan: Plan, cluster: System) -> None:
 
 
 def _warm(table: Table, plan: Plan, cluster: System, load: str, sample: Callable[[], T], cost: Callable[[T], float]) -> list[T]:
-    warm = warm_up(sample, cost, limit_s=plan.warm_up_limit_s, at_least_s=plan.jvm_warm_up_s if cluster.runs_on_jvm else 0)
+    warm = warm_up(sample, cost, limit_s=plan.warm_up_limit_s, at_least_s=plan.jvm_warm_up_s if cluster.runs_on_jvm else plan.warm_up_s)
     title = f"warm-up time, {load.removeprefix('warm: broker CPU per ')}"
     table.add(title, "s", cluster.name, warm.seconds)
     if not warm.is_level:

@@ -191,8 +191,10 @@ def _stopped_afterwards(cluster: System, directory: Path) -> Iterator[System]:
 
 
 def _start_times(table: Table, plan: Plan, subjects: Sequence[Subject], directory: Path) -> None:
-    for _ in range(plan.rounds):
+    for turn in range(plan.rounds * plan.short_turns):
         for subject in subjects:
+            if subject.program is None and turn % plan.short_turns:
+                continue  # Apache Kafka's starts take much longer, so it has one turn per round.
             for count, nodes in ((1, "1 node"), (3, "3 nodes")):
                 cluster = subject.make(directory, count, systems.no_settings)
                 with table.attempt(subject.name, "start"), _stopped_afterwards(cluster, directory):
@@ -202,7 +204,7 @@ def _start_times(table: Table, plan: Plan, subjects: Sequence[Subject], director
 
 
 def _simulator(table: Table, plan: Plan, subjects: Sequence[Subject]) -> None:
-    for subject, _ in _turns(subjects, plan.rounds):
+    for subject, _ in _turns(subjects, plan.rounds * plan.short_turns):
         for batches_per_second in SIMULATED_LOADS if subject.program is not None else ():
             assert subject.program is not None
             row = f"simulator, 3 nodes and {batches_per_second} batches/s: virtual seconds per CPU second"

@@ -25,7 +25,8 @@ from raftkafka.console.guard import LOOPBACK_NAMES, AccessPolicy, Guard
 from raftkafka.console.schemas import SchemaRegistry
 from raftkafka.console.target import Target
 
-_CLUSTER_DELETED_S = 3.0
+_CLUSTER_CHECK_S = 3.0
+"""The interval between checks that the cluster still exists. They are the only work of a console without an open page."""
 
 
 @attrs.frozen(kw_only=True)
@@ -77,11 +78,8 @@ async def _stop_when_cluster_is_deleted(target: Target, ended: trio.Event) -> No
     """Shuts the console down when the cluster's files have been missing for a few seconds, whatever removed them."""
     if target.name is None:
         return
-    missing_since: float | None = None
-    while missing_since is None or trio.current_time() - missing_since < _CLUSTER_DELETED_S:
-        await trio.sleep(1.0)
-        if target.layout() is not None:
-            missing_since = None
-        elif missing_since is None:
-            missing_since = trio.current_time()
+    misses = 0
+    while misses < 2:  # One miss is not enough, because a cluster may be deleted and created again at once.
+        await trio.sleep(_CLUSTER_CHECK_S)
+        misses = misses + 1 if target.layout() is None else 0
     ended.set()

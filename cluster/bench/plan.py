@@ -12,7 +12,7 @@ class Plan:
     rounds: int = 3
     short_turns: int = 3
     """The turns per round for start times and the simulator. They take only seconds, and vary with the machine's speed at that moment."""
-    idle_s: float = 20.0
+    idle_s: float = 30.0
     cold_s: float = 15.0
     sample_s: float = 3.0
     """The duration of one sample of a load."""

@@ -22,7 +22,16 @@ from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
 from raftkafka.cluster.balance_demo.run import create_topic_with_one_leader
 from raftkafka.cluster.balance_demo.sampler import LoadSampler, balanced_after_s, peak_to_mean
 from raftkafka.cluster.bench.leaders import elect_preferred, leaders_of, prefer, replica_order
-from raftkafka.cluster.bench.measures import READY_TIMEOUT_S, active_controller, admin, delete_topic, in_sync, new_topic, ready
+from raftkafka.cluster.bench.measures import (
+    READY_TIMEOUT_S,
+    STEADY_PRODUCER,
+    active_controller,
+    admin,
+    delete_topic,
+    in_sync,
+    new_topic,
+    ready,
+)
 from raftkafka.cluster.systems import Node, System, wait_until
 
 SETTLE_S = 1.0
@@ -62,7 +71,7 @@ class Acks:
 @contextmanager
 def steady_writes(system: System, topic: str, *, partitions: int) -> Iterator[Acks]:
     """Produces a record to every partition 200 times a second from a thread. Flushes the producer at the end of the block."""
-    producer = Producer({**system.client, "acks": "all", "linger.ms": 0, "log_level": 0})
+    producer = Producer({**system.client, **STEADY_PRODUCER})
     acks = Acks(times={partition: [] for partition in range(partitions)})
     done = threading.Event()
 

@@ -25,6 +25,12 @@ from raftkafka.cluster.systems import Node, System, wait_until
 
 READY_TIMEOUT_S = 120
 BATCH = 10_000
+STEADY_PRODUCER = {"acks": "all", "linger.ms": 0, "max.in.flight": 5, "log_level": 0}
+"""The config of a producer whose pauses or latencies are measured. It limits the requests in flight as the Java producer does.
+
+librdkafka would otherwise send one request per record however slow the broker is. Apache Kafka serves a connection's requests one at a
+time, so a slow JVM would build up a queue of many seconds, and the result would be the length of that queue.
+"""
 _numbers = itertools.count(int(time.time()))
 
 
@@ -139,7 +145,7 @@ def latency_ms(system: System, topic: str, *, rate: int, seconds: float) -> tupl
 
     A thread blocks on the acknowledgements instead of spinning, which leaves the CPU to the brokers.
     """
-    producer = Producer({**system.client, "acks": "all", "linger.ms": 0, "log_level": 0})
+    producer = Producer({**system.client, **STEADY_PRODUCER})
     producer.produce(topic, value=b"first")
     producer.flush(30)
     taken: list[float] = []
@@ -179,7 +185,7 @@ def fault_gap_s(system: System, *, number: signal.Signals, controller_too: bool)
     client = admin(system)
     node, topic, watched = partition_led_by(system, client, the_controller=controller_too)
     backoff = {"retry.backoff.max.ms": 200, "reconnect.backoff.max.ms": 200, "topic.metadata.refresh.interval.ms": 250}
-    producer = Producer({**system.client, "acks": "all", "linger.ms": 0, "log_level": 0, **backoff})
+    producer = Producer({**system.client, **STEADY_PRODUCER, **backoff})
     acknowledged: list[float] = []
 
     def delivered(error: Any, message: Any) -> None:

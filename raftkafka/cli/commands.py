@@ -86,7 +86,7 @@ def broker(arguments: tuple[str, ...]) -> None:
 def bench(quick: bool, output: Path | None, against: str | None, rounds: int | None, **only: bool) -> None:
     """Benchmark raftkafka against Apache Kafka.
 
-    The full benchmark runs on this machine and takes an hour. The comparison needs Java and Maven.
+    The full benchmark runs on this machine and takes over an hour. The comparison needs Java and Maven.
     """
     from raftkafka.cluster.bench.run import main
 

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 import attrs
 from confluent_kafka import Consumer, Producer
 
-from raftkafka.cluster.bench.measures import new_topic
+from raftkafka.cluster.bench.measures import STEADY_PRODUCER, new_topic
 from raftkafka.cluster.systems import System
 
 PARTITIONS = 6
@@ -85,7 +85,7 @@ def _listen(process: subprocess.Popen[str], timestamps: list[float]) -> None:
 @contextmanager
 def _written(system: System, topic: str) -> Iterator[None]:
     """Produces a record to every partition every few milliseconds during the block."""
-    producer = Producer({"bootstrap.servers": system.bootstrap, "linger.ms": 0, "log_level": 0})
+    producer = Producer({**system.client, **STEADY_PRODUCER})
     done = threading.Event()
 
     def write() -> None:

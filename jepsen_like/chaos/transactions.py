@@ -23,6 +23,7 @@ from typing import Any
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 
 from jepsen_like.chaos.recording import OperationLog
+from jepsen_like.chaos.results import unwrap_fatal_error
 from jepsen_like.chaos.session import CLOSING_THREAD, SILENT, key_of, partition_of, record_of, topic_of
 from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
@@ -147,7 +148,8 @@ class TransactionalSession:
         for place, (key, value) in enumerate(sends):
             response = functools.partial(delivered, place)
             self._producer.produce(topic_of(key, self._topic), value=str(value), partition=partition_of(key), on_delivery=response)
-        self._producer.flush(self._tuning.call_timeout_s)
+        with unwrap_fatal_error():
+            self._producer.flush(self._tuning.call_timeout_s)
         return [["send", key, [offsets.get(place), value]] for place, (key, value) in enumerate(sends)]
 
     def _end(self, *, aborts: bool) -> tuple[OpType, str | None]:
@@ -157,7 +159,8 @@ class TransactionalSession:
         deadline = time.monotonic() + self._tuning.call_timeout_s
         while True:
             try:
-                self._producer.commit_transaction(self._tuning.attempt_timeout_s)
+                with unwrap_fatal_error():
+                    self._producer.commit_transaction(self._tuning.attempt_timeout_s)
             except KafkaException as failed:
                 error = failed.args[0]
                 if error.txn_requires_abort() and self._abort():
@@ -175,7 +178,8 @@ class TransactionalSession:
 
     def _abort(self) -> bool:
         try:
-            self._producer.abort_transaction(self._tuning.call_timeout_s)
+            with unwrap_fatal_error():
+                self._producer.abort_transaction(self._tuning.call_timeout_s)
         except KafkaException:
             return False
         return True

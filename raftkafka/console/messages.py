@@ -135,7 +135,7 @@ def _write(
 ) -> dict[str, Any]:
     from confluent_kafka import KafkaException
 
-    from raftkafka.tools.clients import open_producer
+    from raftkafka.tools.clients import flush, open_producer
 
     deliveries: list[dict[str, Any]] = []
 
@@ -148,7 +148,7 @@ def _write(
         producer.produce(topic, value=value, key=key, headers=headers, on_delivery=delivered, partition=partition)
     except KafkaException as error:
         raise BadRequest(error.args[0].str()) from None
-    producer.flush()
+    flush(producer)
     if "error" in deliveries[0]:
         raise BadRequest(f"Failed to produce the record: {deliveries[0]['error']}.")
     return deliveries[0]

@@ -96,6 +96,15 @@ def open_producer(
     return _open(Producer, wanted)
 
 
+def flush(producer: Producer) -> None:
+    """Waits for all delivery reports. Raises `KafkaException` as soon as the producer has a fatal error.
+
+    With a timeout of 0.2 s or more, confluent-kafka 2.16 continues to wait after such an error, and then raises `SystemError`.
+    """
+    while producer.flush(0.1):
+        pass
+
+
 def open_consumer(settings: Mapping[str, str], *, on_statistics: Callable[[str], None] | None = None) -> Consumer:
     """Creates a consumer that commits only the offsets passed to `store_offsets`. Raises `ToolError` for an invalid config."""
     settings = resolved(settings)

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 import attrs
 from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from raftkafka.tools.clients import check_bootstrap, java_error, open_consumer, open_producer
+from raftkafka.tools.clients import check_bootstrap, flush, java_error, open_consumer, open_producer
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.options import OptionParser, Options, value
 from raftkafka.tools.properties_file import librdkafka_settings, read_properties, resolved
@@ -99,7 +99,7 @@ def _measure(producer: Producer, consumer: Consumer, params: LatencyOptions) -> 
         headers = _headers(rng, params)
         begin = time.perf_counter()
         producer.produce(params.topic, payload, key, headers=headers, on_delivery=on_delivery)
-        producer.flush()
+        flush(producer)
         if failures:
             raise ToolError(java_error(failures[0]))
         received = consumer.poll(POLL_TIMEOUT_S)

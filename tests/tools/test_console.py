@@ -17,6 +17,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import ToolResult
+from raftkafka.testing import Cluster
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.java.tool_server import run_tool as run_apaches
@@ -150,6 +151,16 @@ def test_include_selects_topics_by_pattern(cluster: RealCluster, fresh_name: Cal
         ours_only(cluster, PRODUCER, "--topic", f"{stem}.{suffix}", stdin=f"{suffix}\n")
     arguments = ("--include", rf"{stem}\.(a|b)", "--from-beginning", "--max-messages", "2", "--timeout-ms", "20000")
     assert sorted(ours_only(cluster, CONSUMER, *arguments).stdout.split()) == ["a", "b"]
+
+
+@pytest.mark.parametrize("mode", [(), ("--sync",)], ids=["async", "sync"])
+def test_fatal_producer_error_is_reported_with_its_reason(mode: tuple[str, ...]) -> None:
+    with Cluster(nodes=1) as own:
+        own.create_topic("orders", partitions=1)
+        own.inject_error("Produce", "OUT_OF_ORDER_SEQUENCE_NUMBER")
+        result = ours_only(own, PRODUCER, "--topic", "orders", *mode, stdin="a\n")
+    assert result.exit_code == 1, result
+    assert "sequence" in result.stderr.splitlines()[-1] and "Bug in" not in result.stderr, result
 
 
 def test_unreachable_broker_is_logged_once() -> None:

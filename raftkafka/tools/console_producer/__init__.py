@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
-from raftkafka.tools.clients import check_bootstrap, end_on_sigterm, java_error, log, open_producer
+from raftkafka.tools.clients import check_bootstrap, end_on_sigterm, flush, java_error, log, open_producer
 from raftkafka.tools.console_producer.command_line import LINE_READER, PARSER, CommandLine, read_command_line
 from raftkafka.tools.console_producer.line_reader import LineRecord, ReaderError, line_reader
 from raftkafka.tools.errors import ToolError
@@ -44,7 +44,7 @@ def main(arguments: Sequence[str]) -> int:
     except ReaderError as error:
         raise _kafka_exception(error) from None
     finally:
-        producer.flush()
+        flush(producer)
     return 0
 
 
@@ -75,7 +75,7 @@ def _send_one_by_one(producer: Producer, command: CommandLine, records: Iterable
         if not known:
             raise ToolError(_not_present(command))
         producer.produce(command.topic, key=record.key, value=record.value, headers=record.headers, on_delivery=on_delivery)
-        producer.flush()
+        flush(producer)
         if failures:
             raise ToolError(java_error(failures[0]))
 

@@ -137,9 +137,10 @@ class Load:
             "reconnect.backoff.ms": "20",
             "reconnect.backoff.max.ms": "200",
         }
-        self._producer = open_producer(
-            {**settings, "linger.ms": "0", "retry.backoff.ms": "20", "topic.metadata.refresh.interval.ms": "5000"}
+        self._open_producer = partial(
+            open_producer, {**settings, "linger.ms": "0", "retry.backoff.ms": "20", "topic.metadata.refresh.interval.ms": "5000"}
         )
+        self._producer = self._open_producer()
         self._consumer = open_consumer({**settings, "group.id": topic, "fetch.wait.max.ms": "50"})
         count = partitions_of(settings, topic)
         self._ledger = Ledger(count)
@@ -170,7 +171,17 @@ class Load:
     def _poll_delivery_reports(self) -> None:
         """Polls for delivery reports in a separate thread, so that their times are measured accurately."""
         while True:
-            self._producer.poll(1)
+            try:
+                self._producer.poll(1)
+            except KafkaException:
+                self._replace_producer()
+
+    def _replace_producer(self) -> None:
+        """Replaces the producer after a fatal error, such as a sequence gap after data loss. Its remaining records count as failed."""
+        failed = self._producer
+        failed.purge(in_queue=True, in_flight=True)
+        failed.poll(0)
+        self._producer = self._open_producer()
 
     def _send(self, partition: int) -> None:
         state = self._ledger.partitions[partition]
@@ -180,7 +191,7 @@ class Load:
                 self._topic, f"{self._run} {number}", partition=partition, on_delivery=partial(self._delivered, partition, number)
             )
         except (BufferError, KafkaException):
-            return  # the producer's queue is full because nothing has been acknowledged for a long time
+            return  # the queue is full after a long time without acknowledgements, or the producer is about to be replaced
         state.next_number += 1
         self._ledger.sent += 1
 

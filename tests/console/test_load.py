@@ -2,7 +2,16 @@
 
 from __future__ import annotations
 
+import json
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from raftkafka.base.program import module
 from raftkafka.console.load import Ledger
+from raftkafka.testing import Cluster
+from tests.cluster.real_cluster import eventually
 
 
 def counts(ledger: Ledger) -> tuple[int, int, int, int]:
@@ -56,3 +65,25 @@ def test_longest_acknowledgement_gap_is_reported_once() -> None:
     assert ledger.report(10.92)["gaps"] == [0.9, 0.9]
     assert ledger.report(10.93)["gaps"] == [0, 0]
     assert ledger.report(12.9)["gaps"] == [1.99, 2.0], "nothing was acknowledged since"
+
+
+@pytest.mark.cluster
+def test_producer_continues_after_a_fatal_error(tmp_path: Path) -> None:
+    output = tmp_path / "reports.jsonl"
+
+    def counter(name: str) -> int:
+        complete_lines = output.read_text().split("\n")[:-1]
+        return json.loads(complete_lines[-1])[name] if complete_lines else 0
+
+    with Cluster(nodes=1) as cluster, output.open("w") as file:
+        cluster.create_topic("demo", partitions=2)
+        with subprocess.Popen(module("raftkafka.console.load", cluster.bootstrap_servers, "demo", "100", ""), stdout=file) as load:
+            try:
+                eventually(lambda: counter("acknowledged"), what="an acknowledgement")
+                cluster.inject_error("Produce", "OUT_OF_ORDER_SEQUENCE_NUMBER", times=1)
+                eventually(lambda: counter("failed"), what="a failed record")
+                sent = counter("sent")
+                eventually(lambda: counter("acknowledged") > sent, what="acknowledgements of later records")
+            finally:
+                load.kill()
+    assert (counter("lost"), counter("doubled")) == (0, 0)

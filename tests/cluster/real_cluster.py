@@ -8,6 +8,7 @@ Invariants
 from __future__ import annotations
 
 import contextlib
+import gc
 import os
 import random
 import signal
@@ -186,6 +187,7 @@ class RealCluster:
 
     def close(self) -> None:
         """Kills all nodes that have not exited."""
+        gc.collect()  # A client in a reference cycle would keep reconnecting to these ports, which another test may use next.
         left = [node for node in self.layout.nodes if process_state(node) is not ProcessState.STOPPED]
         for node in left:
             send_signal(node, signal.SIGKILL)

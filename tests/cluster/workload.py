@@ -43,6 +43,8 @@ class Writer:
                 "enable.idempotence": True,
                 "linger.ms": 2,
                 "delivery.timeout.ms": 60_000,
+                # By default, the backoff grows to 10 s while a broker is down, and would count as a gap after its next restart.
+                "reconnect.backoff.max.ms": 100,
             }
             | settings
         )

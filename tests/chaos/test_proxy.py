@@ -87,9 +87,9 @@ def test_delay_affects_only_its_direction(wire: tuple[Proxies, socket.socket, so
     one.sendall(b"late")
     assert two.recv(10) == b"late"
     assert time.monotonic() - began >= 0.1
+    proxies.shape(cuts=(), delays_ms={(1, 2): 60_000})  # far longer than the sockets' timeout
     two.sendall(b"soon")
     assert one.recv(10) == b"soon"
-    assert time.monotonic() - began < 0.2
 
 
 def test_new_connection_is_not_forwarded_during_a_partition() -> None:

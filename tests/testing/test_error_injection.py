@@ -69,10 +69,9 @@ def test_delayed_responses_keep_their_order(kafka: Kafka) -> None:
         assert send(kafka.bootstrap, topic, "b", "c") == [1, 2]
         assert time.monotonic() - began > 0.4
         assert late.count == 2
-    with kafka.cluster.delay_responses("Produce", ms=200, skip=1):
-        began = time.monotonic()
-        send(kafka.bootstrap, topic, "d")
-        assert time.monotonic() - began < 0.2
+    with kafka.cluster.delay_responses("Produce", ms=60_000, skip=1) as skipping:  # far longer than `send` waits
+        assert send(kafka.bootstrap, topic, "d") == [3]
+        assert skipping.count == 0
 
 
 def test_injected_error_applies_to_each_partition_of_a_fetch_session(kafka: Kafka) -> None:

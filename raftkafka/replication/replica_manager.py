@@ -480,6 +480,11 @@ class ReplicaManager:
         """Whether this broker's session with the controller has expired."""
         return self._replicas.has_lost_session
 
+    @property
+    def quorum_seems_down(self) -> bool:
+        """Whether too few other voters seem to be running to elect a controller. This is only a hint."""
+        return self._replicas.quorum_seems_down
+
     def may_be_replaced(self, key: PartitionKey) -> bool:
         """Returns whether the broker's session has expired and another replica could have taken over the partition's leadership."""
         partition = self._replicas.by_key.get(key)

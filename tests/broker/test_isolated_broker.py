@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
+from raftkafka.replication.replicas import Replicas
 from tests.broker.one_node import OneNode
 
 API_KEY, VERSION = 3, 12
@@ -72,6 +75,18 @@ def test_find_coordinator_is_disconnected_if_the_coordinator_may_have_moved() ->
     assert node.request(request, FindCoordinatorResponse, version=4).coordinators[0].node_id == 1
     lose_session(node)
     assert is_disconnected(node, request, api_key=10, version=4)
+
+
+def test_last_running_broker_responds_instead_of_disconnecting(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The client has no other broker to go to."""
+    monkeypatch.setattr(Replicas, "quorum_seems_down", True)
+    node = OneNode()
+    request = FindCoordinatorRequest(key_type=0, coordinator_keys=["group"])
+    assert node.request(request, FindCoordinatorResponse, version=4).coordinators[0].node_id == 1
+    lose_session(node)
+    assert node.request(request, FindCoordinatorResponse, version=4).coordinators[0].error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    assert node.request(NEW_PRODUCER, InitProducerIdResponse, version=4).error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
+    assert node.closed == []
 
 
 def test_metadata_request_for_all_topics_gets_leader_not_available() -> None:

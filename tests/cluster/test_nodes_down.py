@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable
 
 import pytest
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewPartitions
 
 from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.workload import end_offset
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -65,6 +66,6 @@ def test_two_of_three_nodes_recover_after_all_were_killed(own_cluster: Start) ->
 def ends_of(cluster: RealCluster, topic: str, partitions: int) -> list[int]:
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "ends"})
     try:
-        return [consumer.get_watermark_offsets(TopicPartition(topic, partition), timeout=15)[1] for partition in range(partitions)]
+        return [end_offset(consumer, topic, partition) for partition in range(partitions)]
     finally:
         consumer.close()

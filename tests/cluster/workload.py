@@ -203,7 +203,7 @@ def read_all(cluster: RealCluster, topic: str) -> dict[int, list[tuple[int, int]
 
 
 def _read_partition(client: Consumer, topic: str, partition: int) -> list[tuple[int, int]]:
-    _, end = eventually(lambda: _offsets(client, topic, partition), what=f"the offsets of {topic}-{partition}")
+    end = end_offset(client, topic, partition)
     client.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
     records: list[tuple[int, int]] = []
     deadline = time.monotonic() + _READ_TIMEOUT_S
@@ -216,6 +216,11 @@ def _read_partition(client: Consumer, topic: str, partition: int) -> list[tuple[
             records.append((message.offset(), int(message.value())))
     client.unassign()
     return records
+
+
+def end_offset(client: Consumer, topic: str, partition: int) -> int:
+    """Returns the high watermark of a partition, even if its leader is just changing."""
+    return eventually(lambda: _offsets(client, topic, partition), what=f"the offsets of {topic}-{partition}")[1]
 
 
 def _offsets(client: Consumer, topic: str, partition: int) -> tuple[int, int] | None:

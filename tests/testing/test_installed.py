@@ -79,10 +79,14 @@ def test_everything_works_from_the_wheel_in_any_folder(site: Path, tmp_path: Pat
         (folder / f"{name}.py").write_text(f"raise SystemExit('{name}.py of the folder was imported')\n")
     unrelated = {name: value for name, value in os.environ.items() if name != "RAFTKAFKA_HOME"}
 
+    def logs() -> str:
+        """Returns the end of each node's log, which `cluster clean` is about to delete."""
+        return "".join(f"\n{path}:\n{path.read_text()[-2000:]}" for path in sorted(folder.glob(".raftkafka/*/node*/broker.log")))
+
     def run(*arguments: str, module: str = "raftkafka.cli.main") -> str:
         command = [sys.executable, "-P", "-m", module, *arguments]
         done = subprocess.run(command, cwd=folder, env=unrelated | {"PYTHONPATH": str(site)}, capture_output=True, text=True, timeout=120)
-        assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}"
+        assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}{logs()}"
         return done.stdout
 
     port = free_port_range(3)

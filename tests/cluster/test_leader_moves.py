@@ -11,9 +11,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
+from tests.cluster.workload import end_offset
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -41,25 +42,11 @@ def reassign(cluster: RealCluster, plan: Path, round_number: int) -> None:
     tool("kafka-reassign-partitions", cluster, "--reassignment-json-file", str(plan), "--execute")
 
 
-def end_of(consumer: Consumer, place: TopicPartition) -> int:
-    """Returns the end offset of a partition. Retries while the request goes to a former leader."""
-
-    def ask() -> tuple[int, int] | None:
-        try:
-            return consumer.get_watermark_offsets(place, timeout=10)
-        except KafkaException as error:
-            if error.args[0].code() != KafkaError.NOT_LEADER_FOR_PARTITION:
-                raise
-            return None
-
-    return eventually(ask, what=f"{place} has a leader that responds")[1]
-
-
 def counted(cluster: RealCluster) -> Counter[bytes]:
     """Returns how many times each value occurs in the topic."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "count", "enable.partition.eof": False})
     places = [TopicPartition(TOPIC, index, OFFSET_BEGINNING) for index in range(PARTITIONS)]
-    expected = sum(end_of(consumer, place) for place in places)
+    expected = sum(end_offset(consumer, place.topic, place.partition, timeout_s=10) for place in places)
     consumer.assign(places)
     found: Counter[bytes] = Counter()
     while sum(found.values()) < expected:

@@ -66,6 +66,6 @@ def test_two_of_three_nodes_recover_after_all_were_killed(own_cluster: Start) ->
 def ends_of(cluster: RealCluster, topic: str, partitions: int) -> list[int]:
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "ends"})
     try:
-        return [end_offset(consumer, topic, partition) for partition in range(partitions)]
+        return [end_offset(consumer, topic, partition, timeout_s=15) for partition in range(partitions)]
     finally:
         consumer.close()

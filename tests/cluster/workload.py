@@ -203,7 +203,7 @@ def read_all(cluster: RealCluster, topic: str) -> dict[int, list[tuple[int, int]
 
 
 def _read_partition(client: Consumer, topic: str, partition: int) -> list[tuple[int, int]]:
-    end = end_offset(client, topic, partition)
+    end = end_offset(client, topic, partition, timeout_s=20)
     client.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
     records: list[tuple[int, int]] = []
     deadline = time.monotonic() + _READ_TIMEOUT_S
@@ -218,15 +218,15 @@ def _read_partition(client: Consumer, topic: str, partition: int) -> list[tuple[
     return records
 
 
-def end_offset(client: Consumer, topic: str, partition: int) -> int:
-    """Returns the high watermark of a partition, even if its leader is just changing."""
-    return eventually(lambda: _offsets(client, topic, partition), what=f"the offsets of {topic}-{partition}")[1]
+def end_offset(client: Consumer, topic: str, partition: int, *, timeout_s: float) -> int:
+    """Returns the high watermark of a partition, even if its leader is just changing. `timeout_s` limits each attempt."""
+    return eventually(lambda: _offsets(client, topic, partition, timeout_s), what=f"the offsets of {topic}-{partition}")[1]
 
 
-def _offsets(client: Consumer, topic: str, partition: int) -> tuple[int, int] | None:
+def _offsets(client: Consumer, topic: str, partition: int, timeout_s: float) -> tuple[int, int] | None:
     """Returns the start and end offsets of a partition, or None during a leader change, which librdkafka does not retry here."""
     try:
-        start, end = client.get_watermark_offsets(TopicPartition(topic, partition), timeout=20)
+        start, end = client.get_watermark_offsets(TopicPartition(topic, partition), timeout=timeout_s)
     except KafkaException as error:
         if error.args[0].code() == KafkaError.NOT_LEADER_FOR_PARTITION:
             return None

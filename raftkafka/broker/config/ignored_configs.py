@@ -3,7 +3,7 @@
 Invariant: every key of Apache Kafka 4.3.1 either has an effect (`EFFECTIVE_KEYS` in `broker_config.py`) or has a reason here, never both. A
 test checks this.
 
-Sources: the keys of Apache Kafka 4.3.1 (`metadata.config_table`); ARCHITECTURE.md for the differences from Apache Kafka.
+Sources: the keys of Apache Kafka 4.3.1 (`metadata.config_table`); docs/reference/differences.md.
 """
 
 from __future__ import annotations

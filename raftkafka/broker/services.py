@@ -20,11 +20,10 @@ from raftkafka.broker.network.inter_broker_client import PeerLinks
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
 from raftkafka.broker.quota.client_quotas import ClientQuotas
 from raftkafka.broker.quota.connection_limits import ConnectionLimits
-from raftkafka.broker.quota.muted_connections import MutedConnections, QuotaWait
+from raftkafka.broker.quota.muted_connections import MutedConnections
 from raftkafka.broker.requests.topic_metadata_cache import TopicMetadataCache
 from raftkafka.group.coordinator import GroupCoordinator
 from raftkafka.metadata.brokers import BrokerRegistration, Endpoint
-from raftkafka.metadata.client_quotas import REQUEST_PERCENTAGE
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.topics import PartitionRegistration
 from raftkafka.raft.driver import RaftDriver
@@ -111,14 +110,8 @@ class Services:
         """Mutes a client's connection if its earlier requests exceeded `request_percentage`. Returns the throttle time in ms."""
         throttle_ms = self.quotas.request_wait_ms(connection.principal, client_id, now_ms)
         if throttle_ms:
-            self.throttle(connection, REQUEST_PERCENTAGE, client_id, until_ms=now_ms + throttle_ms)
+            self.muted.mute(connection, now_ms + throttle_ms)
         return throttle_ms
-
-    def throttle(self, connection: Connection, key: str, client_id: str | None, *, until_ms: int) -> None:
-        """Mutes the connection of a client that has exceeded the quota `key`, unless that quota has been removed since."""
-        limit = self.quotas.limit(key, connection.principal, client_id)
-        if limit is not None:
-            self.muted.throttle(connection, QuotaWait(key, client_id or "", limit, until_ms))
 
     def alive_brokers(self) -> list[BrokerRegistration]:
         """Returns the registered brokers that are not fenced, sorted by id."""

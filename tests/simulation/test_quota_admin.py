@@ -6,7 +6,7 @@ import attrs
 import pytest
 
 from raftkafka.broker.network.connection import Connection
-from raftkafka.broker.quota.muted_connections import MutedConnections, QuotaWait
+from raftkafka.broker.quota.muted_connections import MutedConnections
 from raftkafka.controller import controller
 from raftkafka.controller.decision import Decision
 from raftkafka.metadata.image import MetadataImage
@@ -26,13 +26,13 @@ def fault_free_profile() -> Profile:
 @pytest.mark.slow
 def test_throttled_clients_lose_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
     muted: list[int] = []
-    throttle = MutedConnections.throttle
+    mute = MutedConnections.mute
 
-    def counted(self: MutedConnections, connection: Connection, wait: QuotaWait) -> None:
-        muted.append(wait.until_ms)
-        throttle(self, connection, wait)
+    def counted(self: MutedConnections, connection: Connection, until_ms: int) -> None:
+        muted.append(until_ms)
+        mute(self, connection, until_ms)
 
-    monkeypatch.setattr(MutedConnections, "throttle", counted)
+    monkeypatch.setattr(MutedConnections, "mute", counted)
     lines: list[str] = []
     result = run_seed(1, profile=fault_free_profile(), sink=lines.append)
     assert result.violations == ()

@@ -40,7 +40,6 @@ class DynamicSettings:
             self._verify_transactions()
         if delta.quotas_changed:
             services.quotas.configure(image.quotas)
-            services.muted.quotas_changed(services.quotas.limit, services.clock())
             services.connections.configure(services.config, image.quotas)
 
     def _verify_transactions(self) -> None:

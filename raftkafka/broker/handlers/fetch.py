@@ -22,7 +22,6 @@ from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.leader_hints import node_endpoints
 from raftkafka.broker.requests.legacy_errors import hide_storage_errors
 from raftkafka.broker.services import Services
-from raftkafka.metadata.client_quotas import CONSUMER_BYTE_RATE
 from raftkafka.protocol.api_keys import FETCH_KEY
 from raftkafka.protocol.fetch_codec import decode_fetch_request, encode_fetch_response
 from raftkafka.protocol.hot_path import NodeEndpoint
@@ -120,5 +119,5 @@ def apply_fetch_quota(services: Services, context: RequestContext, size_bytes: i
     now_ms = services.clock()
     throttle_ms = services.quotas.fetched(context.connection.principal, context.client_id, size_bytes, now_ms)
     if throttle_ms:
-        services.throttle(context.connection, CONSUMER_BYTE_RATE, context.client_id, until_ms=now_ms + throttle_ms)
+        services.muted.mute(context.connection, now_ms + throttle_ms)
     return throttle_ms

@@ -28,7 +28,6 @@ from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.leader_hints import node_endpoints
 from raftkafka.broker.requests.legacy_errors import hide_storage_errors
 from raftkafka.broker.services import Services
-from raftkafka.metadata.client_quotas import PRODUCER_BYTE_RATE
 from raftkafka.metadata.topics import TopicsImage
 from raftkafka.protocol.api_keys import PRODUCE_KEY
 from raftkafka.protocol.hot_path import NodeEndpoint
@@ -75,7 +74,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     if services.quotas.limits_produce:
         wait_ms = services.quotas.produced(connection.principal, context.client_id, len(frame), context.now_ms)
         if wait_ms:
-            services.throttle(connection, PRODUCER_BYTE_RATE, context.client_id, until_ms=context.now_ms + wait_ms)
+            services.muted.mute(connection, context.now_ms + wait_ms)
             throttle_ms = max(throttle_ms, wait_ms)
     if request.acks == 0:
 

@@ -53,11 +53,6 @@ class ClientQuotas:
         self.limits_fetch = is_limited(quotas, CONSUMER_BYTE_RATE)
         self.limits_requests = is_limited(quotas, REQUEST_PERCENTAGE)
 
-    def limit(self, key: str, principal: str, client_id: str | None) -> float | None:
-        """Returns the limit that applies to a client, or None if it has no such quota."""
-        quota = self._quota(key, principal, client_id)
-        return None if quota is None else quota.limit
-
     def produced(self, principal: str, client_id: str | None, size_bytes: int, now_ms: int) -> int:
         """Records the bytes of a Produce request, and returns the throttle time in ms."""
         return self._used(PRODUCER_BYTE_RATE, principal, client_id, size_bytes, now_ms)

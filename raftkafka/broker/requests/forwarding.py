@@ -10,7 +10,6 @@ from raftkafka.broker.handlers.responder import ErrorResponseBuilder, Respond
 from raftkafka.broker.quorum.control_frames import ControlReply, Forward, ForwardReply
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.metadata.client_quotas import CONTROLLER_MUTATION_RATE
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import read_message, write_message
 
@@ -50,7 +49,7 @@ def forward(
             response = read_message(response_class, version, reply.body)[0]
             throttle_ms = getattr(response, "throttle_time_ms", 0)  # a response without this field is never throttled
             if throttle_ms:
-                services.throttle(context.connection, CONTROLLER_MUTATION_RATE, context.client_id, until_ms=services.clock() + throttle_ms)
+                services.muted.mute(context.connection, services.clock() + throttle_ms)
             respond(completed(response))
             return
         code = reply.error if isinstance(reply, ForwardReply) else ErrorCode.REQUEST_TIMED_OUT

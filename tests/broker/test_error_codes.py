@@ -59,6 +59,11 @@ def test_metadata_rejects_invalid_topic_names(node: OneNode, creates: bool) -> N
     assert codes == dict.fromkeys(INVALID_NAMES, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
+def test_topic_is_unknown_until_there_are_enough_brokers_to_auto_create_it() -> None:
+    (topic,) = metadata(OneNode(default_replication_factor="2"), "new", creates=True).topics
+    assert topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+
+
 def test_describe_topic_partitions_distinguishes_invalid_from_unknown_topics(node: OneNode) -> None:
     request = DescribeTopicPartitionsRequest(topics=[TopicRequest(name="a b"), TopicRequest(name="missing")], response_partition_limit=10)
     response = node.request(request, DescribeTopicPartitionsResponse, version=0)

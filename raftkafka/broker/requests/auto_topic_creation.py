@@ -75,8 +75,8 @@ def create_topics(services: TopicCreationServices, names: Sequence[str], done: C
         for topic in response.topics:
             code = ErrorCode(topic.error_code)
             if code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
-                if code == ErrorCode.INVALID_REPLICATION_FACTOR and is_internal(topic.name):
-                    code = ErrorCode.COORDINATOR_NOT_AVAILABLE
+                if code == ErrorCode.INVALID_REPLICATION_FACTOR:  # As on Apache Kafka, the client retries until there are enough brokers.
+                    code = ErrorCode.COORDINATOR_NOT_AVAILABLE if is_internal(topic.name) else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
                 errors[topic.name] = ApiError(code, topic.error_message or "")
         done(errors)
 

@@ -249,6 +249,12 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "A deposed leader rejects pending requests, and a non-idempotent producer duplicates records that the new leader already has.",
         "specific to raftkafka; Apache Kafka rejects these requests",
     ),
+    Rule.FAIL_ACKS_ON_LOG_RESTART: RuleText(
+        Area.REPLICATION,
+        "A replaced leader rejects its pending produce requests when it restarts its log at the new leader's log start offset.",
+        "Its high watermark jumps past the pending offsets, so it acknowledges records that no other replica ever had.",
+        "specific to raftkafka; Apache Kafka rejects these requests when the leader changes (D1)",
+    ),
     Rule.SERVE_BELOW_HIGH_WATERMARK: RuleText(
         Area.REPLICATION,
         "Consumers can read only records below the high watermark.",

@@ -62,6 +62,7 @@ class Rule(enum.Enum):
     COUNT_WHOLE_ISR = "count-every-isr-member"
     ACKS_ALL_WAITS = "acks-all-waits-for-the-high-watermark"
     RESOLVE_ACKS_AS_FOLLOWER = "answers-outlive-the-leadership"
+    FAIL_ACKS_ON_LOG_RESTART = "fail-acks-on-log-restart"
     SERVE_BELOW_HIGH_WATERMARK = "serve-consumers-below-high-watermark"
     LATEST_AFTER_CATCH_UP = "list-latest-only-when-caught-up"
     KEEP_HIGH_WATERMARK = "never-lower-the-high-watermark"

@@ -2,16 +2,14 @@
 
 A request keeps waiting when its broker loses the leadership. The former leader fetches from the new leader, and so learns whether the
 records survived. If it rejected the request immediately, the producer would retry although the new leader may have the records, and a
-non-idempotent producer would write duplicates.
+non-idempotent producer would write duplicates at every leader move.
 
 Invariants
-- Records are committed when this replica's high watermark has passed them. A follower accepts a high watermark only from a leader whose log
-  matches its own (see `follower.py`), so both replicas hold the same records below it.
-- A request whose records were truncated fails, with a leader hint, only when no replica can restore the records. That is the case when
-  other records are committed at those offsets, or when every ISR member has fetched from the new leader
-  (`Leader.all_isr_fetched_in_epoch`). Until then, an ISR member that still has the records may become the leader. They then return to this
-  log, where their leader epoch and offset identify them.
-- Waiters whose records were never truncated complete in offset order.
+- A waiter succeeds only if its records have stayed in this log from the append until the high watermark passes them. A follower accepts a
+  high watermark only from a leader whose log matches its own (see `follower.py`), so the committed records are then the waiter's records.
+- A waiter fails with NOT_LEADER_OR_FOLLOWER as soon as its records leave this log, by a truncation, a log restart or the removal of the
+  replica. As in Apache Kafka, that error does not promise that no other replica has the records. A follower that has not yet fetched
+  from the new leader may still have them, and keeps them if it is elected first.
 - A short lapse of the broker's session changes nothing here. When the session expires, idempotent batches get REQUEST_TIMED_OUT: their
   outcome is unknown, and their producers can safely retry them at the new leader. Other batches keep waiting, because a retry could
   duplicate them.
@@ -22,7 +20,6 @@ Invariants
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.rules import Rule
@@ -32,7 +29,7 @@ from raftkafka.replication.replicas import Replicas
 
 
 class Acknowledgements:
-    """Completes the waiters in `Partition.acks`, `disk_acks` and `truncated_waiters`."""
+    """Completes the waiters in `Partition.acks` and `Partition.disk_acks`. Both queues are sorted by offset."""
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
@@ -58,82 +55,46 @@ class Acknowledgements:
         return list({waiter.partition: None for request in self.deadlines for waiter in request.waiters if waiter.request is not None})
 
     def process_pending(self, partition: Partition) -> None:
-        """Completes the waiters whose records are committed, and fails those whose records can never be committed."""
-        if partition.truncated_waiters:
-            self._resolve_truncated(partition)
+        """Completes the waiters whose records are committed. A follower whose log is offline cannot learn the outcome of the others."""
         if partition.acks:
             self._complete_until(partition.high_watermark, partition.acks)
         if partition.disk_acks:
             self._complete_until(partition.ack_end_offset, partition.disk_acks)
         if partition.leader is None and partition.log.offline_reason is not None:
-            self._time_out_all(partition)
+            self.reject_from(partition, 0)
 
     def _complete_until(self, end_offset: int, acks: deque[AckWaiter]) -> None:
         while acks and (acks[0].required_offset <= end_offset or acks[0].request is None):
             self._complete(acks.popleft())
 
-    def _resolve_truncated(self, partition: Partition) -> None:
-        log, high_watermark = partition.log, partition.high_watermark
-        all_isr_fetched_in_epoch = partition.truncation_is_final if partition.leader is None else partition.leader.all_isr_fetched_in_epoch
-        undecided: list[AckWaiter] = []
-        lost: list[AckWaiter] = []
-        for waiter in partition.truncated_waiters:
-            offset = waiter.required_offset
-            if waiter.header:  # This broker may become the leader again before the producer learns of the truncation.
+    def reject_from(self, partition: Partition, offset: int) -> None:
+        """Fails the waiters that need a record at or above `offset`. Call it before those records leave the log."""
+        for acks in (partition.acks, partition.disk_acks):
+            rejected: deque[AckWaiter] = deque()
+            while acks and acks[-1].required_offset > offset:
+                rejected.appendleft(acks.pop())
+            for waiter in rejected:
+                # This broker may be the leader again when the producer's next batch arrives.
                 self._replicas.gaps.rejected(*partition.key, waiter.header, ErrorCode.NOT_LEADER_OR_FOLLOWER)
-            is_restored = offset <= log.log_end_offset and log.epochs.epoch_at(offset - 1) == waiter.leader_epoch
-            if is_restored and offset <= high_watermark:
-                self._complete(waiter)
-            elif not is_restored and (all_isr_fetched_in_epoch or offset <= high_watermark):
-                lost.append(waiter)
-            elif waiter.request is not None:
-                undecided.append(waiter)
-        partition.truncated_waiters = undecided
-        self._reject(partition, lost)
+                if waiter.request is not None:
+                    waiter.result.error_code = int(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+                    waiter.result.current_leader = self._replicas.leader_hint(partition.key)
+                    self._complete(waiter)
+
+    def leadership_lost(self, partition: Partition) -> None:
+        """Handles the loss of the leadership. The waiters stay, and fetching from the next leader reveals the outcome of their appends."""
+        if self._unsafe_reject_on_leader_change:
+            self.reject_from(partition, 0)
 
     def session_expired(self) -> None:
         """Times out the idempotent waiters, which can retry safely. Another broker may have become the leader without this one knowing."""
         for partition in self._replicas.by_key.values():
             if partition.has_pending_acks and self._replicas.may_be_replaced(partition):
-                waiting = (*partition.truncated_waiters, *partition.acks, *partition.disk_acks)
-                self._time_out(waiter for waiter in waiting if waiter.is_idempotent)
+                for waiter in (*partition.acks, *partition.disk_acks):
+                    if waiter.is_idempotent and waiter.request is not None:
+                        waiter.result.error_code = int(ErrorCode.REQUEST_TIMED_OUT)
+                        self._complete(waiter)
                 self._replicas.dirty[partition] = None
-
-    def leadership_lost(self, partition: Partition) -> None:
-        """Handles the loss of the leadership. The waiters stay, and fetching from the next leader reveals the outcome of their appends."""
-        if self._unsafe_reject_on_leader_change:
-            self._reject(partition, self._take(partition))
-
-    def removed(self, partition: Partition) -> None:
-        """Fails all waiters of a partition that was deleted."""
-        self._reject(partition, self._take(partition))
-
-    def _time_out_all(self, partition: Partition) -> None:
-        """Times out all waiters, because this broker cannot learn the outcome of their appends.
-
-        The records may still be committed, and clients take any other error as a promise that nothing was stored.
-        """
-        self._time_out(self._take(partition))
-
-    def _time_out(self, waiters: Iterable[AckWaiter]) -> None:
-        for waiter in waiters:
-            if waiter.request is not None:
-                waiter.result.error_code = int(ErrorCode.REQUEST_TIMED_OUT)
-                self._complete(waiter)
-
-    @staticmethod
-    def _take(partition: Partition) -> list[AckWaiter]:
-        waiting = [*partition.truncated_waiters, *partition.acks, *partition.disk_acks]
-        if waiting:
-            partition.truncated_waiters, partition.acks, partition.disk_acks = [], deque(), deque()
-        return waiting
-
-    def _reject(self, partition: Partition, waiters: Iterable[AckWaiter]) -> None:
-        for waiter in waiters:
-            if waiter.request is not None:
-                waiter.result.error_code = int(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-                waiter.result.current_leader = self._replicas.leader_hint(partition.key)
-                self._complete(waiter)
 
     def _complete(self, waiter: AckWaiter) -> None:
         request = waiter.request

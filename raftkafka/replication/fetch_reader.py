@@ -19,7 +19,7 @@ from raftkafka.base.ids import NO_TOPIC_ID, NodeId, PartitionKey, TopicId
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult
 from raftkafka.replication.fetch_context import FetchContext, FetchedPartition
 from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import ISR_NOT_FETCHED, NO_REPLICA, Partition
+from raftkafka.replication.partition import NO_REPLICA, Partition
 from raftkafka.replication.preferred_replica import preferred_read_replica
 from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
 
@@ -45,7 +45,7 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
     try:
         partition = find_partition(replicas, fetched)
         leader = _check(partition, context, requested)
-        if leader is None or (not replicas.unsafe_ignore_divergence and diverging_epoch(partition, requested) is not None):
+        if leader is None or (not replicas.unsafe_ignore_divergence and diverging_epoch(partition, context, requested) is not None):
             return None
         _check_bounds(partition, requested.fetch_offset)
     except ApiError:
@@ -105,15 +105,12 @@ def _read(
     may_be_deposed = replicas.has_lost_session and context.replica_id < 0 and leader is not None and replicas.may_be_replaced(partition)
     if may_be_deposed and offset > log.log_end_offset:  # OFFSET_OUT_OF_RANGE would make the consumer reset its position.
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, SESSION_EXPIRED)
-    diverging = None if replicas.unsafe_ignore_divergence else diverging_epoch(partition, requested)
+    diverging = None if replicas.unsafe_ignore_divergence else diverging_epoch(partition, context, requested)
     if diverging is None:
         _check_bounds(partition, offset)
     result.high_watermark = high_watermark
     result.log_start_offset = log.log_start_offset
-    if context.replica_id < 0:
-        result.last_stable_offset = log.last_stable_offset(high_watermark)
-    else:
-        result.last_stable_offset = log.log_end_offset if leader is not None and leader.all_isr_fetched_in_epoch else ISR_NOT_FETCHED
+    result.last_stable_offset = log.last_stable_offset(high_watermark)
     if diverging is not None:
         result.diverging_epoch = diverging
         return
@@ -188,7 +185,7 @@ def _check(partition: Partition, context: FetchContext, requested: FetchPartitio
     return leader
 
 
-def diverging_epoch(partition: Partition, requested: FetchPartition) -> tuple[int, int] | None:
+def diverging_epoch(partition: Partition, context: FetchContext, requested: FetchPartition) -> tuple[int, int] | None:
     """Returns None if the fetcher's log is a prefix of this log.
 
     Otherwise returns (epoch, end offset) for the largest epoch in this log that is not above the fetcher's last fetched epoch. The fetcher
@@ -201,6 +198,9 @@ def diverging_epoch(partition: Partition, requested: FetchPartition) -> tuple[in
     epoch, end_offset = log.epochs.end_offset_for(last_fetched_epoch)
     if epoch < 0:
         raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"leader epoch {last_fetched_epoch} is unknown to {partition}")
+    if context.replica_id >= 0 and log.epochs.epoch_at(end_offset - 1) < 0:
+        # Compaction may have left a gap before the first known epoch. Nothing shows that the follower's records there were committed.
+        end_offset = min(end_offset, log.log_start_offset)
     return (epoch, end_offset) if epoch < last_fetched_epoch or end_offset < requested.fetch_offset else None
 
 

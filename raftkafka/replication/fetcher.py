@@ -29,10 +29,6 @@ from raftkafka.replication.values import CloseLeaderLink, OpenLeaderLink, Replic
 NO_SESSION = 0
 NEVER_REQUESTED = 2**62
 INITIAL_EPOCH = 0
-FORCE_RESPONSE = -1
-"""The high watermark that a follower reports while it has `truncated_waiters`. It is below any real value, so the leader responds soon even
-without new data (KIP-1166).
-"""
 FIRST_BACKOFF_MS = 5
 """The first backoff after a failure, which doubles up to `fetch_backoff_ms`. It is short because a new leader may not yet know of its
 election.
@@ -227,7 +223,7 @@ class LeaderFetcher:
             current_leader_epoch=partition.leader_epoch,
             last_fetched_epoch=log.epochs.latest_epoch,
             log_start_offset=NO_REPLICA if partition.is_leaving else log.log_start_offset,
-            high_watermark=FORCE_RESPONSE if partition.truncated_waiters else partition.high_watermark,
+            high_watermark=partition.high_watermark,
         )
 
     def response(self, response: FetchResponseData, now_ms: int) -> None:
@@ -296,8 +292,6 @@ class LeaderFetcher:
                 self._delay(key, NEVER_MS)
             case FetchAction.IDLE:
                 target.backoff_ms = FIRST_BACKOFF_MS
-                if partition.truncated_waiters:
-                    self._changed[key] = None
 
     def _delay(self, key: PartitionKey, until_ms: int) -> None:
         target = self.targets[key]

@@ -19,7 +19,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.protocol.fetch_codec import FetchPartitionResult
-from raftkafka.replication.partition import ISR_NOT_FETCHED, Partition
+from raftkafka.replication.partition import Partition
 from raftkafka.replication.replicas import Replicas
 from raftkafka.storage.record_batch import batches
 
@@ -55,9 +55,6 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
                 _start_log_at_batch(partition, buffer)
             log.append_as_follower(buffer)
     _update_high_watermark(replicas, partition, result.high_watermark)
-    if partition.truncated_waiters:
-        partition.truncation_is_final = ISR_NOT_FETCHED < result.last_stable_offset <= log.log_end_offset
-        replicas.dirty[partition] = None
     start_moved = result.log_start_offset > log.log_start_offset and log.advance_log_start(
         min(result.log_start_offset, partition.high_watermark)
     )
@@ -108,8 +105,10 @@ def _restart_log(replicas: Replicas, partition: Partition, leader_log_start_offs
     replicas.outputs.append(
         observed("log-restarted", partition=str(partition), log_end_offset=log.log_end_offset, log_start_offset=leader_log_start_offset)
     )
+    # The high watermark jumps to the new start, which proves nothing about the records that producers wait for.
+    replicas.reject_acks_from(partition, leader_log_start_offset if replicas.is_disabled(Rule.FAIL_ACKS_ON_LOG_RESTART) else 0)
     log.truncate_fully_and_start_at(leader_log_start_offset)
-    partition.log_truncated()
+    partition.clamp_high_watermark()
     replicas.dirty[partition] = None
     return FetchAction.MOVED
 
@@ -124,13 +123,13 @@ def _start_log_at_batch(partition: Partition, records: Buffer) -> None:
     _, first = next(batches(records), (0, None))
     if first is not None and first.base_offset < log.log_end_offset <= first.last_offset:
         log.truncate_fully_and_start_at(first.base_offset)
-        partition.log_truncated()
+        partition.clamp_high_watermark()
 
 
 def _has_unverifiable_tail(partition: Partition, leader_log_start_offset: int) -> bool:
     """Returns whether the tail of this log may have diverged while the leader has deleted all the records needed to check it.
 
-    No consumer would read that tail, but its producer state would be trusted if this replica became the leader.
+    No consumer would read that tail, but the next high watermark would acknowledge it, and its producer state would be trusted.
     """
     log = partition.log
     return (
@@ -170,8 +169,9 @@ def _truncate(replicas: Replicas, partition: Partition, offset: int, *, reason: 
                 reason=reason,
             )
         )
+    replicas.reject_acks_from(partition, offset)
     log.truncate_to(offset)
-    partition.log_truncated()
+    partition.clamp_high_watermark()
     replicas.dirty[partition] = None
 
 

@@ -91,7 +91,6 @@ class Leader(Generic[P]):
         "_lag_max_ms",
         "_replicas",
         "_unsafe_concurrent_proposals",
-        "all_isr_fetched_in_epoch",
         "epoch",
         "expansion_blocked",
         "followers",
@@ -104,9 +103,7 @@ class Leader(Generic[P]):
         "start_offset",
     )
 
-    def __init__(
-        self, partition: P, registration: PartitionRegistration, replicas: LeaderContext[P], *, lag_max_ms: int, now_ms: int
-    ) -> None:
+    def __init__(self, partition: P, registration: PartitionRegistration, replicas: LeaderContext, *, lag_max_ms: int, now_ms: int) -> None:
         self.partition = partition
         self.epoch = registration.leader_epoch
         self.start_offset = partition.log.log_end_offset
@@ -118,8 +115,6 @@ class Leader(Generic[P]):
         self.expansion_blocked = False
         self.guards: VerificationGuards = {}
         """The verification guards of producers whose first batch of a transaction is waiting for the transaction coordinator."""
-        self.all_isr_fetched_in_epoch = False
-        """Whether every ISR member has fetched from this leader in this epoch. If so, no member holds records that the leader lacks."""
         self._replicas = replicas
         self._lag_max_ms = lag_max_ms
         self._unsafe_concurrent_proposals = replicas.is_disabled(Rule.ONE_PROPOSAL)
@@ -154,15 +149,6 @@ class Leader(Generic[P]):
         self.isr = isr
         self.maximal_isr = frozenset(isr)
         self.pending = None
-        if not self.all_isr_fetched_in_epoch:
-            self.check_isr_fetched()
-
-    def check_isr_fetched(self) -> None:
-        """Sets `all_isr_fetched_in_epoch` once the last ISR member has fetched in this epoch."""
-        if all(progress.log_end_offset != UNKNOWN_OFFSET or node_id not in self.isr for node_id, progress in self.followers.items()):
-            self.all_isr_fetched_in_epoch = True
-            if self.partition.truncated_waiters:
-                self._replicas.dirty[self.partition] = None
 
     @property
     def under_min_isr(self) -> bool:

@@ -25,11 +25,6 @@ NO_REPLICA = -2
 is taken: it means that the request has no log start offset.)
 """
 
-ISR_NOT_FETCHED = -1
-"""Followers do not need the last stable offset, so the leader reuses that field of their fetch responses. It sends this value until every
-ISR member has fetched in its epoch, and its log end offset afterwards.
-"""
-
 
 class Partition:
     """A hosted replica of a partition."""
@@ -58,8 +53,6 @@ class Partition:
         "seen_log_start_offset",
         "state_changed",
         "topic",
-        "truncated_waiters",
-        "truncation_is_final",
     )
 
     def __init__(self, key: PartitionKey, topic: str, log: PartitionLog, *, high_watermark: int, min_insync_replicas: int) -> None:
@@ -79,12 +72,6 @@ class Partition:
         """The produce requests that wait for the high watermark, in offset order. They keep waiting after the leadership moves."""
         self.disk_acks: deque[AckWaiter] = deque()
         """The acks=1 requests that wait only for the local flush, because the topic sets `flush.messages`."""
-        self.truncated_waiters: list[AckWaiter] = []
-        """The waiters whose records were truncated from this log. Another replica may still restore the records."""
-        self.truncation_is_final = False
-        """On a follower: whether it has the leader's whole log and every ISR member has fetched from that leader. If so, truncated records
-        cannot return. It is updated only while there are `truncated_waiters`.
-        """
         self.fetches: dict[Any, None] = {}
         """The `FetchedPartition` entries of the fetches that watch this replica. The partition only stores them, for `FetchService`."""
         self.seen_end_offset = log.log_end_offset
@@ -138,7 +125,7 @@ class Partition:
     @property
     def has_pending_acks(self) -> bool:
         """Whether any produce request is waiting for the outcome of an append."""
-        return bool(self.acks or self.truncated_waiters or self.disk_acks)
+        return bool(self.acks or self.disk_acks)
 
     @property
     def ack_end_offset(self) -> int:
@@ -165,13 +152,9 @@ class Partition:
         if not self.can_ack_whole_log and self.log.on_flush_wanted is not None:
             self.log.on_flush_wanted(self.log)
 
-    def log_truncated(self) -> None:
-        """Clamps the high watermark to the log after a truncation, and moves the waiters of removed records to `truncated_waiters`."""
-        end_offset = self.log.log_end_offset
-        self.high_watermark = max(self.log.log_start_offset, min(self.high_watermark, end_offset))
-        for acks in (self.acks, self.disk_acks):
-            while acks and acks[-1].required_offset > end_offset:
-                self.truncated_waiters.append(acks.pop())
+    def clamp_high_watermark(self) -> None:
+        """Moves the high watermark into the range of the log, after a truncation or a log restart."""
+        self.high_watermark = max(self.log.log_start_offset, min(self.high_watermark, self.log.log_end_offset))
 
 
 class PendingProduce:
@@ -189,11 +172,11 @@ class PendingProduce:
 class AckWaiter:
     """One partition of a waiting produce request.
 
-    The waiter completes when all records below `required_offset` are committed and the last of them belongs to `leader_epoch`. `request` is
-    None once it is complete. `is_idempotent` says whether a retry is safe, because the broker would recognize it as a duplicate.
+    The waiter succeeds when all records below `required_offset` are committed. `request` is None once it is complete. `is_idempotent` says
+    whether a retry is safe, because the broker would recognize it as a duplicate.
     """
 
-    __slots__ = ("header", "is_idempotent", "leader_epoch", "partition", "request", "required_offset", "result")
+    __slots__ = ("header", "is_idempotent", "partition", "request", "required_offset", "result")
 
     def __init__(
         self, partition: Partition, required_offset: int, result: ProducePartitionResult, request: PendingProduce, *, is_idempotent: bool
@@ -202,7 +185,6 @@ class AckWaiter:
         self.is_idempotent = is_idempotent
         self.header = b""
         """The header of an idempotent producer's batch. If the batch is truncated, it leaves a gap in the producer's sequence."""
-        self.leader_epoch = partition.leader_epoch
         self.required_offset = required_offset
         self.result = result
         self.request: PendingProduce | None = request

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from typing import Protocol, TypeVar
 
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey
@@ -60,20 +60,16 @@ class LedPartition(Protocol):
     @property
     def ack_end_offset(self) -> int: ...
 
-    @property
-    def truncated_waiters(self) -> Sequence[object]: ...
-
 
 P = TypeVar("P", bound=LedPartition)
 
 
-class LeaderContext(Protocol[P]):
+class LeaderContext(Protocol):
     """The members of `Replicas` that a `Leader` uses."""
 
     node_id: NodeId
     broker_epoch: int
     decisions: Decisions
-    dirty: dict[P, None]
     unreachable: UnreachableBrokers
 
     def is_disabled(self, rule: Rule) -> bool: ...

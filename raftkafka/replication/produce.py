@@ -3,8 +3,8 @@
 Invariants
 - The append happens during the call. Requests with acks=0 or acks=1 also complete during the call, except that acks=1 waits for the flush
   if the topic sets `flush.messages`.
-- A request with acks=all completes when the high watermark of every partition has passed its records, when the records are lost in a
-  truncation, or when it times out (see `acknowledgements.py`).
+- A request with acks=all completes when the high watermark of every partition has passed its records, when the records leave the
+  local log, or when it times out (see `acknowledgements.py`).
 - If the ISR is below min.insync.replicas, the leader rejects acks=all with NOT_ENOUGH_REPLICAS before the append. Records that were
   appended but not committed in time get NOT_ENOUGH_REPLICAS_AFTER_APPEND or REQUEST_TIMED_OUT, and may still be committed later.
 

@@ -92,6 +92,7 @@ class ReplicaManager:
             failures=failures,
         )
         self._acknowledgements = Acknowledgements(self._replicas)
+        self._replicas.reject_acks_from = self._acknowledgements.reject_from
         self._produce = ProduceService(self._replicas, self._acknowledgements)
         self._markers = MarkerService(self._replicas, self._produce, self._acknowledgements)
         self.transactional = TransactionalProduce(self._replicas, self._produce, self._markers)
@@ -264,8 +265,6 @@ class ReplicaManager:
         """Handles a follower's progress: advances the high watermark, and proposes an ISR expansion if the follower has caught up."""
         if self._deletions.waiting:
             self._deletions.low_watermark_moved(leader)
-        if not leader.all_isr_fetched_in_epoch:
-            leader.check_isr_fetched()
         if leader.advance_high_watermark(now_ms):
             self._replicas.dirty[leader.partition] = None
         if len(leader.isr) <= len(leader.followers):
@@ -422,7 +421,7 @@ class ReplicaManager:
         leader = partition.leader
         if leader is not None:
             leader.advance_high_watermark(now_ms)
-        if partition.acks or partition.truncated_waiters or partition.disk_acks:
+        if partition.acks or partition.disk_acks:
             self._acknowledgements.process_pending(partition)
         if partition.is_leaving and not partition.has_pending_acks:
             self._transitions.finish_leaving(partition, now_ms)
@@ -538,7 +537,6 @@ class ReplicaManager:
             if partition.log.log_start_offset != partition.seen_log_start_offset:
                 partition.seen_log_start_offset = partition.log.log_start_offset
                 self._moved_since_checkpoint = True
-                partition.log_truncated()
                 partition.state_changed = True
                 self._replicas.dirty[partition] = None
         if self._moved_since_checkpoint:

@@ -40,6 +40,7 @@ class Replicas:
         "node_id",
         "outputs",
         "rack_aware",
+        "reject_acks_from",
         "throttle",
         "traffic",
         "unreachable",
@@ -78,6 +79,8 @@ class Replicas:
         self.unreachable = UnreachableBrokers(silence_ms=follower_silence_ms)
         self.voters: Callable[[], Collection[NodeId]] = tuple
         """Returns the voters of the metadata quorum."""
+        self.reject_acks_from: Callable[[Partition, int], None] = lambda partition, offset: None
+        """`Acknowledgements.reject_from`. A follower calls it before it removes records from its log."""
         self.gaps = SequenceGaps(is_enabled=tracks_sequence_gaps)
         self.traffic = TrafficMeter()
         self.dirty: dict[Partition, None] = {}

@@ -213,7 +213,6 @@ class Transitions:
         new_epoch = registration.leader_epoch > partition.leader_epoch or partition.is_leaving
         partition.is_leaving = self._replicas.node_id not in registration.replicas
         partition.leader_epoch = registration.leader_epoch
-        partition.truncation_is_final = partition.truncation_is_final and not new_epoch
         if registration.leader == self._replicas.node_id:
             self._lead(partition, registration, now_ms)
         else:
@@ -296,7 +295,7 @@ class Transitions:
         replicas.traffic.reassigned(partition, ())
         partition.leader_id = NO_NODE
         self._resign(partition)
-        self._acknowledgements.removed(partition)
+        self._acknowledgements.reject_from(partition, 0)
         partition.state_changed = True
         replicas.dirty[partition] = None
         replicas.watched.pop(key, None)

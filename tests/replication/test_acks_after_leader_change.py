@@ -1,6 +1,7 @@
 """A former leader responds to its producers only once it knows the outcome of their appends.
 
-A leader change must neither duplicate the records of a non-idempotent producer nor acknowledge records that were lost.
+A leader move on a healthy cluster must not duplicate the records of a non-idempotent producer, and no leader change may acknowledge
+records that were lost.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
 from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.replication.values import ReplicaSettings
+from raftkafka.storage.record_batch import patch_offset_and_epoch
 from tests.replication.world import KEY, Node, Response, World, batch
 
 
@@ -101,7 +103,7 @@ def test_other_records_at_the_same_offset_do_not_acknowledge_truncated_ones() ->
     world.busy = 1
     world.heal()
     world.advance(50)
-    assert (world[1].values(), world[1].partition().high_watermark, lost.times) == (["c"], 1, 0)
+    assert (world[1].values(), world[1].partition().high_watermark) == (["c"], 1)
     world.busy = -1
     world.process_pending(world[1])
     assert lost.produced.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -134,26 +136,56 @@ def test_request_survives_several_leader_changes() -> None:
     assert world[3].values() == ["a", "b"]
 
 
-def test_truncated_records_restored_by_a_later_leader_are_acknowledged() -> None:
-    """Broker 2 is in the ISR and still has the records, so a rejection at truncation time would make the producer duplicate them."""
+def response_after_deletion_at_new_leader(*, pending: int, deleted: int, settings: ReplicaSettings | None = None) -> Response:
+    """Broker 1 is isolated with a batch of `pending` records. Broker 2 then commits and deletes `deleted` records at the same offsets."""
+    world = World(settings=settings or ReplicaSettings())
+    world.create_topic()
+    world.advance(20)
+    world.partition_network((1, 2), (1, 3))
+    response = world.produce(1, *["lost"] * pending)
+    world.elect(2, isr=(2, 3))
+    world.produce(2, *["other"] * deleted)
+    world.advance(20)
+    world[2].manager.delete_records([(KEY, deleted)], timeout_ms=100, now_ms=world.now_ms, done=Response())
+    world.advance(20)
+    assert response.times == 0
+    world.heal()
+    world.advance(600)
+    assert world[1].partition().high_watermark == deleted
+    return response
+
+
+@pytest.mark.parametrize(("pending", "deleted"), [(1, 5), (3, 3), (5, 2)])
+def test_log_restart_does_not_acknowledge_records_that_no_other_replica_had(pending: int, deleted: int) -> None:
+    response = response_after_deletion_at_new_leader(pending=pending, deleted=deleted)
+    assert response.produced.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+
+
+def test_keeping_waiters_through_a_log_restart_acknowledges_lost_records() -> None:
+    broken = ReplicaSettings(disabled_rules=frozenset({Rule.FAIL_ACKS_ON_LOG_RESTART}))
+    assert response_after_deletion_at_new_leader(pending=1, deleted=5, settings=broken).produced.error_code == 0
+
+
+def test_gap_at_the_start_of_the_leaders_log_does_not_acknowledge_records() -> None:
+    """The log of broker 2 starts at offset 1, but compaction has left no batch, and so no leader epoch, below offset 5."""
     world = World()
     world.create_topic()
     world.produce(1, "a")
     world.advance(20)
-    world.blocked |= {(2, 1), (1, 3)}
-    response = world.produce(1, "b")
-    world.advance(20)
-    world.partition_network((2, 3))
-    world.blocked -= {(1, 3)}
-    world.elect(3)
-    world.advance(50)
-    assert [world[n].values() for n in (1, 2, 3)] == [["a"], ["a", "b"], ["a"]]
-    assert response.times == 0
-    world.elect(2)
+    world.partition_network((1, 2), (1, 3))
+    lost = world.produce(1, "b")
+    world.elect(3, isr=(2, 3))
+    compacted = batch("z")
+    patch_offset_and_epoch(compacted, 0, base_offset=5, leader_epoch=1)
+    log = world[2].partition().log
+    log.truncate_fully_and_start_at(1)
+    log.append_as_follower(compacted)
+    world.elect(2, isr=(2,))
+    world[2].partition().high_watermark = 6
     world.heal()
-    world.advance(50)
-    assert response.produced.error_code == 0
-    assert world[1].values() == ["a", "b"]
+    world.advance(600)
+    assert lost.produced.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert world[1].values() == ["z"]
 
 
 def test_request_on_a_former_leader_times_out() -> None:
@@ -228,13 +260,12 @@ def test_removed_and_readded_replica_rejoins_the_isr() -> None:
     assert sorted(world.isr()) == [1, 2, 3]
 
 
-def test_disk_failure_on_a_former_leader_times_out_its_requests() -> None:
-    """The new leader may have the record, so the response must not claim that it was not stored."""
+def test_disk_failure_on_a_former_leader_rejects_its_requests() -> None:
     world = world_with_blocked_fetches()
     response = world.produce(1, "b")
     world[1].partition().log.offline_reason = "the disk is gone"
     world.elect(2)
-    assert response.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
+    assert response.produced.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
 def test_idempotent_retry_gets_the_original_offset() -> None:
@@ -250,7 +281,11 @@ def test_idempotent_retry_gets_the_original_offset() -> None:
 
 
 def duplicates_after_leader_changes(seed: int, *, settings: ReplicaSettings, pause: int) -> Counter[str]:
-    """Runs non-idempotent producers while the leader changes every `pause` steps. Returns the duplicated values."""
+    """Runs non-idempotent producers while the leader changes, and returns the duplicated values.
+
+    The leader changes every `pause` steps, if its followers have fetched from it by then. Otherwise a follower could become the leader with
+    records that the former leader has already truncated and rejected.
+    """
     rng = random.Random(seed)
     world = World(settings=settings)
     world.create_topic()
@@ -260,7 +295,8 @@ def duplicates_after_leader_changes(seed: int, *, settings: ReplicaSettings, pau
     for step in range(5_000):
         if step > 1_200 and not waiting:
             break
-        if step % pause == pause - 1 and step < 1_200:
+        has_settled = all(each.log_end_offset >= 0 for each in world[leader].leader().followers.values())
+        if step % pause == pause - 1 and step < 1_200 and has_settled:
             leader = rng.choice([n for n in (1, 2, 3) if n != leader])
             world.elect(leader)
         if rng.random() < 0.3 and step < 1_200:

@@ -195,7 +195,6 @@ class BrokerNode:
             Component(process_pending=with_instant(self._transactions.process_pending), stage=Stage.COORDINATORS),
             Component(wall_clock_timers_of(self._share), with_instant(self._share.process_pending), stage=Stage.COORDINATORS),
             Component(timers_of(components.peers)),
-            Component(timers_of(self._transactions.hanging)),
             Component(timers_of(self._muted)),
             Component(wall_clock_timers_of(components.authenticator)),
             Component(Timers(components.scheduler.run, components.scheduler.next_deadline_ms)),

@@ -81,7 +81,7 @@ class ApiKey(enum.IntEnum):
     # These APIs exist only in raftkafka.
     BALANCE_CLUSTER = 10_001
     DESCRIBE_FAILURES = 10_002
-    FIND_TRANSACTION_OWNERS = 10_003
+    # Do not reuse 10_003: nodes of 0.3.0 still send it, for an API that has been removed.
 
     def __repr__(self) -> str:
         """Returns the number, so that logs and traces print a key in the same way wherever it came from."""

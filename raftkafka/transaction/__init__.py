@@ -8,5 +8,4 @@ Read `raftkafka.coordinator` first, and then these modules in order:
     shard, markers    send the markers of a decided transaction, and handle timeouts and expiry
     records, state    the records of the topic, and the state that they replay into
     overview          DescribeTransactions and ListTransactions
-    ownership         helps partition leaders to detect hanging transactions
 """

@@ -27,13 +27,11 @@ from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest, DescribeTransactionsResponse
-from raftkafka.protocol.messages.find_transaction_owners import FindTransactionOwnersRequest, FindTransactionOwnersResponse
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 from raftkafka.protocol.messages.write_txn_markers import WriteTxnMarkersResponse
 from raftkafka.transaction import overview
 from raftkafka.transaction.markers import MarkerBatch, MarkerQueue, PendingCompletion
-from raftkafka.transaction.ownership import OwnerSearch
 from raftkafka.transaction.settings import TransactionSettings
 from raftkafka.transaction.shard import TransactionShard
 from raftkafka.transaction.transitions import Decision, NeedsProducerId, decide_add, decide_end, decide_init, verify
@@ -410,12 +408,6 @@ class TransactionCoordinator:
             except ApiError as error:
                 states.append(overview.error_result(transactional_id, client_error(error)))
         done(DescribeTransactionsResponse(transaction_states=states))
-
-    def find_owners(
-        self, request: FindTransactionOwnersRequest, done: Callable[[FindTransactionOwnersResponse], None], instant: Instant
-    ) -> None:
-        """Handles FindTransactionOwners, version 0. See `transaction.ownership`."""
-        OwnerSearch(self._runtime, request, done).start(instant)
 
     def list_transactions(
         self, request: ListTransactionsRequest, done: Callable[[ListTransactionsResponse], None], now_ms: int, wall_ms: int

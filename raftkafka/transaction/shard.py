@@ -141,10 +141,6 @@ class TransactionShard:
         if self._unsafe_send_markers_early:
             self._start_markers(transactional_id)
 
-    def write_barrier(self, committed: Committed, instant: Instant) -> None:
-        """Appends a record that changes nothing: a tombstone for the empty transactional id, which no producer can have."""
-        self._handle.append([transaction_record("", None, cluster_version=self.cluster_version())], committed, instant)
-
     def wait(
         self, transactional_id: str, resume: Callable[[Instant], None], reject: Callable[[ApiError], None], *, deadline_ms: int
     ) -> None:

@@ -242,7 +242,7 @@ def test_late_transaction_is_counted() -> None:
     name = "kafka_server_replicamanager_partitionswithlatetransactionscount"
     assert scrape(node)[name] == 0
     assert scrape(node)["kafka_server_replicamanager_produceridcount"] == 1
-    node.now_ms += 21 * 60_000  # in one jump, because otherwise the leader would abort it as a hanging transaction
+    node.now_ms += 21 * 60_000
     node.tick()
     assert scrape(node)[name] == 1
 

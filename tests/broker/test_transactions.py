@@ -155,19 +155,6 @@ def test_kip_664_open_transaction_can_be_described_and_aborted_manually() -> Non
     assert client.stable == (2, 2)
 
 
-def test_hanging_transaction_is_eventually_aborted() -> None:
-    """Logs that were written by other brokers may contain such transactions."""
-    client = Client(has_own_epoch=True, transaction_max_timeout_ms="60000")
-    (partition,) = [each for each in client.cluster.node.components.replicas.hosted.values() if each.topic == "orders"]
-    batch = build_batch([Record(0, START_MS, None, b"v")], producer_id=999, producer_epoch=3, base_sequence=0, is_transactional=True)
-    client.cluster.node.components.replicas.append_local(partition.key, batch, wall_ms=START_MS, now_ms=client.cluster.now_ms)
-    client.cluster.run(70_000)
-    assert client.stable == (0, 1)
-    client.cluster.run(60_000)
-    assert client.stable == (2, 2)
-    assert client.send() == 0, "other producers are not affected"
-
-
 def test_clients_cannot_add_an_internal_topic_to_a_transaction() -> None:
     assert Client(has_own_epoch=False).add("__transaction_state") == ErrorCode.TOPIC_AUTHORIZATION_FAILED
 

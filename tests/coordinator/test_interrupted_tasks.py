@@ -24,7 +24,6 @@ from raftkafka.coordinator.timers import Instant
 from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.group.state import GroupState
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
-from raftkafka.protocol.messages.find_transaction_owners import FindTransactionOwnersRequest
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.protocol.messages.share_group_describe import ShareGroupDescribeRequest
 from raftkafka.share.coordinator import ShareCoordinator
@@ -325,14 +324,6 @@ def expire_transactional_ids() -> Scenario:
     return Scenario(world, lambda: statuses(world), [], retry=lambda: world.advance(20_000))
 
 
-def find_transaction_owners() -> Scenario:
-    world = open_transactions()
-    responses: list[Any] = []
-    request = FindTransactionOwnersRequest(state_partitions=[0], producer_ids=[7, 8, 9])
-    world.coordinator.find_owners(request, responses.append, Instant(*world.time))
-    return Scenario(world, lambda: [[each.producer_id for each in response.owned] for response in responses], [[7, 8, 9]])
-
-
 def with_share_states() -> ShareStateWorld:
     world = ShareStateWorld()
     world.initialize()
@@ -379,7 +370,6 @@ SCENARIOS = (
     load_transactions,
     abort_timed_out_transactions,
     expire_transactional_ids,
-    find_transaction_owners,
     load_share_states,
     remove_share_states,
     write_share_states,
@@ -433,7 +423,6 @@ TASK_TYPE = re.compile(r"CooperativeTask|Assigning|Iterator\[int\]|Generator\[in
 
 OUTSIDE_COORDINATORS = {
     "broker.requests.group_request_throttle": "never cancelled",
-    "broker.coordinators.hanging_transactions": "never cancelled",
     "broker.quorum.metadata_publisher": "cancelled only by a snapshot; tests/broker/test_metadata_replay.py does that at every step",
     "broker.quorum.metadata_replay": "part of the tasks of broker.quorum.metadata_publisher",
     "replication.replica_manager": "never cancelled",

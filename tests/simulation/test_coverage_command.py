@@ -64,7 +64,7 @@ def test_command_combines_its_workers_and_reports_every_package(tmp_path: Path, 
     reached = dict(re.findall(r"^(\w+) +\d+/\d+ +[\d.]+ % +(\d+)/", result.output, re.MULTILINE))
     assert list(reached) == [*PACKAGES, "total"]
     assert int(reached["raft"]) > 0
-    assert "HangingTransactions._abort: never called" in result.output
+    assert "TransactionCoordinator.list_transactions: never called" in result.output
 
 
 def test_unknown_profile_is_a_usage_error() -> None:

@@ -45,6 +45,6 @@ def test_broker_recovers_from_damaged_derived_files() -> None:
 
 
 @pytest.mark.slow
-def test_leaders_abort_the_transactions_of_the_orphan_writer() -> None:
+def test_orphan_writer_aborts_its_hanging_transactions() -> None:
     trace = trace_of("hanging-transactions", "", duration_ms=1_500)
-    assert trace.count("hanging-transaction-aborted") == trace.count("left hanging") > 0
+    assert trace.count("aborted by the operator") == trace.count("left hanging") > 0

@@ -15,7 +15,6 @@ from functools import partial
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NO_NODE, TopicPartition
 from raftkafka.broker.components import Components
-from raftkafka.broker.coordinators.hanging_transactions import HangingTransactions
 from raftkafka.broker.coordinators.marker_writes import write_markers
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.timers import Instant
@@ -45,7 +44,6 @@ class TransactionBridge:
         self._local: deque[Callable[[Instant], None]] = deque()
         self._instant = Instant(0, 0)
         components.replicas.transactional.ask = components.groups.send_verification = self._request_verification
-        self.hanging = HangingTransactions(components, self._local.append)
 
     @property
     def has_local_requests(self) -> bool:

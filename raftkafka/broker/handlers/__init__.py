@@ -98,7 +98,6 @@ SUPPORTED_APIS: Mapping[int, str] = {
 CUSTOM_APIS: Mapping[int, str] = {
     ApiKey.BALANCE_CLUSTER: "balance_cluster",
     ApiKey.DESCRIBE_FAILURES: "describe_failures",
-    ApiKey.FIND_TRANSACTION_OWNERS: "find_transaction_owners",
 }
 """The module of each API that is specific to raftkafka. These are supported but not advertised."""
 

@@ -1,7 +1,7 @@
-"""Leaves hanging transactions: it writes transactional batches without adding their partitions to a transaction, and never ends them.
+"""Leaves hanging transactions: it writes transactional batches without adding their partitions to a transaction, and sends no EndTxn.
 
-Leaders accept these batches only with `transaction.partition.verification.enable=false`. No coordinator owns them, so the run can read the
-partitions to their ends only if the leaders abort them.
+Leaders accept these batches only with `transaction.partition.verification.enable=false`. No coordinator owns them, so the writer
+later aborts each one with WriteTxnMarkers, as an operator does with `kafka-transactions abort`.
 """
 
 from __future__ import annotations
@@ -11,6 +11,10 @@ from collections.abc import Sequence
 
 import attrs
 
+from raftkafka.base.errors import ErrorCode
+from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.protocol.messages.write_txn_markers import WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest
+from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.workload.ledger import Ledger
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
@@ -55,4 +59,22 @@ class OrphanWriter:
                 await producer.send(topic_partition, written.values[topic_partition])
             self.recording.note(client.name, f"{written}: left hanging")
             await client.heap.sleep(1 + client.rng.randrange(2 * self.settings.hanging_transaction_interval_ms))
+            await _abort(producer, topic_partition)
+            self.recording.note(client.name, f"{written}: aborted by the operator")
         self.finished = True
+
+
+async def _abort(producer: TransactionalClient, topic_partition: TopicAndPartition) -> None:
+    """Sends an ABORT marker until it is written. Its epoch is the next one, so that a delayed batch cannot reopen the transaction."""
+    topic = WritableTxnMarkerTopic(name=topic_partition[0], partition_indexes=[topic_partition[1]])
+    marker = WritableTxnMarker(producer_id=producer.producer_id, producer_epoch=producer.producer_epoch + 1, topics=[topic])
+    client = producer.client
+    client.versions[ApiKey.WRITE_TXN_MARKERS] = 1
+    while True:
+        if (leader := await producer.metadata.find_leader(topic_partition)) is not None:
+            with contextlib.suppress(RequestLost):
+                response = await client.call(leader.address, ApiKey.WRITE_TXN_MARKERS, WriteTxnMarkersRequest(markers=[marker]))
+                if response.markers[0].topics[0].partitions[0].error_code == ErrorCode.NONE:
+                    return
+        producer.metadata.invalidate(topic_partition)
+        await client.retry_pause()

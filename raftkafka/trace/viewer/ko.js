@@ -385,8 +385,6 @@ const KOREAN = {
     "more leaders changed": "다른 파티션의 리더도 변경됩니다",
     "and more partitions": "그 밖의 파티션",
     "leadership transfer aborted": "리더 이양을 중단합니다",
-    "hanging transaction aborted": "끝나지 않는 트랜잭션을 중단합니다",
-    "late transaction": "트랜잭션이 너무 오래 열려 있습니다",
     "transaction timed out": "트랜잭션 타임아웃이 발생했습니다",
     "transactional id expired": "트랜잭션 ID가 만료되었습니다",
     "transaction records unreadable": "트랜잭션 레코드를 읽을 수 없습니다",

@@ -268,9 +268,12 @@ def api_key_of(name: str) -> int:
 def error_code_of(name: str | int) -> ErrorCode:
     """Returns the error code with this name or number. Raises `InvalidFault`."""
     try:
-        return ErrorCode[name] if isinstance(name, str) else ErrorCode(name)
+        code = ErrorCode[name] if isinstance(name, str) else ErrorCode(name)
     except (KeyError, ValueError):
         raise InvalidFault(f"there is no error {name!r}. Pass the name of a Kafka error code, such as NOT_LEADER_OR_FOLLOWER.") from None
+    if code is ErrorCode.NONE:
+        raise InvalidFault("NONE is not an error: it would report success for a request that was not executed.")
+    return code
 
 
 def _parse_arguments(name: str, words: Sequence[str]) -> Fault:

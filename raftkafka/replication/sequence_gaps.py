@@ -45,12 +45,18 @@ class SequenceGaps:
 
     def rejected(self, topic: bytes | str, partition: int, records: Buffer, code: ErrorCode) -> None:
         """Records that a batch which is not in the log was rejected with this error. `records` may be the header alone."""
-        if code not in RETRIABLE_ERRORS or len(records) < HEADER_SIZE or not self._is_enabled:
+        if code in RETRIABLE_ERRORS and self._is_enabled:
+            self.add(topic, partition, records, code)
+
+    def add(self, topic: bytes | str, partition: int, records: Buffer, code: ErrorCode) -> None:
+        """Records a gap whatever its error is, and even with `like.kafka`. Error injection makes gaps that no real fault would make."""
+        if len(records) < HEADER_SIZE:
             return
         header = read_header(records)
         if header.producer_id < 0:
             return
-        self.errors[topic, partition, header.producer_id, header.producer_epoch, (header.last_sequence + 1) & MAX_SEQUENCE] = code
+        successor = (topic, partition, header.producer_id, header.producer_epoch, (header.last_sequence + 1) & MAX_SEQUENCE)
+        self.errors[successor] = code if code in RETRIABLE_ERRORS else ErrorCode.NOT_LEADER_OR_FOLLOWER
         if len(self.errors) > MAX_GAPS:
             del self.errors[next(iter(self.errors))]
 
@@ -63,6 +69,7 @@ class SequenceGaps:
         code = self.errors.pop((entry.key.topic_id, *batch), None) or self.errors.pop((entry.topic or "", *batch), None)
         if code is None or not _lacks_predecessor(producers, header):
             return None
+        self.add(entry.key.topic_id, entry.key.partition, entry.records, code)
         return ApiError(code, f"the batch before sequence {header.base_sequence} was rejected; retry both in order")
 
 

@@ -20,7 +20,7 @@ from typing import Any
 import trio
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.broker.node_port import NodePort
+from raftkafka.broker.node import BrokerNode
 from raftkafka.server.driver import NodeHalted
 from raftkafka.server.fault_injection import FaultInjectingNode, FaultRule
 
@@ -30,8 +30,8 @@ _LINE_BYTES = 64 * 1024
 class ControlSocket:
     """The node's end of the control socket."""
 
-    def __init__(self, descriptor: int, node: NodePort) -> None:
-        self.node = FaultInjectingNode(node)
+    def __init__(self, descriptor: int, node: BrokerNode) -> None:
+        self.node = FaultInjectingNode(node, node.components.replicas.sequence_gaps)
         """The wrapper that the server must run in place of the node."""
         self._socket = socket.socket(fileno=descriptor)
 

@@ -3,13 +3,14 @@
     FaultRule(api_key=0, client_id="billing", times=3, error=ErrorCode.NOT_LEADER_OR_FOLLOWER, tally="/tmp/.../order-1")
 
 `FaultInjectingNode` wraps the node and applies the rules. Everything else reaches the node unchanged. Only a process that was started with
-a
-control socket (`server.control_socket`) has this wrapper, so other nodes pay nothing for it and cannot be given rules.
+a control socket (`server.control_socket`) has this wrapper, so other nodes pay nothing for it and cannot be given rules.
 
 Invariants
 - An incremental fetch (KIP-227) lists only the partitions that changed. So the consumer first gets FETCH_SESSION_ID_NOT_FOUND, then sends a
   full fetch, and gets the injected error for every partition.
 - Responses on a connection keep their order. A delayed response waits behind an empty slot, the gate, which completes when the delay ends.
+- An injected fault causes only what the real fault could cause. The idempotent batches behind a rejected one are rejected too, the requests
+  behind a dropped one are dropped too, and DUPLICATE_SEQUENCE_NUMBER, which clients take as success, replaces only a success.
 - Rules never apply to requests from other nodes.
 - All rules that match a request apply. Their delays add up, and the first error wins.
 - `skip` and `times` count requests across the whole cluster, whichever nodes receive them.
@@ -30,12 +31,21 @@ from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID, SASL_KEYS
 from raftkafka.broker.node_port import NodePort
 from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY
-from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_body, read_request_header
+from raftkafka.protocol.framing import (
+    RequestHeader,
+    encode_response,
+    read_message,
+    read_request_body,
+    read_request_header,
+    read_response_header,
+)
 from raftkafka.protocol.registry import APIS
+from raftkafka.replication.sequence_gaps import SequenceGaps
 
 if TYPE_CHECKING:  # imported at runtime only when an error is injected
     from raftkafka.protocol.messages import fetch, produce
 
+SIZE_BYTES = 4
 LOST = "injected fault: the response is dropped"
 
 
@@ -84,6 +94,8 @@ class _HeldResponse:
     late_ms: int
     lost: bool
     replacement: bytes | None
+    claims_success_for: RequestHeader | None = None
+    """The header of a Produce request whose injected error tells the client that the records are stored."""
     due_ms: int | None = None
     """The time at which to release the response. It is set when the node has completed the response."""
 
@@ -91,8 +103,11 @@ class _HeldResponse:
 class FaultInjectingNode:
     """Wraps a node and applies fault rules to its clients' requests. `rules` maps each rule's number to the rule."""
 
-    def __init__(self, node: NodePort) -> None:
+    def __init__(self, node: NodePort, sequence_gaps: SequenceGaps) -> None:
         self.node = node
+        self._sequence_gaps = sequence_gaps
+        self._broken: set[Connection] = set()
+        """The connections that have lost a request, and so cannot deliver a later one."""
         self.rules: dict[int, FaultRule] = {}
         self._held: list[_HeldResponse] = []
         self._effects: list[NodeEffect] = []
@@ -100,6 +115,8 @@ class FaultInjectingNode:
     # Fault injection.
 
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
+        if conn in self._broken:
+            return
         matching = self._matching_rules(conn, frame) if self.rules else []
         if not matching:
             self.node.frame_received(conn, frame, now_ms)
@@ -121,10 +138,11 @@ class FaultInjectingNode:
         lost = any(rule.lost for rule in rules)
         replacement = error_response_frame(header, request, error) if error is not None else None
         gate = conn.reserve(api_key=header.api_key, now_ms=now_ms, changes=False)
-        if all(rule.carried_out or (rule.error is None and not rule.lost) for rule in rules):
+        claims_success = header.api_key == PRODUCE_KEY and error is ErrorCode.DUPLICATE_SEQUENCE_NUMBER
+        if claims_success or all(rule.carried_out or (rule.error is None and not rule.lost) for rule in rules):
             self.node.frame_received(conn, frame, now_ms)
-        elif header.api_key != PRODUCE_KEY or request.acks != 0:
-            conn.reserve(api_key=header.api_key, now_ms=now_ms, changes=False).complete([])
+        else:
+            self._withhold(conn, header, request, None if lost else error, now_ms)
         response = conn.slots[-1]
         if response is gate:  # acks=0 has no response, so the client learns of an error by a closed connection, as usual
             _open(gate)
@@ -132,7 +150,20 @@ class FaultInjectingNode:
                 self._effects.append(CloseConnection(conn, LOST))
             return
         late_ms = sum(rule.late_ms for rule in rules)
-        self._held.append(_HeldResponse(connection=conn, gate=gate, response=response, late_ms=late_ms, lost=lost, replacement=replacement))
+        held = _HeldResponse(connection=conn, gate=gate, response=response, late_ms=late_ms, lost=lost, replacement=replacement)
+        held.claims_success_for = header if claims_success else None
+        self._held.append(held)
+
+    def _withhold(self, conn: Connection, header: RequestHeader, request: Any, error: ErrorCode | None, now_ms: int) -> None:
+        """Keeps a request from the node, because it gets an error or, without `error`, is dropped."""
+        if header.api_key != PRODUCE_KEY or request.acks != 0:
+            conn.reserve(api_key=header.api_key, now_ms=now_ms, changes=False).complete([])
+        if error is None:
+            self._broken.add(conn)
+        elif header.api_key == PRODUCE_KEY:
+            for topic in request.topic_data:
+                for each in topic.partition_data:
+                    self._sequence_gaps.add(topic.name or bytes(topic.topic_id), each.index, each.records or b"", error)
 
     def process_pending(self, now_ms: int) -> Sequence[NodeEffect]:
         effects = self.node.process_pending(now_ms)
@@ -150,7 +181,7 @@ class FaultInjectingNode:
             elif held.lost:
                 own.append(CloseConnection(held.connection, LOST))
             else:
-                if held.replacement is not None:
+                if held.replacement is not None and not _would_hide_failure(held):
                     held.response.buffers = [held.replacement]
                 _open(held.gate)
                 own.append(Flush(held.connection))
@@ -195,6 +226,7 @@ class FaultInjectingNode:
         self.node.connection_opened(conn)
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
+        self._broken.discard(conn)
         self.node.connection_closed(conn, now_ms)
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
@@ -217,6 +249,19 @@ class FaultInjectingNode:
 
     def begin_shutdown(self, now_ms: int) -> None:
         self.node.begin_shutdown(now_ms)
+
+
+def _would_hide_failure(held: _HeldResponse) -> bool:
+    """Returns whether the injected error would report records as stored although the node has rejected them."""
+    header = held.claims_success_for
+    if header is None:
+        return False
+    from raftkafka.protocol.messages import produce
+
+    frame = memoryview(b"".join(held.response.buffers or ()))[SIZE_BYTES:]
+    _, offset = read_response_header(frame, PRODUCE_KEY, header.api_version)
+    response, _ = read_message(produce.ProduceResponse, header.api_version, frame, offset)
+    return any(each.error_code for topic in response.responses for each in topic.partition_responses)
 
 
 def _open(gate: ResponseSlot) -> None:

@@ -5,10 +5,13 @@ from __future__ import annotations
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 
 import pytest
+from confluent_kafka import Producer
 from kafka import KafkaConsumer
 
+from raftkafka.testing import ClusterError, InjectedFault
 from raftkafka.testing.plugin import Kafka
 from tests.testing.test_cluster import read, send
 
@@ -102,3 +105,46 @@ def test_normal_node_does_not_import_error_injection() -> None:
     modules = ("raftkafka.server.fault_injection", "raftkafka.server.control_socket")
     code = f"import sys, raftkafka.server.main; sys.exit(any(name in sys.modules for name in {modules}))"
     assert subprocess.run([sys.executable, "-c", code]).returncode == 0
+
+
+def delivered_and_stored(kafka: Kafka, inject: Callable[[], InjectedFault]) -> tuple[list[int], list[int]]:
+    """Sends pipelined batches from a new idempotent producer under one injected fault."""
+    topic, delivered = kafka.topic(), []
+    config = {"enable.idempotence": True, "batch.num.messages": 2, "retry.backoff.ms": 10, "client.id": "pipelined", "log_level": 0}
+    producer = Producer(kafka.cluster.confluent_config() | config)
+    with inject() as fault:
+        for number in range(10):
+            producer.produce(topic, str(number), partition=0, on_delivery=lambda error, sent: error or delivered.append(int(sent.value())))
+        assert not producer.flush(60)
+        assert fault.count == 1
+    (end_offset,) = send(kafka.bootstrap, topic, "10")
+    return sorted(delivered), [int(value) for value in read(kafka.bootstrap, topic, kafka.group(), end_offset + 1)[:-1]]
+
+
+@pytest.mark.parametrize(
+    "error",
+    ["NOT_LEADER_OR_FOLLOWER", "REQUEST_TIMED_OUT", "NOT_ENOUGH_REPLICAS_AFTER_APPEND", "DUPLICATE_SEQUENCE_NUMBER", "MESSAGE_TOO_LARGE"],
+)
+def test_injected_error_loses_no_delivered_record_of_an_idempotent_producer(kafka: Kafka, error: str) -> None:
+    delivered, stored = delivered_and_stored(kafka, lambda: kafka.cluster.inject_error("Produce", error, client="pipelined", times=1))
+    assert stored == delivered
+    assert len(delivered) >= 8
+
+
+def test_requests_behind_a_dropped_request_are_dropped_too(kafka: Kafka) -> None:
+    delivered, stored = delivered_and_stored(kafka, lambda: kafka.cluster.drop_response("Produce", client="pipelined", execute=False))
+    assert stored == delivered == list(range(10))
+
+
+def test_success_cannot_be_injected(kafka: Kafka) -> None:
+    with pytest.raises(ClusterError, match="NONE is not an error"):
+        kafka.cluster.inject_error("Produce", "NONE")
+
+
+def test_injected_duplicate_error_does_not_hide_a_rejection(kafka: Kafka) -> None:
+    topic, errors = kafka.topic(), []
+    producer = Producer(kafka.cluster.confluent_config() | {"enable.idempotence": True, "client.id": "ahead", "log_level": 0})
+    with kafka.cluster.inject_error("Produce", "DUPLICATE_SEQUENCE_NUMBER", client="ahead"):
+        producer.produce(topic, "a", timestamp=2**52, on_delivery=lambda error, _: errors.append(error and error.name()))
+        assert not producer.flush(60)
+    assert errors == ["INVALID_TIMESTAMP"]

@@ -15,6 +15,7 @@ import traceback
 from collections import deque
 from collections.abc import Callable
 from functools import partial
+from typing import Protocol
 
 import attrs
 
@@ -213,6 +214,16 @@ class Machine:
         self._context.trace.line(self.name, text)
 
 
+class FrameListener(Protocol):
+    """Observes the inbound connections of a process. It modifies nothing."""
+
+    def received(self, connection: Connection, frame: bytes) -> None:
+        """Called just before the node gets a request."""
+
+    def sent(self, connection: Connection, data: bytes) -> None:
+        """Called when the node sends responses, with their length prefixes."""
+
+
 class SimProcess:
     """A process that runs a node. It is the `Receiver` of all its inbound and outbound connections."""
 
@@ -222,6 +233,7 @@ class SimProcess:
         self.paused = False
         self.stopping = False
         self.is_unclean_restart = False
+        self.frame_listener: FrameListener | None = None
         self.now_ms = 0
         """The time on the machine's clock when the node last handled an event."""
         self._machine = machine
@@ -339,6 +351,8 @@ class SimProcess:
             buffer = bytearray(frame)
             try:
                 if connection is not None:
+                    if self.frame_listener is not None:
+                        self.frame_listener.received(connection, frame)
                     self.node.frame_received(connection, memoryview(buffer), now_ms)
                 elif link_id is not None:
                     self.node.link_frame(link_id, memoryview(buffer), now_ms)
@@ -372,6 +386,8 @@ class SimProcess:
                 assert type(side) is Side
                 if data:
                     network.send(side, data)
+                    if self.frame_listener is not None:
+                        self.frame_listener.sent(connection, data)
             case SendOnLink():
                 link = self._links.get(effect.link_id)
                 if link is not None:

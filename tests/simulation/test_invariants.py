@@ -41,6 +41,7 @@ from raftkafka.transaction.records import transaction_record
 from raftkafka.transaction.state import TransactionStates
 from raftkafka.transaction.values import Transaction, TransactionStatus
 from tests.simulation.failure_detection_cases import FAILURE_DETECTION_CASES
+from tests.simulation.response_cases import RESPONSE_CASES
 from tests.simulation.share_cases import SHARE_CASES
 from tests.simulation.state_builders import (
     D1,
@@ -143,14 +144,11 @@ led_by_n2 = with_(quorum(), leaders={1: N2})
 uncommitted = {"1": {10: None}}
 
 CASES: dict[str, tuple[Call, Call]] = {
+    **RESPONSE_CASES,
     **SHARE_CASES,
     **FAILURE_DETECTION_CASES,
     # id: (a valid call, a violating call)
     "D1": (lambda: replicas.leader_completeness(replica(), partition()), lambda: replicas.leader_completeness(short, partition())),
-    "D1a": (
-        lambda: replicas.acknowledged_is_committed(10, NAME, partition()),
-        lambda: replicas.acknowledged_is_committed(11, NAME, partition()),
-    ),
     "D2": (
         lambda: replicas.leader_candidate_completeness(replica(N2), partition()),
         lambda: replicas.leader_candidate_completeness(replica(N2, log_end_offset=5), partition()),
@@ -170,10 +168,6 @@ CASES: dict[str, tuple[Call, Call]] = {
     "D4a": (
         lambda: replicas.committed_prefix(replica(N2), [batch(0), batch(5)], partition()),
         lambda: replicas.committed_prefix(replica(N2), [batch(0), batch(5, epoch=1)], partition()),
-    ),
-    "D5": (
-        lambda: replicas.consistent_read(3, 77, NAME, partition()),
-        lambda: replicas.consistent_read(3, 77, NAME, with_(partition(), delivered={3: 76})),
     ),
     "D6": (lambda: replicas.no_global_loss(NAME, partition()), lambda: replicas.no_global_loss(NAME, lost)),
     "D7": (
@@ -388,10 +382,6 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: groups.one_holder("g", 1, {"a": [KEY], "b": [KEY]}),
     ),
     "C2": (lambda: groups.stale_commits_rejected(2, 2, ""), lambda: groups.stale_commits_rejected(1, 2, "")),
-    "C2a": (
-        lambda: groups.acknowledged_commit_is_replicated(NAME, 10, {10: 1}),
-        lambda: groups.acknowledged_commit_is_replicated(NAME, 11, {10: 1}),
-    ),
     "C2b": (
         lambda: groups.lost_partitions_are_not_committed([], ""),
         lambda: groups.lost_partitions_are_not_committed([NAME], ""),
@@ -501,11 +491,6 @@ def test_every_invariant_documents_its_hazard_and_source() -> None:
 def test_leader_with_a_batch_that_differs_from_the_committed_one_is_detected() -> None:
     with pytest.raises(Violation, match="batch at offset 5 differs"):
         replicas.leader_completeness(replica(), other_log)
-
-
-def test_read_of_uncommitted_record_is_detected() -> None:
-    with pytest.raises(Violation, match="received offset 10"):
-        replicas.consistent_read(10, 77, NAME, partition())
 
 
 def test_high_watermark_beyond_an_isr_member_is_detected() -> None:

@@ -2,12 +2,12 @@
 
 Read in this order:
 - `registry.py` defines the `@invariant` decorator.
-- `memory.py` and `mirror.py` hold the snapshots of node state, and the history that invariants compare them with.
-- `raft.py`, `replicas.py` and `metadata.py` state the core invariants. The other plain modules cover one subject each.
+- `memory.py`, `mirror.py` and `history.py` hold the snapshots of node state, and the history that invariants compare them with.
+- `raft.py`, `replicas.py`, `metadata.py` and `responses.py` state the core invariants. The other plain modules cover one subject each.
 - `observer.py` and the `*_checker.py` modules detect state changes and call the invariants.
 """
 
-from raftkafka.simulation.invariants import compaction, failure_detection, groups, metadata, raft, replicas, transactions
+from raftkafka.simulation.invariants import compaction, failure_detection, groups, metadata, raft, replicas, responses, transactions
 from raftkafka.simulation.invariants.observer import Invariants
 from raftkafka.simulation.invariants.registry import INVARIANTS, Breach, Invariant, invariant
 
@@ -23,5 +23,6 @@ __all__ = [
     "metadata",
     "raft",
     "replicas",
+    "responses",
     "transactions",
 ]

@@ -1,4 +1,4 @@
-"""Checks each response that a client receives against the data that was committed at that moment."""
+"""Checks the responses that depend on when a client sent its request. `response_checker.py` checks those that claim a commit."""
 
 from __future__ import annotations
 
@@ -6,58 +6,26 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from raftkafka.base.ids import PartitionKey
-from raftkafka.simulation.invariants import groups, replicas, transactions
+from raftkafka.simulation.invariants import groups, replicas
 from raftkafka.simulation.invariants.group_checker import GroupChecker
 from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory
-from raftkafka.simulation.invariants.producer_checker import ProducerChecker
-from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 
 
 class ClientChecker:
-    """Checks the responses to all clients. `acks_all` says whether the producers use acks=all."""
+    """Checks the responses to all clients."""
 
-    def __init__(self, memory: ClusterMemory, group_checker: GroupChecker, producer_checker: ProducerChecker, *, acks_all: bool) -> None:
+    def __init__(self, memory: ClusterMemory, group_checker: GroupChecker) -> None:
         self._memory = memory
         self._groups = group_checker
-        self._producers = producer_checker
-        self._acks_all = acks_all
         self._found: dict[str, PartitionMemory] = {}
 
     def check_operation(self, f: str, value: Any) -> None:
         """Checks a successful operation of the history. Raises `Violation`."""
-        if not self._memory.images:
-            return  # the nodes are test doubles
-        match f:
-            case "send" if self._acks_all:
-                ends: dict[str, int] = {}
-                for kind, key, result in value:
-                    if kind == "send" and result[0] is not None and result[0] >= ends.get(key, 0):
-                        ends[key] = result[0] + 1
-                for key, end_offset in ends.items():
-                    self._acknowledged(key, end_offset)
-            case "poll":
-                for key, records in value[0][1].items():
-                    self.delivered(key, records)
-            case "delete":
-                for key, offset in value.items():
-                    partition = self.partition(key)
-                    if partition is not None and partition.unclean_epoch < 0:
-                        replicas.deleted_in_every_electable_log(offset, key, partition)
-            case "commit" | "committed":
-                check = groups.acknowledged_commit_is_replicated if f == "commit" else groups.served_offset_is_committed
-                for key, offset in value.items():
-                    committed = self._groups.ever_committed(key)
-                    if committed is not None:
-                        check(key, offset, committed)
-            case _:
-                pass
-
-    def committed_read(self, topic_partition: TopicAndPartition, last_offset: int) -> None:
-        """Checks the last offset that a `read_committed` consumer has received."""
-        partition = self.partition(partition_name(topic_partition))
-        last_stable_offset = self._producers.last_stable_offset(partition.key) if partition is not None else None
-        if last_stable_offset is not None:
-            transactions.held_at_open_transactions(partition_name(topic_partition), last_offset, last_stable_offset)
+        if f == "committed" and self._memory.images:  # without metadata, the nodes are test doubles
+            for key, offset in value.items():
+                committed = self._groups.ever_committed(key)
+                if committed is not None:
+                    groups.served_offset_is_committed(key, offset, committed)
 
     def commits_known(self) -> int:
         """Returns the number of offset commits so far. A request sent now must not return an offset that these have overwritten."""
@@ -105,20 +73,6 @@ class ClientChecker:
             if held is not None and topic in topics and PartitionKey(topics[topic].topic_id, partition) not in held
         ]
         return lambda text: groups.lost_partitions_are_not_committed(lost, text)
-
-    def _acknowledged(self, key: str, end_offset: int) -> None:
-        partition = self.partition(key)
-        if partition is not None and partition.unclean_epoch < 0:
-            replicas.acknowledged_is_committed(end_offset, key, partition)
-
-    def delivered(self, key: str, records: list[list[int]]) -> None:
-        """Checks the records that a consumer has received, given as [offset, value] pairs."""
-        partition = self.partition(key)
-        if partition is not None and partition.unclean_epoch < 0:
-            delivered, committed = partition.delivered, partition.true_high_watermark
-            for offset, value in records:
-                if offset >= committed or delivered.setdefault(offset, value) != value:  # skip the call in the common case
-                    replicas.consistent_read(offset, value, key, partition)
 
     def partition(self, key: str) -> PartitionMemory | None:
         """Returns the history of the named partition in the latest metadata. A recreated topic has new partitions."""

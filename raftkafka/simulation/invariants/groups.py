@@ -65,21 +65,6 @@ def stale_commits_rejected(generation: int, newest: int, text: str) -> Breach | 
     )
 
 
-@invariant("C2a", "answered-commit-is-committed")
-def acknowledged_commit_is_replicated(key: str, offset: int, committed: Mapping[int, int]) -> Breach | None:
-    """An acknowledged offset commit is below the high watermark of `__consumer_offsets`.
-
-    Hazard: the coordinator fails, and the group resumes from an older offset than the one that it committed.
-    Source: Kafka's offsets topic (commits are acks=all).
-    """
-    if offset in committed:
-        return None
-    newest = next(reversed(committed), None) if committed else None
-    return Breach(
-        f"{key}: the commit of offset {offset} was acknowledged but is not replicated", f"last committed {newest}", f"acknowledged {offset}"
-    )
-
-
 @invariant("T11a", "served-offset-is-committed")
 def served_offset_is_committed(key: str, offset: int, committed: Mapping[int, int]) -> Breach | None:
     """OffsetFetch returns only offsets whose commit record is below the high watermark of `__consumer_offsets`.

@@ -15,6 +15,7 @@ from raftkafka.metadata.image import MetadataImage, PartitionRegistration
 from raftkafka.metadata.topics import RECOVERING
 from raftkafka.raft.messages import Entry
 from raftkafka.raft.roles import Role
+from raftkafka.simulation.invariants.history import CommittedHistory
 from raftkafka.simulation.invariants.mirror import Batch, LogMirror
 
 
@@ -103,8 +104,8 @@ class PartitionMemory:
     key: PartitionKey
     true_high_watermark: int = 0
     """The highest high watermark that any leader ever had. Records below it may have been acknowledged or consumed."""
-    delivered: dict[int, int] = attrs.field(factory=dict)
-    """The value that consumers received at each offset."""
+    history: CommittedHistory = attrs.field(factory=CommittedHistory)
+    """The contents of the batches in `committed`."""
     returned_ends: dict[int, int] = attrs.field(factory=dict)
     """The highest end offset that ListOffsets returned in each leader epoch."""
     committed: dict[int, Batch] = attrs.field(factory=dict)
@@ -160,9 +161,9 @@ class PartitionMemory:
     def forget_above(self, end_offset: int) -> None:
         """Forgets the committed records from `end_offset` on, which were lost in an unclean election."""
         self.true_high_watermark = min(self.true_high_watermark, end_offset)
-        self.delivered = {offset: value for offset, value in self.delivered.items() if offset < end_offset}
         self.committed = {base: batch for base, batch in self.committed.items() if batch.next_offset <= end_offset}
         self.last_committed = self.committed[max(self.committed)] if self.committed else None
+        self.history.forget_from(self.last_committed.next_offset if self.last_committed else 0)
         self.losses_at = {losses: min(end, end_offset) for losses, end in self.losses_at.items()}
 
     def has_caught_up(self, view: ReplicaView) -> bool:

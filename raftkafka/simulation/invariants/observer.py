@@ -1,6 +1,7 @@
 """Runs the invariant checkers. Whenever a node has processed an event, they check the state that changed.
 
     Invariants(world) ── each machine ── a process ── RaftChecker, ReplicaChecker ──▶ raft.py, replicas.py
+                      │                            └─ ResponseChecker ──▶ responses.py
                       └─ the latest metadata ── MetadataChecker ──▶ metadata.py
 
 Invariants
@@ -27,6 +28,7 @@ from raftkafka.simulation.invariants.metadata_checker import MetadataChecker
 from raftkafka.simulation.invariants.producer_checker import ProducerChecker
 from raftkafka.simulation.invariants.raft_checker import RaftChecker
 from raftkafka.simulation.invariants.replica_checker import ReplicaChecker
+from raftkafka.simulation.invariants.response_checker import ResponseChecker
 from raftkafka.simulation.invariants.share_checker import ShareMemberChecker, ShareStateChecker
 from raftkafka.simulation.invariants.transaction_checker import TransactionChecker
 from raftkafka.simulation.machine import Machine, SimProcess
@@ -44,6 +46,7 @@ class _CheckedProcess:
     raft: RaftChecker
     replicas: ReplicaChecker
     loads: LoadChecker
+    responses: ResponseChecker
     image: MetadataImage | None = None
     ended: bool = False
 
@@ -67,11 +70,10 @@ class Invariants:
         world.machine_checks.append(self.check)
 
     def listen(self, clients: Clients) -> None:
-        """Starts checking the responses that the clients receive."""
+        """Starts the checks that need to know what a client intended or knew when it sent a request."""
         recording = clients.recording
-        checker = ClientChecker(self.memory, self._groups, self._producers, acks_all=recording.options["acks"] == "all")
+        checker = ClientChecker(self.memory, self._groups)
         self._transactions.listen(recording.transactions)
-        recording.transactions.read = checker.committed_read
         recording.on_operation = checker.check_operation
         recording.on_latest_offset = checker.check_end_offset
         recording.on_offset_commit = checker.check_commit_generation
@@ -112,6 +114,10 @@ class Invariants:
         if seen.replicas.dirty:
             seen.replicas.check()
         seen.loads.check()
+        if self._transactions.completed:
+            self._transactions.check_completed(self.memory)
+        if seen.responses.unchecked:
+            seen.responses.check()
 
     def _begin(self, machine: Machine, process: SimProcess, node: BrokerNode) -> _CheckedProcess:
         """Creates the checkers for a newly started process."""
@@ -127,12 +133,14 @@ class Invariants:
             incomplete_partitions=self._incomplete_partitions(machine, process, node_id),
             must_retract_clean_shutdown=lambda: components.lifecycle is not None and components.lifecycle.must_retract_clean_shutdown,
         )
+        responses = process.frame_listener = ResponseChecker(memory, components.services, self._producers)
         return _CheckedProcess(
             process=process,
             node=node,
             services=components.services,
             raft=RaftChecker(memory.raft, components.raft, components),
             loads=LoadChecker(components, machine.disk),
+            responses=responses,
             replicas=ReplicaChecker(
                 memory,
                 memory.processes[node_id],

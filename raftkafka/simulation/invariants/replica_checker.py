@@ -274,12 +274,14 @@ class ReplicaChecker:
         elif mirror is not None and not memory.unclean:
             start_offset = max(before.high_watermark if before is not None else 0, view.log_start_offset)
             replicas.committed_prefix(view, mirror.between(start_offset, view.high_watermark), memory)
-        if not view.leads or view.high_watermark <= memory.true_high_watermark:
+        has_led = view.leads or (before is not None and before.leads)  # a leader may commit records and resign in one step
+        if not has_led or view.high_watermark <= memory.true_high_watermark:
             return
         if mirror is not None:
             for batch in mirror.between(memory.true_high_watermark, view.high_watermark):
                 memory.committed[batch.base_offset] = batch
                 memory.last_committed = batch
+                memory.history.add(batch.base_offset, mirror.bytes_between(batch.base_offset, batch.next_offset))
             self._producer_checker.committed(view, memory, mirror)
             if memory.is_compacted:
                 self._compaction_checker.committed(view, memory, mirror)

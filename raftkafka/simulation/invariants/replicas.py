@@ -1,4 +1,4 @@
-"""Invariants of partition replication: D1 to D7, D11 to D13 and D16 to D18 of docs/internals/invariants.md.
+"""Invariants of partition replication: D1 to D7, D11 to D13 and D16 to D18, except for D1a and D5 (`responses.py`).
 
 A record is "committed" if it is below the true high watermark, which is the highest high watermark that any leader ever had. An unclean
 election may happen if the topic allows it or if all eligible replicas have lost their disks. After it, the records that the new leader is
@@ -46,19 +46,6 @@ def leader_completeness(view: ReplicaView, memory: PartitionMemory) -> Breach | 
         text = f"{view.name}: the leader's batch at offset {last.base_offset} differs from the committed one"
         return Breach(text, f"committed {last}", f"{view}, holds {mirror.batch_at(last.base_offset)}")
     return None
-
-
-@invariant("D1a", "acknowledged-is-committed")
-def acknowledged_is_committed(end_offset: int, name: str, memory: PartitionMemory) -> Breach | None:
-    """Records that are acknowledged with acks=all are already committed when the producer receives the response.
-
-    Hazard: the leader fails before the records are replicated, so its successor is missing acknowledged records.
-    Source: Kafka's producer config `acks`.
-    """
-    if end_offset <= memory.true_high_watermark:
-        return None
-    text = f"{name}: acks=all succeeded up to offset {end_offset}, but the committed end offset is {memory.true_high_watermark}"
-    return Breach(text, f"committed up to {memory.true_high_watermark}", f"acknowledged up to {end_offset}")
 
 
 @invariant("D2", "leader-candidate-completeness")
@@ -178,22 +165,6 @@ def committed_prefix(view: ReplicaView, batches: Sequence[Batch], memory: Partit
             text = f"{view.name}: a replica has the wrong batch at offset {batch.base_offset}, below its high watermark"
             return Breach(text, f"committed {known}", f"{view}: {batch}")
     return None
-
-
-@invariant("D5", "consistent-read")
-def consistent_read(offset: int, value: int, name: str, memory: PartitionMemory) -> Breach | None:
-    """Consumers receive only committed records, and all consumers receive the same record at each offset.
-
-    Hazard: a consumer acts on a record that is later truncated.
-    Source: Kafka's replication design (the definition of "committed").
-    """
-    if offset >= memory.true_high_watermark and not memory.unclean:
-        text = f"{name}: a consumer received offset {offset}, but the committed end offset is {memory.true_high_watermark}"
-        return Breach(text, f"committed up to {memory.true_high_watermark}", f"offset {offset} holds {value}")
-    known = memory.delivered.setdefault(offset, value)
-    if known == value:
-        return None
-    return Breach(f"{name}: consumers received two different records at offset {offset}", f"first {known}", f"then {value}")
 
 
 @invariant("D6", "no-global-loss")
@@ -345,11 +316,15 @@ def deletion_was_requested(view: ReplicaView, memory: PartitionMemory) -> Breach
 
 @invariant("D18a", "deleted-in-every-electable-log")
 def deleted_in_every_electable_log(offset: int, name: str, memory: PartitionMemory) -> Breach | None:
-    """When DeleteRecords succeeds, every running ISR member has advanced its log start offset, unless a machine has lost data.
+    """When DeleteRecords succeeds, the deleted records were committed, and every running ISR member has advanced its log start offset,
+    unless a machine has lost data.
 
     Hazard: deleted records reappear after the next election.
     Source: KIP-107 ("the low watermark of all live replicas").
     """
+    if offset > memory.true_high_watermark:
+        text = f"{name}: DeleteRecords succeeded up to offset {offset}, but the committed end offset is {memory.true_high_watermark}"
+        return Breach(text, f"committed up to {memory.true_high_watermark}", f"deleted up to {offset}")
     registration = memory.registration
     if registration is None or memory.losses:
         return None

@@ -18,6 +18,9 @@ RESTATED: Mapping[Rule, tuple[str, ...]] = {
     Rule.CATCH_UP_BEFORE_REMOVING: ("R1",),
     Rule.COUNT_WHOLE_ISR: ("D3a",),
     Rule.ACKS_ALL_WAITS: ("D1a",),
+    Rule.WRITE_ACKNOWLEDGEMENTS: ("S2a",),
+    Rule.FENCE_OLDER_EPOCH: ("D1a",),
+    Rule.OFFSETS_WITH_TRANSACTION: ("C2a",),
     Rule.REPLICATE_PRODUCER_STATE: ("D16",),
     Rule.CLEAN_BELOW_HIGH_WATERMARK: ("K3",),
 }

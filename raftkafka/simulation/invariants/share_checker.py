@@ -68,7 +68,6 @@ class ShareMemberChecker:
 
     def acquired(self, acquired: AcquiredRecords, now_us: int) -> None:
         """See `ShareListener`."""
-        self._clients.delivered(partition_name(acquired.topic_partition), [[offset, value] for offset, value in acquired.records])
         leadership = self.leadership(acquired.topic_partition, acquired.node_id)
         before = self._acquired.setdefault(acquired.topic_partition, {})
         deliveries = self._deliveries.setdefault(acquired.topic_partition, {})

@@ -9,8 +9,8 @@ import attrs
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import PartitionKey, TopicPartition
 from raftkafka.coordinator.records import LogRecord, decode_batches
-from raftkafka.simulation.invariants import coordinators, transactions
-from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
+from raftkafka.simulation.invariants import coordinators, responses, transactions
+from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import Batch, LogMirror
 from raftkafka.simulation.invariants.transactions import Marker
 from raftkafka.simulation.workload.intended_transactions import IntendedTransaction, IntendedTransactions
@@ -66,6 +66,10 @@ class TransactionChecker:
         """The (partition, producer id) pairs that have an open transaction."""
         self._pending: list[_PendingAppend] = []
         """The appends that have yet to be checked."""
+        self.completed: list[Transaction] = []
+        """The decided state of each transaction whose completion has yet to be checked."""
+        self._marker_ends: dict[tuple[PartitionKey, int], int] = {}
+        """The offset after the marker of the last completed transaction, by (partition, producer id)."""
         self._intended = IntendedTransactions()
         self._lost = False
 
@@ -122,6 +126,8 @@ class TransactionChecker:
             self._decisions[after.producer_id] = Marker(after.producer_id, after.producer_epoch, after.status.commits)
             if after.status.commits and before is not None:
                 self._committed(transactional_id, before)
+        elif before is not None and before.status.is_prepared:
+            self.completed.append(before)
 
     def _committed(self, transactional_id: str, transaction: Transaction) -> None:
         intended = self._intended.newest(transaction.producer_id, transaction.producer_epoch)
@@ -187,6 +193,23 @@ class TransactionChecker:
                 transactions.one_outcome(each.where, each.header.last_offset, marker, decision)
             if decision is not None:
                 self._has_marker[each.key, producer_id] = decision
+
+    def check_completed(self, cluster: ClusterMemory) -> None:
+        """Checks that each completed transaction has a committed marker of its own in all its partitions."""
+        completed, self.completed = self.completed, []
+        for transaction in completed:
+            marker = Marker(transaction.producer_id, transaction.producer_epoch, transaction.status.commits)
+            for topic, index in transaction.partitions:
+                image = cluster.image.topics.by_name.get(topic)
+                memory = None if image is None else cluster.partition(PartitionKey(image.topic_id, index))
+                if memory is None or memory.unclean_epoch >= 0:
+                    continue
+                since = self._marker_ends.get((memory.key, marker.producer_id), 0)
+                offset = responses.offset_of_marker(marker, memory.history, since=since)
+                if offset is None:
+                    responses.written_marker_is_committed(f"{topic}-{index}", marker, memory.history, since=since)
+                else:
+                    self._marker_ends[memory.key, marker.producer_id] = offset + 1
 
     # --- responses to clients
 

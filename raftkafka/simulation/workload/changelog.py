@@ -100,7 +100,7 @@ class ChangelogClients:
     async def read_back(self) -> None:
         """Waits until no transaction is open, restores each partition with `read_committed`, and checks it. Raises `Violation`."""
         client = self._world.add_client()
-        reader = CommittedReader(client, [CHANGELOG_TOPIC], self._recording)
+        reader = CommittedReader(client, [CHANGELOG_TOPIC])
         for topic_partition in self.topic_partitions:
             while (end_offset := stable_ends(self._world).get(partition_name(topic_partition))) is None:
                 await client.retry_pause()

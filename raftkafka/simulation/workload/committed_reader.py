@@ -13,7 +13,6 @@ from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.read_committed import committed_records
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
-from raftkafka.simulation.workload.recording import Recording
 from raftkafka.storage.record_batch import Record
 
 READ_COMMITTED = 1
@@ -27,9 +26,8 @@ Found = list[tuple[int, int]]
 class CommittedReader:
     """Reads committed records from the given topics on behalf of one client."""
 
-    def __init__(self, client: SimClient, topics: Sequence[str], recording: Recording) -> None:
+    def __init__(self, client: SimClient, topics: Sequence[str]) -> None:
         self._client = client
-        self._recording = recording
         self._metadata = MetadataCache(client, topics)
 
     async def read(self, topic_partition: TopicAndPartition, position: int) -> tuple[Found, int]:
@@ -64,10 +62,7 @@ class CommittedReader:
             await self._client.retry_pause()
             return [], position
         result = response.partitions[0]
-        found, next_position = committed_records(result.records, result.aborted_transactions or (), position)
-        if found and self._recording.transactions.read is not None:
-            self._recording.transactions.read(topic_partition, found[-1].offset)
-        return found, next_position
+        return committed_records(result.records, result.aborted_transactions or (), position)
 
     async def read_all(self, topic_partition: TopicAndPartition, end_offset: int) -> Found:
         """Returns all committed records up to `end_offset`. Retries until a leader serves them."""

@@ -34,8 +34,6 @@ class IntendedTransactions:
         """Called when a producer receives a successful response to a commit."""
         self.on_offset_fetched: Callable[[TopicAndPartition, int, Sequence[IntendedTransaction]], None] | None = None
         """Called when a coordinator returns a group's committed offset, with the transactions that tried to commit that offset."""
-        self.read: Callable[[TopicAndPartition, int], None] | None = None
-        """Called with the last offset whenever a `read_committed` consumer receives records."""
         self.unverified_producers: set[int] = set()
         """The producer ids of `orphan_writer`, whose transactions no coordinator owns."""
         self._newest: dict[tuple[int, int], IntendedTransaction] = {}

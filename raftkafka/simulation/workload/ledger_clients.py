@@ -88,7 +88,7 @@ class LedgerClients:
     async def _consume(self) -> None:
         """Consumes committed records during the run, so that `read_back` can check that reads are repeatable."""
         client = self._world.add_client()
-        reader = CommittedReader(client, self.topics, self._recording)
+        reader = CommittedReader(client, self.topics)
         positions = {(topic, partition): 0 for topic in self.topics for _, partition in self.topic_partitions}
         while self._reading:
             topic_partition = client.rng.choice(list(positions))
@@ -102,7 +102,7 @@ class LedgerClients:
         `Violation`.
         """
         client = self._world.add_client()
-        reader = CommittedReader(client, self.topics, self._recording)
+        reader = CommittedReader(client, self.topics)
 
         async def ends_of(topic_partitions: Sequence[TopicAndPartition]) -> dict[TopicAndPartition, int]:
             while True:

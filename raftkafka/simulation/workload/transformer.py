@@ -62,7 +62,7 @@ class Transformer:
             timeout_ms=self.settings.transaction_timeout_ms,
             patience_ms=self.settings.transaction_patience_ms,
         )
-        reader, group = CommittedReader(client, topics, self.recording), CoordinatorLink(client, GROUP)
+        reader, group = CommittedReader(client, topics), CoordinatorLink(client, GROUP)
         rng, heap = client.rng, client.heap
         is_replaced = False
         position = await self._begin(producer, group)

@@ -1,8 +1,8 @@
 """Tests that this version reads all data that released versions have stored.
 
-Each format version has a folder with a cluster's data and its expected contents. `stopped.tar.xz` is the directory of a three-node cluster
-after a graceful shutdown, and `killed.tar.xz` is the directory after `kill -9` of all nodes at once. Commit dea369a wrote version 1, with
-the data of `contents.py`. Commit 9f1aef9 wrote version 2, which adds the data that `version2.py` describes.
+Each release has a folder with a cluster's data and its expected contents. `stopped.tar.xz` is the directory of a three-node cluster after a
+graceful shutdown, and `killed.tar.xz` is the directory after `kill -9` of all nodes at once. Release 0.1.0 wrote format version 1, with the
+data of `contents.py`. Later releases write version 2, which adds the data that `version2.py` describes.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 HERE = Path(__file__).parent
 ARCHIVES = sorted(HERE.glob("*/*.tar.xz"))
-DESCRIBE = {"1": contents.describe, "2": version2.describe}
+DESCRIBE = {"0.1.0": contents.describe, "0.2.0": version2.describe, "0.3.0": version2.describe}
 
 
 def unpacked(archive: Path, home: Path) -> RealCluster:
@@ -53,7 +53,7 @@ def test_data_of_a_released_version_is_intact(archive: Path, tmp_path: Path) -> 
         cluster.close()
 
 
-def test_every_version_has_a_killed_and_a_stopped_archive() -> None:
+def test_every_release_has_a_killed_and_a_stopped_archive() -> None:
     assert [path.relative_to(HERE).as_posix() for path in ARCHIVES] == [
-        f"{version}/{end}.tar.xz" for version in DESCRIBE for end in ("killed", "stopped")
+        f"{release}/{end}.tar.xz" for release in DESCRIBE for end in ("killed", "stopped")
     ]

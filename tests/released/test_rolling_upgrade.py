@@ -30,8 +30,8 @@ STEADY = WorkloadSettings(workers=2, steady_records_per_s=300)
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 REPOSITORY = Path(__file__).parents[2]
-RELEASES = {"1": "dea369a", "2": "9f1aef9"}
-"""The release commit of each format version."""
+RELEASES = {"0.1.0": "dea369a", "0.2.0": "9f1aef9", "0.3.0": "cf6fc08"}
+"""The commit of each release."""
 
 
 def checkout(commit: str, target: Path) -> Path:
@@ -84,7 +84,7 @@ def wait_for_every_client(load: ChaosLoad, recording: Recording) -> None:
 
 @pytest.mark.long
 def test_an_upgrade_from_version_1_under_a_producer_and_a_group_loses_nothing(tmp_path: Path) -> None:
-    start_old = starter(checkout(RELEASES["1"], tmp_path / "old"))
+    start_old = starter(checkout(RELEASES["0.1.0"], tmp_path / "old"))
     cluster = RealCluster(tmp_path / "home")
     load = None
     try:
@@ -98,8 +98,9 @@ def test_an_upgrade_from_version_1_under_a_producer_and_a_group_loses_nothing(tm
         cluster.close()
 
 
-def test_an_upgrade_from_version_2_under_transactions_and_all_kinds_of_group_loses_nothing(tmp_path: Path) -> None:
-    start_old = starter(checkout(RELEASES["2"], tmp_path / "old"))
+@pytest.mark.parametrize("release", [pytest.param("0.2.0", marks=pytest.mark.long), "0.3.0"])
+def test_an_upgrade_from_version_2_under_transactions_and_all_kinds_of_group_loses_nothing(release: str, tmp_path: Path) -> None:
+    start_old = starter(checkout(RELEASES[release], tmp_path / "old"))
     cluster = RealCluster(tmp_path / "home")
     with contextlib.ExitStack() as cleanup:
         cleanup.callback(cluster.close)

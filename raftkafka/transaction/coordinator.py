@@ -3,8 +3,8 @@
 Transitions reject a request by raising `ApiError`, and this module turns that into the error response. The callback `done` is called
 exactly once, either during the call or later.
 
-If the previous transaction is still writing its markers, Apache Kafka rejects a request immediately (KAFKA-5482). Here the request waits
-instead. That usually takes a few milliseconds, which is much less than a client's retry backoff.
+While a transition is pending or markers are being written, Apache Kafka responds with CONCURRENT_TRANSACTIONS (KAFKA-5482). Here the
+request waits first. That usually takes a few milliseconds, which is much less than a client's retry backoff.
 
 Two-phase commit (KIP-939) is not implemented.
 """
@@ -32,10 +32,10 @@ from raftkafka.protocol.messages.list_transactions import ListTransactionsReques
 from raftkafka.protocol.messages.write_txn_markers import WriteTxnMarkersResponse
 from raftkafka.transaction import overview
 from raftkafka.transaction.markers import MarkerBatch, MarkerQueue, PendingCompletion
-from raftkafka.transaction.settings import TransactionSettings
+from raftkafka.transaction.settings import LEADER_RETRY_MS, TransactionSettings
 from raftkafka.transaction.shard import TransactionShard
-from raftkafka.transaction.transitions import Decision, NeedsProducerId, decide_add, decide_end, decide_init, verify
-from raftkafka.transaction.values import NO_PRODUCER_EPOCH, NO_PRODUCER_ID, Producer, Transaction
+from raftkafka.transaction.transitions import Decision, NeedsProducerId, decide_add, decide_end, decide_fence, decide_init, verify
+from raftkafka.transaction.values import NO_PRODUCER_EPOCH, NO_PRODUCER_ID, TRANSACTION_VERSION_2, Producer, Transaction
 
 TRANSACTIONS_TOPIC = "__transaction_state"
 
@@ -67,10 +67,6 @@ class _Request:
     done: Callable[[Decision], None]
     reject: Callable[[ApiError], None]
     deadline_ms: int
-    waits_for_commit: bool = False
-    """Whether the request waits until the id has no uncommitted record. A producer that retries InitProducerId while the log cannot commit
-    then uses up one epoch instead of all of them (KAFKA-9666).
-    """
     new_producer_id: int | None = None
 
 
@@ -94,7 +90,7 @@ class TransactionCoordinator:
         self._markers = markers = MarkerQueue(topics.leader_of)
 
         def open_shard(handle: ShardHandle) -> TransactionShard:
-            return TransactionShard(handle=handle, settings=settings, markers=markers, cluster_version=cluster_version)
+            return TransactionShard(handle=handle, settings=settings, markers=markers, cluster_version=cluster_version, abort=self._abort)
 
         self._runtime = CoordinatorRuntime(
             topic=TRANSACTIONS_TOPIC,
@@ -222,11 +218,8 @@ class TransactionCoordinator:
         def again(later: Instant) -> None:
             self._begin(request, later)
 
-        if request.waits_for_commit and shard.state.is_pending(transactional_id):
-            shard.after_commit(lambda error, later: request.reject(error) if error is not None else again(later), instant)
-            return
         try:
-            decision = request.decide(shard.find(transactional_id), shard, request.new_producer_id, instant)
+            decision = request.decide(shard.state.find_committed(transactional_id), shard, request.new_producer_id, instant)
         except ApiError as error:
             if error.code is not ErrorCode.CONCURRENT_TRANSACTIONS or instant.now_ms >= request.deadline_ms:
                 raise
@@ -241,10 +234,22 @@ class TransactionCoordinator:
             else:
                 request.done(decision)
 
-        shard.write(transactional_id, decision, committed, instant)
+        if decision.transaction is None:
+            request.done(decision)
+        else:
+            shard.write(transactional_id, decision, committed, instant)
 
-    def _deadline(self, instant: Instant) -> int:
-        return instant.now_ms + self._settings.concurrent_transactions_wait_ms
+    def _abort(self, transactional_id: str, timed_out: Transaction, instant: Instant) -> None:
+        """Aborts a transaction that has timed out. If that fails, the next periodic check tries again."""
+
+        def decide(current: Transaction | None, shard: TransactionShard, new_producer_id: int | None, at: Instant) -> Decision:
+            if current is not timed_out or shard.state.is_pending(transactional_id):
+                return Decision()
+            decision = decide_fence(timed_out, new_producer_id=new_producer_id, cluster_version=self._cluster_version(), wall_ms=at.wall_ms)
+            shard.observe("transaction-timed-out", id=transactional_id, producer=timed_out.producer_id)
+            return decision
+
+        self._submit(transactional_id, decide, lambda decision: None, lambda code: None, instant)
 
     # --- the APIs
 
@@ -252,10 +257,9 @@ class TransactionCoordinator:
         self, request: InitProducerIdRequest, done: Callable[[InitProducerIdResponse], None], now_ms: int, wall_ms: int
     ) -> None:
         """Handles InitProducerId, versions 0 to 5, for a producer with a transactional id."""
-        instant = Instant(now_ms, wall_ms)
 
-        def reject(error: ApiError) -> None:
-            done(InitProducerIdResponse(error_code=client_error(error), producer_id=NO_PRODUCER_ID, producer_epoch=NO_PRODUCER_EPOCH))
+        def reject(code: ErrorCode) -> None:
+            done(InitProducerIdResponse(error_code=code, producer_id=NO_PRODUCER_ID, producer_epoch=NO_PRODUCER_EPOCH))
 
         def respond(decision: Decision) -> None:
             done(InitProducerIdResponse(producer_id=decision.producer.producer_id, producer_epoch=decision.producer.epoch))
@@ -266,6 +270,7 @@ class TransactionCoordinator:
             return decide_init(
                 current,
                 expected,
+                is_pending=shard.state.is_pending(transactional_id),
                 timeout_ms=request.transaction_timeout_ms,
                 last_epoch=shard.last_epoch(transactional_id),
                 new_producer_id=new_producer_id,
@@ -275,22 +280,10 @@ class TransactionCoordinator:
             )
 
         transactional_id = request.transactional_id or ""
-        if not transactional_id:
-            reject(ApiError(ErrorCode.INVALID_REQUEST, "The transactional id must not be empty."))
-        elif not 0 < request.transaction_timeout_ms <= self._settings.max_timeout_ms:
-            reject(ApiError(ErrorCode.INVALID_TRANSACTION_TIMEOUT))
+        if transactional_id and not 0 < request.transaction_timeout_ms <= self._settings.max_timeout_ms:
+            reject(ErrorCode.INVALID_TRANSACTION_TIMEOUT)
         else:
-            self._begin(
-                _Request(
-                    transactional_id=transactional_id,
-                    decide=decide,
-                    done=respond,
-                    reject=reject,
-                    deadline_ms=self._deadline(instant),
-                    waits_for_commit=True,
-                ),
-                instant,
-            )
+            self._submit(transactional_id, decide, respond, reject, Instant(now_ms, wall_ms))
 
     def add_partitions(
         self,
@@ -305,16 +298,15 @@ class TransactionCoordinator:
     ) -> None:
         """Adds all of these partitions to the transaction, or none of them.
 
-        Fails with COORDINATOR_NOT_AVAILABLE if this node's metadata does not contain one of them yet. Otherwise the coordinator would treat
-        that partition as deleted and send it no marker, and its records would never be committed.
+        The caller has checked that this node's metadata contains them. An unknown partition would count as deleted, and get no marker.
         """
 
         def decide(current: Transaction | None, shard: TransactionShard, new_producer_id: int | None, at: Instant) -> Decision:
-            if any(self._topics.leader_of(partition) is None for partition in partitions):
-                raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The coordinator has no metadata for one of the partitions yet. Retry.")
-            return decide_add(current, producer, partitions, client_version=client_version, wall_ms=at.wall_ms)
+            is_pending = shard.state.is_pending(transactional_id)
+            return decide_add(current, producer, partitions, is_pending=is_pending, client_version=client_version, wall_ms=at.wall_ms)
 
-        self._submit(transactional_id, decide, lambda decision: done(ErrorCode.NONE), done, Instant(now_ms, wall_ms))
+        wait_ms = LEADER_RETRY_MS if client_version >= TRANSACTION_VERSION_2 else 0
+        self._submit(transactional_id, decide, lambda decision: done(ErrorCode.NONE), done, Instant(now_ms, wall_ms), min_wait_ms=wait_ms)
 
     def verify_partitions(
         self,
@@ -355,6 +347,7 @@ class TransactionCoordinator:
             return decide_end(
                 current,
                 producer,
+                is_pending=shard.state.is_pending(transactional_id),
                 commits=commits,
                 client_version=client_version,
                 new_producer_id=new_producer_id,
@@ -378,6 +371,8 @@ class TransactionCoordinator:
         done: Callable[[Decision], None],
         on_error: Callable[[ErrorCode], None],
         instant: Instant,
+        *,
+        min_wait_ms: int = 0,
     ) -> None:
         if not transactional_id:
             on_error(ErrorCode.INVALID_REQUEST)
@@ -387,7 +382,7 @@ class TransactionCoordinator:
             decide=decide,
             done=done,
             reject=lambda error: on_error(client_error(error)),
-            deadline_ms=self._deadline(instant),
+            deadline_ms=instant.now_ms + max(min_wait_ms, self._settings.concurrent_transactions_wait_ms),
         )
         self._begin(request, instant)
 
@@ -402,7 +397,7 @@ class TransactionCoordinator:
                 if not transactional_id:
                     raise ApiError(ErrorCode.INVALID_REQUEST)
                 partition = self._partition_of(transactional_id)
-                transaction = self._runtime.shard(partition).find(transactional_id)
+                transaction = self._runtime.shard(partition).state.find_committed(transactional_id)
                 remaining = self._markers.remaining(partition, transactional_id)
                 states.append(overview.describe(transactional_id, transaction, remaining))
             except ApiError as error:

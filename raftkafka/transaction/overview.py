@@ -15,6 +15,9 @@ from raftkafka.protocol.messages.list_transactions import ListTransactionsReques
 from raftkafka.transaction.state import TransactionStates
 from raftkafka.transaction.values import STATUS_BY_NAME, Transaction
 
+_TRANSIENT_STATES = ("Dead", "PrepareEpochFence")
+"""States that Apache Kafka accepts in a filter, although it never lists a transaction in them."""
+
 
 def describe(
     transactional_id: str, transaction: Transaction | None, remaining: Mapping[TopicPartition, object] | None
@@ -50,7 +53,7 @@ class ListFilters:
     """The filters of a ListTransactions request, all of which must match. Raises INVALID_REGULAR_EXPRESSION for a bad pattern."""
 
     def __init__(self, request: ListTransactionsRequest, *, wall_ms: int) -> None:
-        self.unknown_states = [name for name in request.state_filters if name not in STATUS_BY_NAME]
+        self.unknown_states = [name for name in request.state_filters if name not in STATUS_BY_NAME and name not in _TRANSIENT_STATES]
         self._names = frozenset(request.state_filters)
         self._producer_ids = frozenset(request.producer_id_filters)
         self._started_before_ms = wall_ms - request.duration_filter if request.duration_filter >= 0 else None
@@ -72,8 +75,9 @@ class ListFilters:
 
 def list_transactions(state: TransactionStates, wanted: ListFilters) -> Iterator[TransactionState]:
     """Yields the transactions that pass the filters."""
-    for transactional_id, transaction in state.transactions.items():
-        if wanted.has(transactional_id, transaction):
+    for transactional_id in state.transactions:
+        transaction = state.find_committed(transactional_id)
+        if transaction is not None and wanted.has(transactional_id, transaction):
             yield TransactionState(
                 transactional_id=transactional_id, producer_id=transaction.producer_id, transaction_state=transaction.status.display_name
             )

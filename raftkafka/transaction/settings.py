@@ -7,6 +7,8 @@ import attrs
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 
 CONCURRENT_TRANSACTIONS_WAIT_MS = 500
+LEADER_RETRY_MS = 100
+"""How long a partition leader of Apache Kafka retries adding its partition after CONCURRENT_TRANSACTIONS. Here its request waits."""
 
 
 @attrs.frozen(kw_only=True)
@@ -24,7 +26,7 @@ class TransactionSettings:
     commit_timeout_ms: int = 5_000
     """How long a request waits for its record to be committed."""
     concurrent_transactions_wait_ms: int = CONCURRENT_TRANSACTIONS_WAIT_MS
-    """How long a request waits for the previous transaction to complete before it fails with CONCURRENT_TRANSACTIONS."""
+    """How long a request waits for the previous transition or transaction before it fails with CONCURRENT_TRANSACTIONS."""
     disabled_rules: Rules = NO_RULES
     """The safety rules that are switched off for demonstration. See `base.rules`."""
 

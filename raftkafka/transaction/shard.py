@@ -3,8 +3,8 @@
 Invariants
 - Markers are sent only after the decision is *committed* in the log (rule T4). A new coordinator sends the markers of every decision that
   it loads.
-- If the previous transaction of an id is still writing its markers, requests wait here in order of arrival,
-  for at most `concurrent_transactions_wait_ms`.
+- An id has at most one pending transition. While it has one, or while its markers are being written, its requests wait here in order of
+  arrival. A request that has waited is decided as if it had just arrived.
 - `_last_epochs`, which detects a retried InitProducerId, is not in the log. As in Kafka, a coordinator failover loses it.
 """
 
@@ -24,7 +24,7 @@ from raftkafka.transaction.markers import MarkerQueue, PendingCompletion
 from raftkafka.transaction.records import transaction_record
 from raftkafka.transaction.settings import TransactionSettings
 from raftkafka.transaction.state import TransactionStates
-from raftkafka.transaction.transitions import Decision, completed, decide_fence
+from raftkafka.transaction.transitions import Decision, completed
 from raftkafka.transaction.values import NO_PRODUCER_EPOCH, Transaction, TransactionStatus
 
 _TIMEOUTS_KEY, _EXPIRY_KEY = ("timeouts",), ("expiry",)
@@ -36,7 +36,7 @@ US_PER_ID = 2
 
 @attrs.frozen(eq=False)
 class _Waiting:
-    """A request that waits for the previous transaction of its id to complete."""
+    """A request that waits for the previous transition or transaction of its id."""
 
     transactional_id: str
     resume: Callable[[Instant], None]
@@ -51,11 +51,19 @@ class TransactionShard:
     """Implements `coordinator.runtime.Shard`."""
 
     def __init__(
-        self, *, handle: ShardHandle, settings: TransactionSettings, markers: MarkerQueue, cluster_version: Callable[[], int]
+        self,
+        *,
+        handle: ShardHandle,
+        settings: TransactionSettings,
+        markers: MarkerQueue,
+        cluster_version: Callable[[], int],
+        abort: Callable[[str, Transaction, Instant], None],
     ) -> None:
+        """`abort` starts the abort of a transaction that has timed out."""
         self.state = TransactionStates()
-        self.after_commit = handle.after_commit
-        self.cluster_version = cluster_version
+        self.observe = handle.observe
+        self._cluster_version = cluster_version
+        self._abort = abort
         self._handle = handle
         self._settings = settings
         self._markers = markers
@@ -127,15 +135,18 @@ class TransactionShard:
         return self._last_epochs.get(transactional_id, NO_PRODUCER_EPOCH)
 
     def write(self, transactional_id: str, decision: Decision, committed: Committed, instant: Instant) -> None:
-        """Writes the decision's new state, if any. `committed` is called when that record and all earlier ones are committed.
+        """Writes the decision's new state, or a tombstone. After the commit, calls `committed` and resumes the id's waiting requests.
 
         Raises `ApiError`, with no effect, if the append fails.
         """
-        if decision.transaction is None:
-            self.after_commit(committed, instant)
-            return
-        record = transaction_record(transactional_id, decision.transaction, cluster_version=self.cluster_version())
-        self._handle.append([record], committed, instant)
+
+        def written(error: ApiError | None, later: Instant) -> None:
+            committed(error, later)
+            if error is None:
+                self._resume(transactional_id, later)
+
+        record = transaction_record(transactional_id, decision.transaction, cluster_version=self._cluster_version())
+        self._handle.append([record], written, instant)
         if decision.last_epoch is not None:
             self._last_epochs[transactional_id] = decision.last_epoch
         if self._unsafe_send_markers_early:
@@ -144,7 +155,7 @@ class TransactionShard:
     def wait(
         self, transactional_id: str, resume: Callable[[Instant], None], reject: Callable[[ApiError], None], *, deadline_ms: int
     ) -> None:
-        """Parks a request. Calls the first callback when the previous transaction completes, or the second at the deadline."""
+        """Parks a request. Calls the first callback when the state of the id has changed, or the second at the deadline."""
         waiting = _Waiting(transactional_id, resume, reject)
         self._waiting.setdefault(transactional_id, {})[waiting] = None
 
@@ -156,6 +167,11 @@ class TransactionShard:
             reject(ApiError(ErrorCode.CONCURRENT_TRANSACTIONS, "The previous transaction is still completing. Retry the request."))
 
         self._handle.timers.schedule(waiting, deadline_ms, give_up)
+
+    def _resume(self, transactional_id: str, instant: Instant) -> None:
+        for waiting in self._waiting.pop(transactional_id, {}):
+            self._handle.timers.cancel(waiting)
+            waiting.resume(instant)
 
     # --- completing transactions
 
@@ -186,9 +202,7 @@ class TransactionShard:
             self._handle.timers.schedule(("complete", transactional_id), again, lambda later: self.complete(completion, later))
             return
         self._markers.completed(completion)
-        for waiting in self._waiting.pop(transactional_id, {}):
-            self._handle.timers.cancel(waiting)
-            waiting.resume(instant)
+        self._resume(transactional_id, instant)
 
     # --- periodic checks
 
@@ -208,9 +222,7 @@ class TransactionShard:
                 and transaction.status is TransactionStatus.ONGOING
                 and transaction.start_ms + transaction.timeout_ms < instant.wall_ms
             ):
-                decision = decide_fence(transaction, cluster_version=self.cluster_version(), wall_ms=instant.wall_ms)
-                if self._write_in_background(transactional_id, decision, instant):
-                    self._handle.observe("transaction-timed-out", id=transactional_id, producer=transaction.producer_id)
+                self._abort(transactional_id, transaction, instant)
             yield US_PER_ID
 
     def _expire(self) -> CooperativeTask:
@@ -227,18 +239,9 @@ class TransactionShard:
                 self._remove(transactional_id, instant)
             yield US_PER_ID
 
-    def _write_in_background(self, transactional_id: str, decision: Decision, instant: Instant) -> bool:
-        """Writes a decision without waiting for its commit. Returns False if the append fails, and the next check then retries."""
-        try:
-            self.write(transactional_id, decision, _ignore_result, instant)
-        except ApiError:
-            return False
-        return True
-
     def _remove(self, transactional_id: str, instant: Instant) -> None:
-        record = transaction_record(transactional_id, None, cluster_version=self.cluster_version())
         try:
-            self._handle.append([record], _ignore_result, instant)
+            self.write(transactional_id, Decision(), _ignore_result, instant)
         except ApiError:
             return
         self._last_epochs.pop(transactional_id, None)

@@ -4,13 +4,15 @@ Invariants
 - Only `replay`, `load` and `finish_loading` change the state, and they never reject a record. The live state of a leader therefore equals
   the state that a new leader rebuilds from the log (rule T11).
 - The state depends only on the last record of each key, so compaction does not change it.
+- A transition is *pending* until its record is committed, and clients see the state before it. The record that completes a transaction is
+  never pending: it follows from the committed decision, so any later coordinator would write it too.
 - `ongoing` holds the ids that have an open transaction, in the order in which those transactions began.
 """
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Sequence
+from itertools import takewhile
 
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.scheduler import CooperativeTask
@@ -31,20 +33,21 @@ class TransactionStates:
         self.unreadable_count = 0
         self._unread: dict[bytes, bytes] = {}
         """The latest undecoded record of each loaded id."""
-        self._uncommitted: deque[tuple[int, str]] = deque()
-        self._last_offsets: dict[str, int] = {}
-        """The offset of the last record of each id that has uncommitted records."""
+        self._pending: dict[str, tuple[int, Transaction | None]] = {}
+        """For each id with a pending transition, the offset of its record and the state before it. The order is that of the offsets."""
 
     def replay(self, record: LogRecord) -> None:
         """Applies one record. A record that cannot be decoded is counted and skipped."""
         try:
-            transactional_id = self._apply(record.key, record.value)
+            transactional_id = read_key(record.key)
+            before = None if transactional_id is None else self.find_committed(transactional_id)
+            after = self._apply(transactional_id, record.value)
         except DecodeError:
             self.unreadable_count += 1
             return
-        if transactional_id is not None:
-            self._last_offsets[transactional_id] = record.offset
-            self._uncommitted.append((record.offset, transactional_id))
+        if transactional_id is not None and (after is None or not after.status.is_complete):
+            self._pending.pop(transactional_id, None)
+            self._pending[transactional_id] = record.offset, before
 
     def load(self, records: Sequence[KeyValue]) -> None:
         """Collects records during loading. Only the last record of each id is kept, and `finish_loading` decodes it."""
@@ -56,14 +59,14 @@ class TransactionStates:
     def finish_loading(self) -> CooperativeTask:
         """Decodes the loaded records. A record stays in `_unread` until it is applied, so a cancelled call can be repeated."""
         for key in list(self._unread):
+            value = self._unread.pop(key)
             try:
-                self._apply(key, self._unread.pop(key))
+                self._apply(read_key(key), value)
             except DecodeError:
                 self.unreadable_count += 1
             yield READ_US
 
-    def _apply(self, key: bytes, value: bytes | None) -> str | None:
-        transactional_id = read_key(key)
+    def _apply(self, transactional_id: str | None, value: bytes | None) -> Transaction | None:
         if transactional_id is None:
             return None
         transaction = None if value is None else decode_transaction(value)
@@ -75,26 +78,27 @@ class TransactionStates:
             self.ongoing[transactional_id] = None
         else:
             self.ongoing.pop(transactional_id, None)
-        return transactional_id
+        return transaction
 
     def committed(self, high_watermark: int) -> list[str]:
-        """Marks all records below the high watermark as committed, and returns the ids whose last record has just become committed."""
-        newly_committed: list[str] = []
-        while self._uncommitted and self._uncommitted[0][0] < high_watermark:
-            offset, transactional_id = self._uncommitted.popleft()
-            if self._last_offsets.get(transactional_id) == offset:
-                del self._last_offsets[transactional_id]
-                newly_committed.append(transactional_id)
-        return newly_committed
+        """Marks all records below the high watermark as committed, and returns the ids whose pending transition has ended."""
+        ended = list(takewhile(lambda each: self._pending[each][0] < high_watermark, self._pending))
+        for transactional_id in ended:
+            del self._pending[transactional_id]
+        return ended
 
     def is_pending(self, transactional_id: str) -> bool:
-        """Returns whether this id has an uncommitted record."""
-        return transactional_id in self._last_offsets
+        """Returns whether this id has a pending transition."""
+        return transactional_id in self._pending
+
+    def find_committed(self, transactional_id: str) -> Transaction | None:
+        """Returns the state of an id without its pending transition."""
+        pending = self._pending.get(transactional_id)
+        return self.transactions.get(transactional_id) if pending is None else pending[1]
 
     def free_memory(self) -> CooperativeTask:
         """Frees the state's memory over several steps."""
-        self._uncommitted.clear()
-        self._last_offsets.clear()
+        self._pending.clear()
         self.ongoing.clear()
         while self.transactions:
             for _ in range(min(len(self.transactions), 100 * FORGOTTEN_PER_US)):

@@ -1,7 +1,10 @@
 """The state transitions of a transaction, as pure functions.
 
-Each function takes the current state and returns a `Decision`, or raises `ApiError`. CONCURRENT_TRANSACTIONS always means that the markers
-of the previous transaction are still being written, so the caller may wait and try again.
+Each function takes the committed state and returns a `Decision`, or raises `ApiError`. `is_pending` says whether another transition is
+waiting for its commit. CONCURRENT_TRANSACTIONS means that, or that markers are still being written, so the caller may wait and try again.
+
+The checks run in Apache Kafka's order. The order matters, because PRODUCER_FENCED is fatal: a producer may already use the epoch or the id
+that an unfinished transition gives it.
 
 A retried EndTxn gets the same result as the original. With transaction version 2 every transaction has its own producer epoch, and that
 epoch distinguishes a retry from the end of the next transaction:
@@ -62,6 +65,7 @@ def decide_init(
     current: Transaction | None,
     expected: Producer | None,
     *,
+    is_pending: bool = False,
     timeout_ms: int,
     last_epoch: int,
     new_producer_id: int | None,
@@ -73,17 +77,16 @@ def decide_init(
 
     `expected` is the producer's current id and epoch, if the request contains them (KIP-360).
     """
+    _require_no_transition(current, is_pending)
     if current is None:
         first = Transaction(producer_id=_require_new_id(new_producer_id), producer_epoch=0, timeout_ms=timeout_ms, update_ms=wall_ms)
         return Decision(transaction=first, producer=first.producer)
     if expected is not None and not _is_known_producer(current, expected):
         raise _fenced(current, expected.epoch)
-    if current.status.is_prepared:
-        raise _concurrent(current)
     if unsafe_keep_epoch:
         return _unsafe_init_without_fencing(current, timeout_ms=timeout_ms, last_epoch=last_epoch, wall_ms=wall_ms)
     if current.status is TransactionStatus.ONGOING:
-        return decide_fence(current, cluster_version=cluster_version, wall_ms=wall_ms)
+        return decide_fence(current, new_producer_id=new_producer_id, cluster_version=cluster_version, wall_ms=wall_ms)
     producer, last = _next_producer(current, expected, last_epoch, new_producer_id)
     return _initialized(current, producer, timeout_ms=timeout_ms, last_epoch=last, wall_ms=wall_ms)
 
@@ -126,27 +129,29 @@ def _next_producer(current: Transaction, expected: Producer | None, last_epoch: 
     return Producer(current.producer_id, current.producer_epoch + 1), last
 
 
-def decide_fence(current: Transaction, *, cluster_version: int, wall_ms: int) -> Decision:
+def decide_fence(current: Transaction, *, new_producer_id: int | None, cluster_version: int, wall_ms: int) -> Decision:
     """Aborts the open transaction and fences its producer, because the transaction timed out or a new producer has started."""
-    has_own_epoch = cluster_version >= TRANSACTION_VERSION_2
-    aborted = attrs.evolve(
-        current,
-        status=TransactionStatus.PREPARE_ABORT,
-        previous_producer_id=current.producer_id,
-        producer_epoch=min(current.producer_epoch + 1, MARKER_EPOCH),
-        update_ms=wall_ms,
-        client_version=cluster_version if has_own_epoch else 0,
-    )
-    return Decision(transaction=aborted, last_epoch=current.producer_epoch if has_own_epoch else NO_PRODUCER_EPOCH, fences=True)
+    if cluster_version >= TRANSACTION_VERSION_2:
+        return attrs.evolve(_ended_with_next_epoch(current, commits=False, new_producer_id=new_producer_id, wall_ms=wall_ms), fences=True)
+    aborted = _prepared(current, commits=False, wall_ms=wall_ms, client_version=0)
+    fenced = attrs.evolve(aborted, producer_epoch=min(current.producer_epoch + 1, MARKER_EPOCH))
+    return Decision(transaction=fenced, last_epoch=NO_PRODUCER_EPOCH, fences=True)
 
 
 # --- Partitions
 
 
 def decide_add(
-    current: Transaction | None, producer: Producer, partitions: Collection[TopicPartition], *, client_version: int, wall_ms: int
+    current: Transaction | None,
+    producer: Producer,
+    partitions: Collection[TopicPartition],
+    *,
+    is_pending: bool = False,
+    client_version: int,
+    wall_ms: int,
 ) -> Decision:
     """Adds partitions to the transaction. The first partitions start the transaction."""
+    _require_no_transition(current, is_pending)
     transaction = _validate_producer(current, producer)
     is_ongoing = transaction.status is TransactionStatus.ONGOING
     if is_ongoing and all(partition in transaction.partitions for partition in partitions):
@@ -165,20 +170,23 @@ def decide_add(
 
 
 def verify(current: Transaction | None, producer: Producer, partitions: Collection[TopicPartition]) -> dict[TopicPartition, ErrorCode]:
-    """Returns NONE for each partition that is in the open transaction, and TRANSACTION_ABORTABLE for the others."""
+    """Returns NONE for each partition that is in the open transaction, and TRANSACTION_ABORTABLE for the others.
+
+    A pending transition is no obstacle, because the leader rejects the batch if a marker arrives first.
+    """
     transaction = _validate_producer(current, producer)
+    _require_no_transition(transaction, is_pending=False)
     return {
         partition: ErrorCode.NONE if partition in transaction.partitions else ErrorCode.TRANSACTION_ABORTABLE for partition in partitions
     }
 
 
 def _validate_producer(current: Transaction | None, producer: Producer) -> Transaction:
-    transaction = _require_producer_id(current, producer)
-    if producer.epoch != transaction.producer_epoch:
-        raise _fenced(transaction, producer.epoch)
-    if transaction.status.is_prepared:
-        raise _concurrent(transaction)
-    return transaction
+    if current is None or current.producer_id != producer.producer_id:
+        raise _unknown_mapping()
+    if producer.epoch != current.producer_epoch:
+        raise _fenced(current, producer.epoch)
+    return current
 
 
 # --- EndTxn
@@ -188,6 +196,7 @@ def decide_end(
     current: Transaction | None,
     producer: Producer,
     *,
+    is_pending: bool = False,
     commits: bool,
     client_version: int,
     new_producer_id: int | None,
@@ -198,10 +207,10 @@ def decide_end(
     if unsafe_accept_old_epoch:
         producer = _unsafe_with_current_epoch(current, producer)
     if client_version >= TRANSACTION_VERSION_2:
+        _require_no_transition(current, is_pending)
         return _end_with_own_epoch(current, producer, commits=commits, new_producer_id=new_producer_id, wall_ms=wall_ms)
-    transaction = _require_producer_id(current, producer)
-    if producer.epoch != transaction.producer_epoch:
-        raise _fenced(transaction, producer.epoch)
+    transaction = _validate_producer(current, producer)
+    _require_no_transition(transaction, is_pending)
     if transaction.status is TransactionStatus.ONGOING:
         return Decision(transaction=_prepared(transaction, commits=commits, wall_ms=wall_ms, client_version=0))
     if transaction.status is TransactionStatus.EMPTY or transaction.status.commits != commits:
@@ -222,17 +231,19 @@ def _end_with_own_epoch(
     if current is None:
         raise _unknown_mapping()
     if _is_end_repeated(current, producer):
-        if current.status in (TransactionStatus.EMPTY, TransactionStatus.ONGOING) or current.client_producer.epoch > LAST_CLIENT_EPOCH:
+        if not current.status.is_complete or current.producer_epoch > LAST_CLIENT_EPOCH:
             raise _fenced(current, producer.epoch)
         if current.status.commits != commits:
             raise _invalid_state(current, commits=commits)
-        return Decision(producer=current.client_producer)
-    transaction = _require_producer_id(current, producer)
-    if producer.epoch != transaction.producer_epoch or transaction.status.is_prepared:
-        raise _fenced(transaction, producer.epoch)
-    is_ongoing = transaction.status is TransactionStatus.ONGOING
-    if commits and not is_ongoing:
+        return Decision(producer=current.producer)
+    transaction = _validate_producer(current, producer)
+    if commits and transaction.status is not TransactionStatus.ONGOING:
         raise _invalid_state(transaction, commits=commits)
+    return _ended_with_next_epoch(transaction, commits=commits, new_producer_id=new_producer_id, wall_ms=wall_ms)
+
+
+def _ended_with_next_epoch(transaction: Transaction, *, commits: bool, new_producer_id: int | None, wall_ms: int) -> Decision:
+    is_ongoing = transaction.status is TransactionStatus.ONGOING
     next_id = _require_new_id(new_producer_id) if transaction.producer_epoch >= LAST_CLIENT_EPOCH else NO_PRODUCER_ID
     ended = attrs.evolve(
         _prepared(transaction, commits=commits, wall_ms=wall_ms, client_version=TRANSACTION_VERSION_2),
@@ -285,10 +296,9 @@ def _require_new_id(new_producer_id: int | None) -> int:
     return new_producer_id
 
 
-def _require_producer_id(current: Transaction | None, producer: Producer) -> Transaction:
-    if current is None or current.producer_id != producer.producer_id:
-        raise _unknown_mapping()
-    return current
+def _require_no_transition(current: Transaction | None, is_pending: bool) -> None:
+    if is_pending or (current is not None and current.status.is_prepared):
+        raise ApiError(ErrorCode.CONCURRENT_TRANSACTIONS, "The previous request or transaction is still completing. Retry the request.")
 
 
 def _unknown_mapping() -> ApiError:
@@ -297,12 +307,6 @@ def _unknown_mapping() -> ApiError:
 
 def _fenced(current: Transaction, epoch: int) -> ApiError:
     return ApiError(ErrorCode.PRODUCER_FENCED, f"Producer epoch {epoch} is fenced. The current epoch is {current.producer_epoch}.")
-
-
-def _concurrent(current: Transaction) -> ApiError:
-    return ApiError(
-        ErrorCode.CONCURRENT_TRANSACTIONS, f"The previous transaction is still in state {current.status.display_name}. Retry the request."
-    )
 
 
 def _invalid_state(current: Transaction, *, commits: bool) -> ApiError:

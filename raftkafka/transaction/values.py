@@ -51,6 +51,11 @@ class TransactionStatus(enum.IntEnum):
         return self in (TransactionStatus.PREPARE_COMMIT, TransactionStatus.PREPARE_ABORT)
 
     @property
+    def is_complete(self) -> bool:
+        """Whether all markers are written."""
+        return self in (TransactionStatus.COMPLETE_COMMIT, TransactionStatus.COMPLETE_ABORT)
+
+    @property
     def commits(self) -> bool:
         """Whether the outcome is a commit."""
         return self in (TransactionStatus.PREPARE_COMMIT, TransactionStatus.COMPLETE_COMMIT)

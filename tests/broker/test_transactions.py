@@ -10,6 +10,7 @@ from raftkafka.protocol.messages.add_partitions_to_txn import (
     AddPartitionsToTxnRequest,
     AddPartitionsToTxnResponse,
     AddPartitionsToTxnTopic,
+    AddPartitionsToTxnTransaction,
 )
 from raftkafka.protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse, TopicRequest
 from raftkafka.protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
@@ -94,6 +95,17 @@ def test_back_to_back_transactions_get_no_errors(has_own_epoch: bool) -> None:
         assert client.end(commits=number % 3 != 0) == 0
     client.cluster.run(100)
     assert client.stable == (2_000, 2_000)
+
+
+def test_unknown_partition_is_not_added_for_a_leader() -> None:
+    """The coordinator's metadata may lag behind the leader's. It would take the partition for deleted, and send it no marker."""
+    client = Client(has_own_epoch=True)
+    topics = [AddPartitionsToTxnTopic(name="orders", partitions=[0, 1])]
+    transaction = AddPartitionsToTxnTransaction(transactional_id="t", producer_id=client.producer.producer_id, topics=topics)
+    response = client.cluster.request(AddPartitionsToTxnRequest(transactions=[transaction]), AddPartitionsToTxnResponse, version=5)
+    codes = [each.partition_error_code for each in response.results_by_transaction[0].topic_results[0].results_by_partition]
+    assert codes == [ErrorCode.OPERATION_NOT_ATTEMPTED, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
+    assert client.end() == ErrorCode.INVALID_TXN_STATE, "no transaction has begun"
 
 
 def test_old_protocol_requires_add_partitions_before_produce() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import NO_NODE, NodeId, TopicPartition
+from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest, DescribeTransactionsResponse
 from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 from raftkafka.transaction.values import Producer, TransactionStatus
@@ -120,17 +120,6 @@ def test_marker_follows_leader_changes_and_is_retried() -> None:
     world.coordinator.leaders_changed()
     world.process_pending()
     assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT, "the leaderless partition was deleted"
-
-
-def test_partition_is_added_only_when_the_coordinator_has_its_metadata() -> None:
-    """The coordinator's metadata may lag behind that of the new partition's leader."""
-    world = World()
-    producer, new = world.init(), TopicPartition("new", 0)
-    assert world.add(producer, ORDERS, new) == [ErrorCode.COORDINATOR_NOT_AVAILABLE]
-    world.leaders[new] = NodeId(3)
-    assert world.add(producer, ORDERS, new) == [ErrorCode.NONE]
-    world.end(producer)
-    assert {batch.node_id for batch in world.process_pending()} == {1, 3}
 
 
 def test_timed_out_transaction_is_aborted() -> None:

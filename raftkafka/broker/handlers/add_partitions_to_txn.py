@@ -1,10 +1,10 @@
 """AddPartitionsToTxn (24), versions 0 to 5: adds partitions to a transaction (KIP-98).
 
-- Producers send versions 0 to 3 before they write to a partition. If a partition does not exist or belongs to an internal topic, it gets an
-  error and all others get OPERATION_NOT_ATTEMPTED.
+- If a partition does not exist, it gets an error and all others get OPERATION_NOT_ATTEMPTED.
+- Producers send versions 0 to 3 before they write to a partition. They cannot add a partition of an internal topic.
 - Brokers send versions 4 and 5 (KIP-890). A request holds several transactions. With `verify_only`, the coordinator only checks that the
   partitions are already in the transaction.
-- PRODUCER_FENCED is returned as INVALID_PRODUCER_EPOCH before version 2, and TRANSACTION_ABORTABLE as INVALID_TXN_STATE before version 5.
+- PRODUCER_FENCED is returned as INVALID_PRODUCER_EPOCH before version 2.
 """
 
 from __future__ import annotations
@@ -34,7 +34,6 @@ from raftkafka.transaction.values import TRANSACTION_VERSION_2, Producer
 API_KEY = ApiKey.ADD_PARTITIONS_TO_TXN
 FIRST_BROKER_VERSION = 4
 FIRST_VERSION_WITH_FENCED = 2
-FIRST_VERSION_WITH_ABORTABLE = 5
 
 
 def handle(services: Services, request: AddPartitionsToTxnRequest, context: RequestContext, respond: Respond) -> None:
@@ -42,25 +41,14 @@ def handle(services: Services, request: AddPartitionsToTxnRequest, context: Requ
     if context.api_version >= FIRST_BROKER_VERSION:
         _handle_many(services, request.transactions, context, respond)
         return
-    partitions = list(_partitions(request.v3_and_below_topics))
-    rejected = {each: code for each in partitions if (code := _partition_error(services, each))}
-    if rejected:
-        codes = dict.fromkeys(partitions, ErrorCode.OPERATION_NOT_ATTEMPTED) | rejected
-        respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(codes)))
-        return
-
-    def send_response(code: ErrorCode) -> None:
-        shown = hide_fencing(code, knows_fenced=context.api_version >= FIRST_VERSION_WITH_FENCED)
-        respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(dict.fromkeys(partitions, shown))))
-
-    services.transactions.add_partitions(
-        request.v3_and_below_transactional_id,
-        Producer(request.v3_and_below_producer_id, request.v3_and_below_producer_epoch),
-        partitions,
-        client_version=0,
-        done=send_response,
-        now_ms=context.now_ms,
-        wall_ms=context.wall_ms,
+    transaction = AddPartitionsToTxnTransaction(
+        transactional_id=request.v3_and_below_transactional_id,
+        producer_id=request.v3_and_below_producer_id,
+        producer_epoch=request.v3_and_below_producer_epoch,
+        topics=request.v3_and_below_topics,
+    )
+    _handle_one(
+        services, transaction, context, lambda codes: respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(codes)))
     )
 
 
@@ -70,8 +58,6 @@ def _handle_many(
     results: dict[int, AddPartitionsToTxnResult] = {}
 
     def send_response(index: int, codes: Mapping[TopicPartition, ErrorCode]) -> None:
-        if context.api_version < FIRST_VERSION_WITH_ABORTABLE:
-            codes = {each: ErrorCode.INVALID_TXN_STATE if code is ErrorCode.TRANSACTION_ABORTABLE else code for each, code in codes.items()}
         results[index] = AddPartitionsToTxnResult(transactional_id=transactions[index].transactional_id, topic_results=_results(codes))
         if len(results) == len(transactions):
             respond(AddPartitionsToTxnResponse(results_by_transaction=[results[each] for each in range(len(transactions))]))
@@ -90,17 +76,23 @@ def _handle_one(
 ) -> None:
     producer = Producer(transaction.producer_id, transaction.producer_epoch)
     partitions = list(_partitions(transaction.topics))
+    is_from_broker = context.api_version >= FIRST_BROKER_VERSION
+    rejected = {each: code for each in partitions if (code := _partition_error(services, each, is_from_broker=is_from_broker))}
+    if rejected:
+        send_response(dict.fromkeys(partitions, ErrorCode.OPERATION_NOT_ATTEMPTED) | rejected)
+        return
     if transaction.verify_only:
         services.transactions.verify_partitions(
             transaction.transactional_id, producer, partitions, done=send_response, now_ms=context.now_ms, wall_ms=context.wall_ms
         )
         return
+    knows_fenced = context.api_version >= FIRST_VERSION_WITH_FENCED
     services.transactions.add_partitions(
         transaction.transactional_id,
         producer,
         partitions,
-        client_version=TRANSACTION_VERSION_2,
-        done=lambda code: send_response(dict.fromkeys(partitions, code)),
+        client_version=TRANSACTION_VERSION_2 if is_from_broker else 0,
+        done=lambda code: send_response(dict.fromkeys(partitions, hide_fencing(code, knows_fenced=knows_fenced))),
         now_ms=context.now_ms,
         wall_ms=context.wall_ms,
     )
@@ -114,8 +106,8 @@ def error_response(request: AddPartitionsToTxnRequest, error: ApiError, version:
     return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(codes))
 
 
-def _partition_error(services: Services, place: TopicPartition) -> ErrorCode | None:
-    if is_internal(place.topic):
+def _partition_error(services: Services, place: TopicPartition, *, is_from_broker: bool) -> ErrorCode | None:
+    if is_internal(place.topic) and not is_from_broker:
         return ErrorCode.TOPIC_AUTHORIZATION_FAILED  # a marker would be written there without the knowledge of the topic's coordinator
     topic = services.image.topics.by_name.get(place.topic)
     return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if topic is None or place.partition not in topic.partitions else None

@@ -24,7 +24,7 @@ FIRST_VERSION_WITH_FENCED = 4
 
 def handle(services: Services, request: InitProducerIdRequest, context: RequestContext, respond: Respond) -> None:
     """Responds with an id from this broker's block, or passes a transactional request to the transaction coordinator."""
-    if (request.producer_id < 0) != (request.producer_epoch < 0):
+    if (request.producer_id == -1) != (request.producer_epoch == -1):
         raise ApiError(ErrorCode.INVALID_REQUEST, "the producer id and the producer epoch must be set together")
     if request.transactional_id is not None:
 

@@ -38,10 +38,12 @@ SendVerification = Callable[[VerificationRequest, ResultsCallback], None]
 class VerificationGuard:
     """A token that proves that no commit or abort marker of the producer was appended since verification began. A marker removes it."""
 
-    __slots__ = ("producer_epoch",)
+    __slots__ = ("lowest_sequence", "producer_epoch")
 
-    def __init__(self, producer_epoch: int) -> None:
+    def __init__(self, producer_epoch: int, lowest_sequence: int = 0) -> None:
         self.producer_epoch = producer_epoch
+        self.lowest_sequence = lowest_sequence
+        """The lowest sequence number among the batches that have needed this verification."""
 
 
 VerificationGuards = dict[int, VerificationGuard]

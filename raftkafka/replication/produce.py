@@ -34,6 +34,7 @@ ERRORS_WITH_LOG_START = frozenset(
         ErrorCode.INVALID_RECORD,
         ErrorCode.INVALID_TIMESTAMP,
         ErrorCode.INVALID_PRODUCER_EPOCH,
+        ErrorCode.INVALID_TXN_STATE,
         ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER,
         ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
         ErrorCode.NOT_ENOUGH_REPLICAS,

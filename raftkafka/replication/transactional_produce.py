@@ -7,13 +7,15 @@ Invariants
 - The leader appends a transaction's first batch only if the coordinator has the partition in that same transaction, and no marker has been
   written since the verification request was sent.
 - One verification covers one producer, one producer epoch and one batch per partition. A request with more is rejected.
-- The requests of one producer stay in order. While one waits for verification, later ones queue behind it.
-- Batches that need no verification (later batches of a transaction, and duplicates) take the normal produce path.
+- The requests of one producer stay in order. While one waits for verification, later ones queue behind it. Apache Kafka
+  keeps the order by handling one request of a connection at a time.
+- Later batches of a transaction take the normal produce path. Any other batch is verified before its sequence number is checked, so
+  the duplicate of a batch whose transaction has ended is not acknowledged.
+- The first batch of a producer that the log does not know cannot overtake one whose verification failed.
 - If a transaction of an older producer epoch is still open when a new one is verified, the coordinator has already ended it. The leader
   aborts it first, because its records would otherwise be committed with the new transaction.
 
-Sources: KIP-890; Apache Kafka's `VerificationGuard`. Apache Kafka makes the producer retry batches that arrive during verification. Here
-they wait.
+Sources: KIP-890; Apache Kafka's `VerificationGuard`.
 """
 
 from __future__ import annotations
@@ -123,14 +125,14 @@ class TransactionalProduce:
         return any(self._beginning(entry) is not None for entry in entries)
 
     def _beginning(self, entry: ProduceEntry) -> tuple[Leader[Partition], BatchHeader] | None:
-        """Returns the leader and batch header if the batch would begin a transaction. Returns None if it would not, or would
-        be rejected.
-        """
+        """Returns the leader and the batch header if the batch needs verification, because it would begin a transaction."""
         partition = self._replicas.by_key.get(entry.key)
         if partition is None or partition.leader is None or len(entry.records) < HEADER_SIZE or partition.log.offline_reason is not None:
             return None
         header = read_header(entry.records)
-        if not header.is_transactional or header.producer_id < 0 or not partition.log.begins_transaction(header):
+        if not header.is_transactional or header.producer_id < 0:
+            return None
+        if partition.log.producers.has_open_transaction(header.producer_id, header.producer_epoch):
             return None
         return partition.leader, header
 
@@ -154,15 +156,15 @@ class TransactionalProduce:
             if beginning is None:
                 continue
             leader, header = beginning
-            is_unknown = leader.partition.log.producers.get(header.producer_id) is None
-            if is_unknown and header.base_sequence != 0 and request.transaction.has_own_epoch:
-                text = (
-                    f"the first batch of producer {header.producer_id} in this partition has sequence {header.base_sequence} instead of 0"
-                )
-                error = self._replicas.gaps.error_for(entry, leader.partition.log.producers)
-                self._reject(request, index, error or ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, text))
+            try:
+                leader.partition.log.producers.check_epoch(header)
+            except ApiError as error:
+                self._reject(request, index, error)
                 continue
-            guard = leader.guards[header.producer_id] = VerificationGuard(header.producer_epoch)
+            earlier, lowest = leader.guards.get(header.producer_id), header.base_sequence
+            if earlier is not None and earlier.producer_epoch == header.producer_epoch:
+                lowest = min(lowest, earlier.lowest_sequence)
+            guard = leader.guards[header.producer_id] = VerificationGuard(header.producer_epoch, lowest)
             place = TopicPartition(leader.partition.topic, entry.key.partition)
             asked.append(_Verification(index=index, leader=leader, header=header, guard=guard, partition=place))
         return asked
@@ -180,7 +182,7 @@ class TransactionalProduce:
         def on_response(codes: Mapping[TopicPartition, ErrorCode], instant: Instant) -> None:
             for each in asked:
                 try:
-                    self._apply_verification(each, request.transaction, codes[each.partition], instant)
+                    self._apply_verification(each, request, codes[each.partition], instant)
                 except ApiError as error:
                     self._reject(request, each.index, error)
             self._reject_unverified(request, {each.index for each in asked})
@@ -210,19 +212,25 @@ class TransactionalProduce:
                     ApiError(ErrorCode.NOT_ENOUGH_REPLICAS, "the transaction has not been verified for this partition; retry the batch"),
                 )
 
-    def _apply_verification(self, asked: _Verification, transaction: ProducerTransaction, code: ErrorCode, instant: Instant) -> None:
+    def _apply_verification(self, asked: _Verification, request: _Request, code: ErrorCode, instant: Instant) -> None:
         """Applies the coordinator's response to one batch. Raises `ApiError` if the batch must be rejected."""
         leader, producer_id = asked.leader, asked.header.producer_id
         is_guarded = leader.guards.get(producer_id) is asked.guard
-        if is_guarded:
-            del leader.guards[producer_id]
         if code is not ErrorCode.NONE:
-            raise _producer_error(code, transaction)
+            if is_guarded and code not in COORDINATOR_UNAVAILABLE:  # Otherwise the retry, or the transaction's marker, removes the guard.
+                del leader.guards[producer_id]
+            raise _producer_error(code, request.transaction)
         if leader.partition.leader is not leader:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "the leader changed while the transaction was being verified")
         if not is_guarded:
             raise ApiError(ErrorCode.INVALID_TXN_STATE, "the transaction ended while it was being verified")
         entry = leader.partition.log.producers.get(producer_id)
+        expected = 0 if request.transaction.has_own_epoch else asked.guard.lowest_sequence
+        if entry is None and asked.header.base_sequence != expected:
+            text = f"the first batch of producer {producer_id} here has sequence {asked.header.base_sequence} instead of {expected}"
+            gap = self._replicas.gaps.error_for(request.entries[asked.index], leader.partition.log.producers)
+            raise gap or ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, text)
+        del leader.guards[producer_id]
         if entry is not None and entry.has_open_transaction and entry.producer_epoch < asked.header.producer_epoch:
             self._markers.append(
                 leader,
@@ -261,6 +269,8 @@ class TransactionalProduce:
     def _error_result(self, entry: ProduceEntry, error: ApiError) -> ProducePartitionResult:
         result = ProducePartitionResult(topic=entry.topic, topic_id=entry.key.topic_id, partition=entry.key.partition)
         self._produce.reject(result, entry, error)
+        if error.code is not ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
+            result.log_start_offset = -1  # Apache Kafka sends it only with the errors of the append itself.
         return result
 
 

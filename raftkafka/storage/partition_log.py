@@ -578,17 +578,6 @@ class PartitionLog:
             self._segments, self.producers, start_offset, end_offset=end_offset, rebuild_index_from=rebuild_index_from
         )
 
-    def begins_transaction(self, header: BatchHeader) -> bool:
-        """Returns whether a client's batch would begin a transaction: it would be appended, and its producer has none open
-        in this epoch.
-        """
-        if self.producers.has_open_transaction(header.producer_id, header.producer_epoch):
-            return False
-        try:
-            return self._checked(header) is None
-        except ApiError:
-            return False
-
     def _checked(self, header: BatchHeader) -> AppendedBatch | None:
         """Calls `ProducerStates.check`. Before rejecting a sequence number, it looks up the batches that the snapshot omitted and checks
         again.
@@ -716,8 +705,8 @@ class PartitionLog:
                     self._segments.active.transaction_index.append(aborted)
 
     def _duplicate(self, known: AppendedBatch, size_bytes: int) -> AppendResult:
-        time = known.timestamp if self.config.timestamp_type is TimestampType.LOG_APPEND_TIME else NO_TIME
-        return AppendResult(known.base_offset, known.last_offset, time, True, size_bytes, self.log_start_offset)
+        # Like Apache Kafka, this reports the batch's timestamp as the append time, whatever the timestamp type of the topic.
+        return AppendResult(known.base_offset, known.last_offset, known.timestamp, True, size_bytes, self.log_start_offset)
 
     def _want_flush(self) -> None:
         if self.on_flush_wanted is not None:

@@ -128,11 +128,6 @@ class ProducerStates:
         entry = self._entries.get(header.producer_id)
         if entry is None:
             return None
-        if entry.transaction_first_offset != NO_OFFSET and not header.attributes & TRANSACTIONAL_FLAG:
-            raise ApiError(
-                ErrorCode.INVALID_TXN_STATE,
-                f"Expected transactional write from producer {header.producer_id}, which has a transaction open here",
-            )
         is_same_epoch = header.producer_epoch == entry.producer_epoch
         if not is_same_epoch:
             self._check_epoch(entry, header.producer_epoch)
@@ -142,6 +137,11 @@ class ProducerStates:
         if verdict == "duplicate" and recent:
             return next((batch for batch in recent if (batch.base_sequence, batch.last_sequence) == (sequence, last_sequence)), recent[-1])
         if verdict == "append" or entry.producer_epoch == NO_PRODUCER_EPOCH:
+            if entry.transaction_first_offset != NO_OFFSET and not header.attributes & TRANSACTIONAL_FLAG:
+                raise ApiError(
+                    ErrorCode.INVALID_TXN_STATE,
+                    f"Expected transactional write from producer {header.producer_id}, which has a transaction open here",
+                )
             return None
         if is_same_epoch:
             raise ApiError(

@@ -125,11 +125,37 @@ def test_coordinator_errors_are_mapped_for_the_producer(said: ErrorCode, has_own
 
 def test_t3_unknown_producer_must_start_at_sequence_0() -> None:
     """This applies only with one epoch per transaction. For an older client, the producer state may have expired."""
-    assert codes(Producer().send(5)) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
+    new = Producer()
+    response = new.send(5)
+    new.respond()
+    assert codes(response) == [ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
     old = Producer(has_own_epoch=False)
     response = old.send(5)
     old.respond()
     assert codes(response) == [0]
+
+
+def test_first_batch_of_an_unknown_producer_cannot_overtake_one_whose_verification_failed() -> None:
+    producer = Producer(has_own_epoch=False)
+    first, second = producer.send(0), producer.send(1)
+    producer.respond(ErrorCode.NOT_COORDINATOR)
+    producer.node.manager.sequence_gaps.errors.clear()  # as with like.kafka
+    producer.respond()
+    assert codes(first, second) == [ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER]
+    first, second = producer.send(0), producer.send(1)
+    producer.respond()
+    assert codes(first, second) == [0, 0]
+
+
+def test_duplicate_of_an_aborted_batch_is_not_acknowledged() -> None:
+    producer = Producer(has_own_epoch=False)
+    producer.send(0)
+    producer.respond()
+    producer.end(epoch=0)
+    duplicate = producer.send(0)
+    assert codes(duplicate) == [None]
+    producer.respond(ErrorCode.TRANSACTION_ABORTABLE)
+    assert codes(duplicate) == [ErrorCode.TRANSACTION_ABORTABLE]
 
 
 def test_t5_duplicate_marker_does_not_end_the_next_transaction() -> None:

@@ -40,7 +40,10 @@ class Aliases:
         return self._id_of.get(alias, alias)
 
     def to_broker(self, request: Any) -> Any:
-        """Returns a copy of a request with the broker's ids. A field that holds a function gets that function's result for `real`."""
+        """Returns a copy of a request with the broker's ids. A field that holds a function gets that function's result for `real`.
+
+        The history of a sequence shows the function's `__doc__`.
+        """
 
         def convert(name: str, value: Any) -> Any:
             if callable(value):

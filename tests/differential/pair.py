@@ -193,6 +193,8 @@ def _differences(expected: Any, actual: Any, path: str) -> Iterator[str]:
 
 def _show(value: Any, name: str = "") -> str:
     """Returns a message on one line, without the fields that have their default value."""
+    if callable(value):
+        return repr(value.__doc__)
     if isinstance(value, list):
         return f"[{', '.join(map(_show, value))}]"
     if is_struct(value):

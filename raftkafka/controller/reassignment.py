@@ -5,7 +5,7 @@ A reassignment has three steps:
    outgoing ones as *removing*.
 2. The new replicas catch up, and the leader proposes them for the ISR.
 3. Once all target replicas are in the ISR, the removing replicas leave the replica list and the ISR, and the leader epoch is bumped
-   (`election`, rule 1).
+   (`election`, rule 1). Apache Kafka waits only for the added replicas, unless the replication factor decreases.
 
 If all target replicas are already in the ISR, this is a single change. The progress is stored only in the partition's metadata, so it
 survives controller failovers and broker restarts.

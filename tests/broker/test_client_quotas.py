@@ -137,6 +137,18 @@ def test_consumer_above_quota_gets_its_records_and_is_then_muted(node: OneNode) 
     assert node.now_ms - sent_ms >= second.throttle_time_ms - 10
 
 
+def test_batch_larger_than_the_quota_allows_is_delivered_before_and_after_a_kill(node: OneNode) -> None:
+    produce_values(node, "t", b"x" * 20_000)
+    alter(node, "consumer_byte_rate", 1_000)
+    for _ in range(2):
+        connection = node.connect()
+        response = fetch(node, connection, 0)
+        assert len(response.responses[0].partitions[0].records or b"") > 20_000
+        assert response.throttle_time_ms > 0 and connection.muted
+        node.restart()
+        node.run(2_000)
+
+
 def test_follower_is_not_throttled(node: OneNode) -> None:
     alter(node, "consumer_byte_rate", 1)
     alter(node, "request_percentage", 0.001)
@@ -173,6 +185,17 @@ def test_request_percentage_throttles_for_at_most_one_window(node: OneNode) -> N
     assert max(throttles) == 1_000 and throttles[0] == 0
     elapsed_ms = node.now_ms - begun_ms
     assert 40 * 100 / elapsed_ms < 0.2, "4 s of work must be spread out to 5 % after the initial burst"
+
+
+def test_request_percentage_throttles_the_request_after_the_expensive_one_also_after_a_kill() -> None:
+    node = OneNode()
+    alter(node, "request_percentage", 0.1)
+    node.restart()
+    node.run(2_000)
+    node.node.components.services.request_timer = Ticks()
+    connection = node.connect()
+    responses = [node.request(ListGroupsRequest(), ListGroupsResponse, version=4, connection=connection) for _ in range(2)]
+    assert [response.throttle_time_ms for response in responses] == [0, 1_000]
 
 
 def test_request_percentage_is_not_measured_without_a_timer(node: OneNode) -> None:

@@ -38,10 +38,11 @@ def jwks(key_id: str) -> dict[str, object]:
     return {"keys": [{**json.loads(jwt.algorithms.ECAlgorithm.to_jwk(KEY.public_key())), "kid": key_id}]}
 
 
-def send_token(node: OneNode, key_id: str) -> Connection:
+def send_token(node: OneNode, key_id: str, *, is_signed: bool = True) -> Connection:
     connection, now_s = node.connect("SASL_PLAINTEXT"), node.now_ms // 1_000
     node.request(SaslHandshakeRequest(mechanism="OAUTHBEARER"), SaslHandshakeResponse, version=1, connection=connection)
-    token = jwt.encode({"sub": "alice", "iat": now_s, "exp": now_s + 600}, KEY, "ES256", {"kid": key_id})
+    claims = {"sub": "alice", "iat": now_s, "exp": now_s + 600}
+    token = jwt.encode(claims, KEY, "ES256", {"kid": key_id}) if is_signed else jwt.encode(claims, "", "none", {"kid": key_id})
     request = SaslAuthenticateRequest(auth_bytes=f"n,,\x01auth=Bearer {token}\x01\x01".encode())
     node.send(connection, encode_request(36, 0, 1, "test", request)[4:])
     return connection
@@ -83,3 +84,12 @@ def test_token_with_an_unknown_key_waits_for_the_jwks_refresh() -> None:
     node.run(100)
     assert node.frames(rotated) == response(b"")
     assert node.frames(unknown) == node.frames(send_token(node, "old")) == response(b'{"status":"invalid_token"}')
+
+
+def test_unsigned_token_is_not_accepted_during_or_after_an_outage_of_the_issuer() -> None:
+    node, keys = oauth_node()
+    during = send_token(node, "one", is_signed=False)
+    node.run(MAX_DEFERRAL_MS + 100)
+    assert node.frames(during) != response(b"") and during.principal != "User:alice"
+    keys.load(jwks("one"))
+    assert node.frames(send_token(node, "one", is_signed=False)) == response(b'{"status":"invalid_token"}')

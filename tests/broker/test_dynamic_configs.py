@@ -284,3 +284,13 @@ def test_mistyped_security_key_is_rejected_in_a_dynamic_change(node: OneNode, pr
     rejected = alter(node, 4, "1", (f"{prefix}ssl.client.aut", 0, "required"))
     assert rejected.error_message == f"{prefix}ssl.client.aut: unknown key. Did you mean {prefix}ssl.client.auth?"
     assert alter(node, 4, "1", (f"{prefix}ssl.client.aut", 1, None)).error_code == 0, "it can be deleted"
+
+
+def test_rejected_security_key_is_not_stored_and_the_broker_restarts_after_a_kill(node: OneNode) -> None:
+    changes = (("message.max.bytes", SET, "999"), ("ssl.client.aut", SET, "required"))
+    assert alter(node, BROKER, "1", *changes).error_code != ErrorCode.NONE
+    node.restart()
+    node.run(2_000)
+    assert alter(node, BROKER, "1", *changes).error_code != ErrorCode.NONE
+    configs = shown(node, BROKER, "1")
+    assert "ssl.client.aut" not in configs and configs["message.max.bytes"] != "999"

@@ -15,7 +15,7 @@ from raftkafka.base.failures import UNEXPECTED_FAILURE
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from raftkafka.protocol.messages.fetch import PartitionData as FetchPartitionData
 from raftkafka.storage.compression import Compression
-from raftkafka.storage.record_batch import Record, build_batch
+from raftkafka.storage.record_batch import Record, batches, build_batch, decode_records
 from tests.broker.one_node import START_MS, OneNode
 from tests.broker.records import produce
 from tests.broker.test_record_checks import errors, offset_for
@@ -170,9 +170,9 @@ def fetched(node: OneNode, topic: str, offset: int, isolation_level: int) -> Fet
 def test_log_stays_readable_after_any_sequence_of_batches(sent: list[str], configs: dict[str, str]) -> None:
     node = OneNode(log_retention_check_interval_ms="1000", log_cleaner_backoff_ms="100")
     node.create_topic("events", segment_bytes="1048576", segment_ms="500", **configs)
-    batches = {**damaged_batches(TIME), **odd_batches(TIME)}
+    known = {**damaged_batches(TIME), **odd_batches(TIME)}
     for what in sent:
-        produce(node, "events", batches[what])
+        produce(node, "events", known[what])
     for _ in range(2):
         for timestamp in TIMESTAMPS:
             result = offset_for(node, "events", timestamp)
@@ -184,3 +184,26 @@ def test_log_stays_readable_after_any_sequence_of_batches(sent: list[str], confi
         node.run(3_000)  # segments are rolled, cleaned and expire
         produce(node, "events", build_batch([Record(0, TIME, b"key", b"next")]))
     assert not [event for event in node.observed if event.kind in (UNEXPECTED_FAILURE, "log-offline", "log-not-cleaned")]
+
+
+@pytest.mark.slow
+def test_rejected_batches_are_absent_and_offsets_are_consecutive_after_a_kill() -> None:
+    node = OneNode()
+    node.create_topic("events")
+    odd, good = odd_batches(TIME), build_batch([Record(0, TIME, b"key", b"value")])
+    for batch, code in (
+        (odd["the offset 0 twice"], ErrorCode.NONE),
+        (damaged_batches(TIME)["GZIP cut short"], ErrorCode.INVALID_RECORD),
+        (damaged_batches(TIME)["a length of 6 bytes"], ErrorCode.INVALID_RECORD),
+        (odd["offsets with a gap"], ErrorCode.NONE),
+        (altered(good, attributes=5), ErrorCode.UNSUPPORTED_COMPRESSION_TYPE),
+        (build_batch([Record(0, TIME, b"key", bytes(17 << 20))], compression=Compression.ZSTD), ErrorCode.MESSAGE_TOO_LARGE),
+        (odd["an offset twice, compressed"], ErrorCode.NONE),
+    ):
+        assert produce(node, "events", batch).error_code == code
+        node.restart()
+        node.run(2_000)
+    data = fetched(node, "events", 0, isolation_level=0)
+    stored = data.records or b""
+    assert [record.offset for position, _ in batches(stored) for record in decode_records(stored, position)] == list(range(6))
+    assert data.high_watermark == 6

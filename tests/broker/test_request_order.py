@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from raftkafka.base.disk import Persist
 from raftkafka.broker.handlers import SUPPORTED_APIS
 from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.broker.requests.ordering import READS, RequestOrder, must_wait
@@ -11,10 +12,13 @@ from raftkafka.protocol.framing import encode_request, read_message, read_respon
 from raftkafka.protocol.messages.describe_groups import DescribeGroupsRequest, DescribeGroupsResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse
+from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from raftkafka.protocol.registry import APIS
+from raftkafka.storage.record_batch import build_batch
 from tests.broker.one_node import OneNode
+from tests.broker.records import record
 
-JOIN_GROUP, DESCRIBE_GROUPS = 11, 15
+PRODUCE, JOIN_GROUP, DESCRIBE_GROUPS = 0, 11, 15
 
 
 def read(frame: bytes, api_key: int, version: int) -> Any:
@@ -42,6 +46,26 @@ def test_read_after_a_write_waits_for_the_write() -> None:
     respond: JoinGroupResponse = read(joined, JOIN_GROUP, 3)
     assert respond.generation_id == 1
     assert read(described, DESCRIBE_GROUPS, 5).groups[0].group_state == "CompletingRebalance"
+
+
+def test_produce_overtakes_one_that_waits_for_a_stalled_disk_and_responses_keep_their_order() -> None:
+    node = OneNode()
+    node.create_topic("stalled", flush_messages="1")
+    node.create_topic("free")
+    connection = node.connect()
+    for number, topic in enumerate(("stalled", "free")):
+        data = TopicProduceData(name=topic, partition_data=[PartitionProduceData(index=0, records=build_batch([record(b"v")]))])
+        frame = encode_request(PRODUCE, 9, number, "test", ProduceRequest(acks=-1, timeout_ms=1_000, topic_data=[data]))[4:]
+        node.node.frame_received(connection, memoryview(bytearray(frame)), node.now_ms)
+    node.node.tick(node.now_ms)
+    fsyncs = [effect for effect in node.node.process_pending(node.now_ms) if isinstance(effect, Persist)]
+    assert [each.high_watermark for each in node.node.components.replicas.hosted.values() if each.topic == "free"] == [1]
+    assert fsyncs and not connection.out
+    for fsync in fsyncs:
+        node.disk.persist(fsync)
+        node.node.persisted(fsync.token, node.now_ms)
+    node.run(10)
+    assert [read(frame, PRODUCE, 9).responses[0].name for frame in node.frames(connection)] == ["stalled", "free"]
 
 
 class Client:

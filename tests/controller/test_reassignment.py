@@ -151,6 +151,29 @@ def test_cancel_keeps_added_replicas_until_original_ones_satisfy_min_isr() -> No
     assert sets(world.partition("t")) == ((1, 2), (1, 2), (), ())
 
 
+def test_added_replica_takes_over_if_the_leader_crashes_after_a_cancel() -> None:
+    """Records that replicas 1 and 3 acknowledged survive the loss of replica 1, although the cancel is to remove replica 3."""
+    world = new_world(1, 2)
+    reassign(world, [3, 4])
+    world.kill(2)
+    world.propose_isr("t", [1, 3])
+    assert reassign(world, None).error_code == ErrorCode.NONE
+    world.kill(1)
+    assert world.partition("t").leader == 3
+
+
+def test_reassignment_waits_for_a_crashed_replica_that_stays() -> None:
+    """Without replica 1, only replica 3 would have the records that two replicas acknowledged."""
+    world = new_world(1, 2)
+    world.kill(2)
+    reassign(world, [2, 3])
+    world.propose_isr("t", [1, 3])
+    assert sets(world.partition("t")) == ((2, 3, 1), (1, 3), (3,), (1,))
+    world.join(2)
+    world.propose_isr("t", [1, 3, 2])
+    assert sets(world.partition("t")) == ((2, 3), (3, 2), (), ())
+
+
 def test_cancel_that_needs_unclean_election_is_rejected() -> None:
     world = new_world(1, min_insync_replicas=1)
     reassign(world, [2, 3])

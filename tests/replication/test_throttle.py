@@ -97,6 +97,26 @@ def test_members_of_the_isr_are_not_throttled() -> None:
         assert response.produced.error_code == 0
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("end", ["leader", "follower"])
+def test_replica_catches_up_after_a_network_partition_although_isr_traffic_exceeds_the_throttle(end: str) -> None:
+    rate, replicas = RATES[end]
+    world, busy = filled_world(20), PartitionKey(KEY.topic_id, 1)
+    world.create_topic(1, 3, key=busy)
+    configure(world, rate, "5000", broker=CLUSTER_DEFAULT)
+    configure(world, replicas, "*")
+    add_node_3(world)
+    world.advance(1_000)
+    world.partition_network((1, 3))
+    world.advance(500)
+    world.heal()
+    assert 3 not in world.isr() and 3 in world.isr(busy)
+    for _ in range(60):  # 10 KB per second for 6 s
+        world.produce(1, BATCH, key=busy)
+        world.advance(100)
+    assert 3 in world.isr()
+
+
 @pytest.mark.parametrize("end", ["leader", "follower"])
 def test_many_partitions_share_a_throttle(end: str) -> None:
     rate, replicas = RATES[end]

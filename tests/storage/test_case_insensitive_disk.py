@@ -59,6 +59,7 @@ class Broker:
         self.restart()
 
     def restart(self) -> None:
+        self.disk.kill()
         self.logs = LogManager(disk=self.disk, log_dirs=self.log_dirs, settings=LogManagerSettings(default_config=CONFIG), rng=self.rng)
         self.logs.load(0)
         self.run()

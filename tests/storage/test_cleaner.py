@@ -168,6 +168,24 @@ class TestProducers:
         with pytest.raises(ApiError):
             world.append((b"a", b"4"), producer_id=7, base_sequence=9)
 
+    def test_epochs_and_duplicates_are_recognized_after_a_crash_that_left_only_the_log(self) -> None:
+        world = CompactWorld()
+        for number in range(5):
+            world.append((b"a", b"old"), producer_id=7, base_sequence=number)
+        for epoch in (1, 2, 3):
+            world.append((b"a", b"new"), epoch=epoch)
+        epochs = world.log.epochs.entries
+        world.clean()
+        assert [record.offset for record in world.records()] == [7]
+        for name in world.files():
+            if name.endswith((".snapshot", "leader-epoch-checkpoint")):
+                world.disk.delete(f"data/events-0/{name}")
+        world.restart()
+        assert world.log.epochs.entries == epochs
+        for number in range(5):
+            again = world.append((b"a", b"old"), epoch=3, producer_id=7, base_sequence=number)
+            assert (again.duplicate, again.base_offset) == (True, number)
+
     def test_batches_of_an_expired_producer_are_removed(self) -> None:
         world = CompactWorld(attrs.evolve(SMALL, producer_id_expiration_ms=1))
         world.append((b"a", b"1"), producer_id=7, base_sequence=0)

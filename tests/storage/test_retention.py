@@ -48,6 +48,18 @@ def test_time_of_the_first_batch_is_known_after_a_restart() -> None:
     assert segment_bases(world) == [0, 2]
 
 
+def test_killed_replica_rolls_its_segments_at_the_same_offsets_despite_jitter() -> None:
+    config = attrs.evolve(ROLLING, segment_jitter_ms=1_000)
+    steady, killed = LogWorld(config), LogWorld(config)
+    for timestamp in range(10_000, 15_000, 50):
+        steady.append(b"a", timestamp=timestamp)
+        killed.append(b"a", timestamp=timestamp)
+        if timestamp % 1_000 == 0:
+            killed.restart()
+    assert segment_bases(killed) == segment_bases(steady)
+    assert len(segment_bases(steady)) > 5, "without jitter, there would be five segments"
+
+
 def test_jitter_varies_by_segment_and_is_equal_on_replicas() -> None:
     config = attrs.evolve(ROLLING, segment_jitter_ms=1_000)
     worlds = [LogWorld(config), LogWorld(config)]

@@ -23,7 +23,7 @@ TOPIC = "moved"
 PARTITIONS = 6
 RECORDS = int(os.environ.get("MOVED_RECORDS", "200000"))
 """The minimum number of records. The producer continues until the leaders have been moved `MOVES` times."""
-MOVES = 4
+MOVES = 8
 RECORD_BYTES = 100
 
 

@@ -11,6 +11,8 @@ Invariants
 - Commit callbacks run exactly once, in log order. A callback gets None when the high watermark passes its last record. It gets an
   `ApiError` if the shard resigns or the commit takes longer than `commit_timeout_ms`. The record may then still be committed, so the
   outcome is unknown to the client, as in Kafka.
+- A high watermark proves a commit only while this node leads. Its notifications arrive in order with `resigned`, so they are used, and the
+  log's own value is read only directly after an append or a read that required the leadership.
 - A batch that the log rejects changes nothing.
 - An unexpected exception may leave a shard half-updated, so the runtime ends its term and reloads it from the log. A shard that fails while
   loading stays unavailable until the next election. Other shards are not affected in either case.
@@ -30,7 +32,6 @@ watermark lags.
 
 from __future__ import annotations
 
-import contextlib
 import enum
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Sequence
@@ -146,7 +147,7 @@ class ShardHandle:
         self.leader_epoch = leader_epoch
         self.timers = Timers(runtime.wake_for_timer)
         self.waiting: deque[_Waiting] = deque()
-        self.end_offset = 0
+        self.end_offset = self.high_watermark = 0
         self._runtime = runtime
 
     def append(
@@ -192,10 +193,7 @@ class ShardHandle:
 
     def after_commit(self, committed: Committed, instant: Instant) -> None:
         """Calls `committed` when everything appended so far is committed, or immediately if nothing is pending."""
-        if not self.waiting:
-            committed(None, instant)
-        else:
-            self._runtime.wait(self, committed, instant, _Wait.READ)
+        self._runtime.after_commit(self, committed, instant)
 
     def observe(self, kind: str, /, **fields: object) -> None:
         """Reports an event about this partition."""
@@ -248,7 +246,6 @@ class _Term(Generic[S]):
         self.opened_ms = 0
         self.next_offset = 0
         self.record_count = 0
-        self.high_watermark = 0
         self.tasks: dict[CooperativeTask, None] = {}
 
 
@@ -403,9 +400,8 @@ class CoordinatorRuntime(Generic[S]):
         for term in self._terms.values():
             for work in term.tasks:
                 self._scheduler.add(work)
-        for partition in self.partitions():
-            with contextlib.suppress(ApiError, DiskError):  # this node no longer leads the partition and is about to resign
-                self.high_watermark_advanced(partition, self._log.high_watermark(partition), self.now)
+        for partition, term in sorted(self._terms.items()):
+            self.high_watermark_advanced(partition, term.handle.high_watermark, self.now)
 
     def _postpone(self, outage: Outage) -> None:
         for waiting in self._deadlines:
@@ -417,7 +413,7 @@ class CoordinatorRuntime(Generic[S]):
         """Responds to every request that waits in the shard."""
         for waiting in list(term.handle.waiting):
             if waiting.kind is not _Wait.TRANSITION:
-                is_acknowledged = waiting.kind is _Wait.WRITE and waiting.end_offset <= term.high_watermark
+                is_acknowledged = waiting.kind is _Wait.WRITE and waiting.end_offset <= term.handle.high_watermark
                 self._complete(waiting, None if is_acknowledged else ApiError(ErrorCode.NOT_COORDINATOR), self.now)
         try:
             term.shard.release_parked(self.now)
@@ -609,10 +605,17 @@ class CoordinatorRuntime(Generic[S]):
         if self._unsafe_acknowledge_early:
             committed(None, instant)
             return
-        self.wait(handle, committed, instant, kind)
+        self._wait(handle, committed, instant, kind)
         self._advance(term, self._log.high_watermark(handle.partition), instant)
 
-    def wait(self, handle: ShardHandle, committed: Committed, instant: Instant, kind: _Wait) -> None:
+    def after_commit(self, handle: ShardHandle, committed: Committed, instant: Instant) -> None:
+        """See `ShardHandle.after_commit`. The first batches of a failed append may be uncommitted although no callback waits for them."""
+        if handle.waiting or (handle.high_watermark < handle.end_offset and not self._unsafe_acknowledge_early):
+            self._wait(handle, committed, instant, _Wait.READ)
+        else:
+            committed(None, instant)
+
+    def _wait(self, handle: ShardHandle, committed: Committed, instant: Instant, kind: _Wait) -> None:
         """Queues `committed` to run when the high watermark reaches the current log end offset."""
         waiting = _Waiting(handle, instant.now_ms + self._commit_timeout_ms, committed, kind)
         handle.waiting.append(waiting)
@@ -626,7 +629,8 @@ class CoordinatorRuntime(Generic[S]):
         term.handle.end_offset = end_offset
 
     def _advance(self, term: _Term[S], high_watermark: int, instant: Instant) -> None:
-        term.high_watermark = high_watermark
+        # A notification may be older than the value that an append has read.
+        high_watermark = term.handle.high_watermark = max(high_watermark, term.handle.high_watermark)
         term.shard.committed(high_watermark)
         waiting = term.handle.waiting
         while self._lapse is None and waiting and waiting[0].end_offset <= high_watermark:
@@ -733,6 +737,7 @@ class CoordinatorRuntime(Generic[S]):
         self._begin_if_committed(term, self._log.high_watermark(partition))
 
     def _begin_if_committed(self, term: _Term[S], high_watermark: int) -> None:
+        high_watermark = term.handle.high_watermark = max(high_watermark, term.handle.high_watermark)
         if high_watermark >= term.handle.end_offset and self._lapse is None:
             term.phase = _Phase.BEGINNING
             term.shard.committed(high_watermark)

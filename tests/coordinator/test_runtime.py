@@ -277,6 +277,20 @@ def test_many_records_go_into_several_batches() -> None:
     assert log.end_offset(3) == 10
 
 
+def test_read_waits_for_the_first_batches_of_an_append_that_failed(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Those batches have changed the state, although no callback waits for them."""
+    log = FakeLog(commits_at_once=False)
+    runtime = started(log)
+    shard, read = runtime.shard(3), Outcome()
+    monkeypatch.setattr(shard, "replay", lambda _: setattr(log, "refusal", ApiError(ErrorCode.NOT_ENOUGH_REPLICAS)))
+    with pytest.raises(ApiError):
+        shard.handle.append([CoordinatorRecord(b"key", bytes(200_000))] * 10, Outcome(), at(1))
+    shard.handle.after_commit(read, at(1))
+    assert read.errors == []
+    runtime.high_watermark_advanced(3, log.commit(3), at(2))
+    assert read.errors == [None]
+
+
 def test_append_inside_a_callback_keeps_callbacks_in_order() -> None:
     log = FakeLog(commits_at_once=False)
     runtime = started(log)

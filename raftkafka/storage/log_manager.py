@@ -567,8 +567,7 @@ class LogManager:
             self.placement.of(log.key).drop(old)
         self._add(directory, log)
         self._checkpoints.note(directory, log)
-        if log.config.compact:
-            self.cleaner.note(log)
+        self._want_flush(log)  # The copy was synced before it received the last records.
         if self.on_replaced is not None:
             self.on_replaced(log)
 

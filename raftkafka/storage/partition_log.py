@@ -151,6 +151,7 @@ class PartitionLog:
         """Resets the recovery point to `offset`. Later records may exist only under file names that a power failure could revert."""
         self._has_changed = True
         self._flush = FlushState(min(offset, self.log_end_offset))
+        self._flush.appended(self.config)
 
     def take_over(self, other: PartitionLog) -> None:
         """Takes over from a log with the same records, and copies the state that cannot be derived from the records alone."""

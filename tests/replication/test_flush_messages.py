@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.ids import TopicPartition
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.metadata.records import ConfigRecord
 from raftkafka.storage.config import LogConfig
@@ -150,4 +151,24 @@ def test_removing_the_config_releases_waiting_requests() -> None:
         node.log_config = LogConfig()
     world.commit_metadata(ConfigRecord(resource_type=ResourceType.TOPIC, resource_name=TOPIC, name="flush.messages", value=None))
     world.run()
+    assert response.produced.error_code == 0
+
+
+@pytest.mark.parametrize("config", [LogConfig(flush_messages=1), LogConfig(flush_ms=10)])
+def test_records_are_flushed_after_a_move_to_another_directory(config: LogConfig) -> None:
+    """The copy is synced before it receives the last records. Without a flush, the request would wait until the next append."""
+    world = World(nodes=1, log_config=config, log_dirs=("one", "two"))
+    world.create_topic(1)
+    world.produce(1, "a", acks=1)
+    node, source = world[1], world[1].partition().log
+    node.logs.move(TopicPartition(TOPIC, 0), "two")
+    while not any(move.synced for move in node.logs.moves):
+        world.tick(1)
+        world.flush(1)
+    response = world.produce(1, "b", acks=1)
+    for _ in range(5):
+        world.tick(20)
+        world.flush(1)
+    assert node.partition().log is not source
+    assert node.partition().log.recovery_point == 2
     assert response.produced.error_code == 0

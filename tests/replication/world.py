@@ -14,7 +14,7 @@ from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.metadata.control_messages import AlterPartition, AlterPartitionReply, AlterPartitionResult
-from raftkafka.metadata.image import MetadataDelta, MetadataImage
+from raftkafka.metadata.image import ImageEntry, MetadataDelta, MetadataImage
 from raftkafka.metadata.records import (
     BrokerRegistrationChangeRecord,
     PartitionChangeRecord,
@@ -39,10 +39,10 @@ from raftkafka.replication import values
 from raftkafka.replication.leader import Leader
 from raftkafka.replication.partition import Partition
 from raftkafka.replication.replica_manager import ReplicaManager
-from raftkafka.replication.values import FetchReply, ProduceEntry, ReplicaSettings, TopicReplicationConfig
+from raftkafka.replication.values import FetchDone, FetchReply, ProduceEntry, ReplicaSettings, TopicReplicationConfig
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.config import LogConfig
-from raftkafka.storage.log_manager import LogManager
+from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.record_batch import Record as LogRecord
 from raftkafka.storage.record_batch import build_batch, decode_records, patch_offset_and_epoch, read_header
 
@@ -80,6 +80,8 @@ class Node:
     settings: ReplicaSettings
     min_insync_replicas: int
     log_config: LogConfig
+    log_dirs: tuple[str, ...]
+    log_settings: LogManagerSettings | None
     broker_epoch: int = -1
     image: MetadataImage = attrs.field(factory=lambda: MetadataImage(cluster_id="test"))
     applied: int = 0
@@ -94,7 +96,7 @@ class Node:
     def start(self) -> None:
         """Starts a new process on the existing disk."""
         self.scheduler = CooperativeScheduler()
-        self.logs = LogManager(disk=self.disk, log_dirs=["data"], rng=random.Random(self.node_id))
+        self.logs = LogManager(disk=self.disk, log_dirs=self.log_dirs, settings=self.log_settings, rng=random.Random(self.node_id))
         self.logs.load(START_MS)
         self.manager = ReplicaManager(
             node_id=self.node_id,
@@ -179,6 +181,8 @@ class World:
         settings: ReplicaSettings = SETTINGS,
         racks: bool = False,
         log_config: LogConfig | None = None,
+        log_dirs: tuple[str, ...] = ("data",),
+        log_settings: LogManagerSettings | None = None,
     ) -> None:
         self.now_ms = START_MS
         self.records: list[Record] = []
@@ -189,15 +193,16 @@ class World:
         self.alter_requests: list[tuple[Node, AlterPartition]] = []
         self.controller_responds = True
         self.slow_replies = False
+        self.records_per_image = 1
         self.min_insync_replicas = min_insync_replicas
         self.metadata_delayed: set[int] = set()
         self.image = MetadataImage(cluster_id="test")
         self.racks = racks
         self.nodes: dict[int, Node] = {}
         for index in range(1, nodes + 1):
-            node = Node(NodeId(index), SimDisk(), settings, min_insync_replicas, log_config or LogConfig())
+            node = Node(NodeId(index), SimDisk(), settings, min_insync_replicas, log_config or LogConfig(), log_dirs, log_settings)
             self.nodes[index] = node
-            node.start()
+            self.start(node)
         for node in self.nodes.values():
             self.register(node)
 
@@ -219,10 +224,11 @@ class World:
                 self.apply(node)
 
     def apply(self, node: Node) -> None:
-        """Applies all outstanding metadata records on this node, one at a time."""
-        while node.applied < len(self.records):
-            node.image, delta = node.image.apply([self.records[node.applied]], node.applied, 1)
-            node.applied += 1
+        """Applies all outstanding metadata records on this node, `records_per_image` at a time."""
+        while records := self.records[node.applied : node.applied + self.records_per_image]:
+            entries = [ImageEntry(offset, 1, [record]) for offset, record in enumerate(records, node.applied)]
+            node.image, delta = node.image.apply_entries(entries)
+            node.applied += len(records)
             own = node.image.brokers.get(node.node_id)
             if own is None or own.broker_epoch < node.broker_epoch:
                 continue  # the broker has not yet applied its own registration
@@ -310,6 +316,9 @@ class World:
 
     # Network and processes.
 
+    def start(self, node: Node) -> None:
+        node.start()
+
     def stop(self, node_id: int) -> None:
         """Kills a node's process, which closes its links."""
         self.down.add(node_id)
@@ -328,7 +337,7 @@ class World:
             node.disk.kill()
         else:
             node.disk.crash(power_failure)
-        node.start()
+        self.start(node)
         self.down.discard(node_id)
         self.register(node)
 
@@ -437,6 +446,9 @@ class World:
             )
             self.queue.append((leader_id, node.node_id, lambda: self._fetched(node, leader_id, b"".join(buffers), link)))
 
+        self.serve_follower(leader, request, done)
+
+    def serve_follower(self, leader: Node, request: FetchRequestData, done: FetchDone) -> None:
         leader.manager.fetch(request, version=18, now_ms=self.now_ms, done=done)
         self.process_pending(leader)
 

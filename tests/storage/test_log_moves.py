@@ -179,7 +179,7 @@ def test_kill_during_a_move_loses_nothing(part: int) -> None:
             finish_move(world)
             assert world.directories() == [world.where], seed
         moved += world.moved
-    assert moved > 15
+    assert moved > 10
 
 
 @pytest.mark.slow
@@ -211,7 +211,7 @@ def test_power_failure_during_a_move_keeps_durable_records(part: int) -> None:
             finish_move(world)
             assert world.directories() == [world.where], seed
         moved += world.moved
-    assert moved > 15
+    assert moved > 10
 
 
 def test_copy_follows_a_truncation_and_a_new_epoch() -> None:

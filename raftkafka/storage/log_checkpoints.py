@@ -19,7 +19,7 @@ from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import PartitionKey, TopicPartition
 from raftkafka.base.never import NEVER_MS
 from raftkafka.storage.checkpoints import RECOVERY_POINT_FILE
-from raftkafka.storage.log_directory import LogDirectory
+from raftkafka.storage.log_directory import CHECKPOINTS, LogDirectory
 from raftkafka.storage.log_flushes import Flush, LogFlushes
 from raftkafka.storage.log_placement import LogPlacement
 from raftkafka.storage.log_retention import LogRetention
@@ -133,7 +133,7 @@ class LogCheckpoints:
     def _not_written(self, directory: LogDirectory, writes: Sequence[FileWrite], retired: Sequence[PartitionLog], error: DiskError) -> None:
         """Schedules a retry after a failed write. The older checkpoints are still correct, and only make recovery slower."""
         for write in writes:
-            directory.not_written(write)
+            directory.not_written(write.path)
         self._retention.retired += retired
         self._failed(directory, error)
 
@@ -147,6 +147,8 @@ class LogCheckpoints:
     def replace_now(self, directory: LogDirectory) -> None:
         """Writes the checkpoints synchronously. This blocks the node, so it is only for rare cases that cannot wait."""
         previous = directory.last_checkpoint
+        for path in filter(self._flushes.is_replacing, map(directory.file, CHECKPOINTS)):
+            directory.not_written(path)
         for write in directory.changed_checkpoints():
             self._disk.replace_file(write.path, write.data)
             if self._flushes.is_replacing(write.path):  # An older write is in flight and could overwrite this one.

@@ -162,9 +162,9 @@ class LogDirectory:
         self._changed.clear()
         return files
 
-    def not_written(self, write: FileWrite) -> None:
-        """Records that a checkpoint write may have failed, so that the file is written again next time."""
-        self._written.pop(write.path.rpartition("/")[2], None)
+    def not_written(self, path: str) -> None:
+        """Records that a checkpoint write has failed or is unfinished, so that the file is written again next time."""
+        self._written.pop(path.rpartition("/")[2], None)
 
     def _loading_offsets(
         self, disk: Disk, name: str, observe: Callable[[ObservedEvent], None]

@@ -10,7 +10,7 @@ import pytest
 
 from raftkafka.base.disk import FileWrite, Persist
 from raftkafka.base.errors import ApiError, DiskError
-from raftkafka.base.ids import DirectoryId, NodeId, TopicPartition
+from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, TopicPartition
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
@@ -277,3 +277,23 @@ def test_move_ends_when_one_of_its_directories_fails(failing: str) -> None:
     assert world.where == source
     assert (world.log.offline_reason is None) == (failing == "target")
     assert world.manager.failure is None
+
+
+def test_new_topic_does_not_inherit_offsets_from_a_checkpoint_that_is_being_replaced() -> None:
+    """The process is killed before the write that drops the old topic's offsets has reached the disk."""
+    world = World(0)
+    for _ in range(5):
+        world.append()
+    world.log.advance_log_start(5)
+    world.manager.checkpoint({KEY: 5})
+    world.process_pending()
+    world.manager.delete(KEY, world.now_ms)
+    world.manager.checkpoint({})
+    new_key = PartitionKey(TopicId(b"n" * 16), KEY.partition)
+    world.manager.create(new_key, "events", CONFIG, world.now_ms).append_as_leader(bytearray(produced(b"new")), leader_epoch=0, wall_ms=0)
+    world.disk.kill()
+    manager = LogManager(disk=world.disk, log_dirs=["a", "b"])
+    manager.load(0)
+    log = manager.get(new_key)
+    assert log is not None
+    assert (log.log_start_offset, log.log_end_offset, manager.checkpointed_high_watermark(new_key)) == (0, 1, 0)

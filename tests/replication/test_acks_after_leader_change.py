@@ -341,3 +341,25 @@ def test_fetch_of_a_leaving_replica_does_not_count_after_it_is_readded() -> None
     world.advance(600)
     assert world[1].logs.get(KEY) is None
     assert 1 not in world.isr()
+
+
+def test_former_leader_with_an_unverifiable_tail_does_not_join_the_isr() -> None:
+    """Broker 2 has deleted the records that would show the divergence. If broker 1 joined, its election would commit the lost batches."""
+    world = World()
+    world.create_topic()
+    world.advance(20)
+    world.partition_network((1, 2), (1, 3))
+    lost = [world.produce(1, "lost") for _ in range(5)]
+    world.elect(2, isr=(2, 3))
+    world.produce(2, *["other"] * 3)
+    world.advance(20)
+    world[2].manager.delete_records([(KEY, 3)], timeout_ms=100, now_ms=world.now_ms, done=Response())
+    world.advance(20)
+    world.heal()
+    while 1 not in world.isr():
+        if not world.deliver():
+            world.tick(10)
+    world.elect(1)
+    world.advance(600)
+    assert [response.produced.error_code for response in lost] == [ErrorCode.NOT_LEADER_OR_FOLLOWER] * 5
+    assert world[1].values() == []

@@ -10,6 +10,8 @@ A *turn* is one uninterrupted round of receiving and handling frames.
 
 Invariants
 - One callback of the poller receives bytes into the shared buffer, and handles or moves all of them.
+- A stream waits for its socket to become readable only directly after a receive that left room. Otherwise it takes another turn, because
+  a TLS socket may hold decrypted bytes that the poller cannot see.
 - With a limit on bytes in flight (KIP-72), the rest of a partial frame is read only after the frame is admitted. An admitted frame is never
   blocked, so waiting streams cannot deadlock.
 - A turn handles at most one receive and `MAX_FRAMES_PER_TURN` frames, so that no peer monopolizes the event loop. Streams whose turns are
@@ -288,7 +290,7 @@ class FrameStream:
 
     def send(self, buffers: Sequence[Buffer]) -> None:
         """Sends as much as the socket accepts now, and queues the rest in order. The caller must not modify the buffers afterwards."""
-        if self.closed or self.drop_outbound:
+        if self.closed or self.drop_outbound or not buffers:  # macOS rejects `sendmsg` without buffers
             return
         if self.delay_s or self._late:
             self._send_late(buffers)
@@ -311,28 +313,29 @@ class FrameStream:
         self._late.clear()
 
     def _send_now(self, buffers: Sequence[Buffer]) -> None:
-        if self._unsent:
-            self._unsent.extend(buffers)
-            self._add_unsent(sum(map(len, buffers)))
+        size_bytes = len(buffers[0]) if len(buffers) == 1 else sum(map(len, buffers))
+        sent = 0 if self._unsent else self._write(buffers)
+        if sent == size_bytes or self.closed:
             return
-        try:
-            if len(buffers) == 1:
-                size_bytes = len(buffers[0])
-                sent = self._socket.send(buffers[0])
-            else:
-                size_bytes = sum(map(len, buffers))
-                sent = self._socket.sendmsg(buffers[:MAX_IO_BUFFERS])
-        except BlockingIOError:
-            sent = 0
-        except OSError as error:
-            self.close(f"cannot send: {_reason(error)}")
-            return
-        if sent != size_bytes:
-            self._unsent.extend(buffers)
-            self._forget_sent(sent)
+        if not self._unsent:
             self._writer_done = trio.Event()
             self._watch(self._events | WRITE)
-            self._add_unsent(size_bytes - sent)
+        self._unsent.extend(buffers)
+        self._forget_sent(sent)
+        self._add_unsent(size_bytes - sent)
+
+    def _write(self, buffers: Sequence[Buffer]) -> int:
+        """Returns the number of bytes that the socket accepted. It is 0 if the socket is full, or if the connection has ended.
+
+        Even ENOBUFS ends the connection, because macOS may report it after it has accepted an unknown part of the bytes.
+        """
+        try:
+            return self._socket.send(buffers[0]) if len(buffers) == 1 else self._socket.sendmsg(buffers[:MAX_IO_BUFFERS])
+        except BlockingIOError:
+            return 0
+        except OSError as error:
+            self.close(f"cannot send: {_reason(error)}")
+            return 0
 
     def _add_unsent(self, size_bytes: int) -> None:
         """Counts unsent bytes. This may close the stream, if the total exceeds its limit."""
@@ -505,23 +508,23 @@ class FrameStream:
         """Receives more of a partial frame if necessary, and handles the backlog's complete frames. Returns whether more data may be
         available.
         """
-        full = False
+        has_more = True
         if not self._whole_frame_waits(backlog):
             if self.closed:
                 return False
             room = backlog.room(self.frame_bytes)
             count = self._receive(room)
             backlog.end += count
-            full = count == len(room)
+            has_more = count == len(room)
             if backlog.end - backlog.start < self.frame_bytes:
                 self.active_ms = sink.now_ms() if count else self.active_ms
-                return full
+                return has_more
         backlog.start = self._turn(backlog.buffer, backlog.start, backlog.end, sink)
         self._unclaim(backlog)
         if backlog.start == backlog.end:
             self._release_backlog()
-            return full
-        return full or self._whole_frame_waits(backlog)
+            return has_more
+        return has_more or self._whole_frame_waits(backlog)
 
     def _receive(self, room: memoryview) -> int:
         """Returns the number of bytes received. It is 0 if none are available, or if the connection has ended."""
@@ -586,13 +589,7 @@ class FrameStream:
 
     def _write_rest(self) -> None:
         """Sends as many of the queued bytes as the socket accepts."""
-        try:
-            sent = self._socket.sendmsg(list(islice(self._unsent, MAX_IO_BUFFERS)))
-        except BlockingIOError:
-            return
-        except OSError as error:
-            self.close(f"cannot send: {_reason(error)}")
-            return
+        sent = self._write(list(islice(self._unsent, MAX_IO_BUFFERS)))
         self._forget_sent(sent)
         self._drop_unsent(sent)
         if not self._unsent:

@@ -1,9 +1,8 @@
 """TLS for a `FrameStream`: an encrypting socket, and the listeners' TLS contexts, which are reloaded when their files change.
 
 Invariants
-- `TlsSocket` behaves like a non-blocking socket. It returns all data that is available, or raises `BlockingIOError`. No decrypted data
-  stays
-  buffered in OpenSSL while the stream waits for the socket to become readable.
+- `TlsSocket` behaves like a non-blocking socket. A receive fills its buffer or returns all data that is available, so after a receive that
+  left room, no decrypted data stays in OpenSSL. The end of the connection, or an error, is reported after the data that preceded it.
 - When a write is retried, it begins with the same bytes, as OpenSSL requires. The stream keeps the unsent bytes in order.
 - A renewed certificate applies to new connections. If it cannot be read, the old one stays in use and an error is logged.
 - A restarted broker completes no handshake on a client listener before it knows its dynamic configs, which may be stricter than its file.
@@ -48,7 +47,7 @@ class HandshakeFailed(AuthenticationError):
 class TlsSocket:
     """A `StreamSocket` that uses TLS."""
 
-    __slots__ = ("_below", "_ended", "_may_be_plain", "_socket", "_wrap")
+    __slots__ = ("_below", "_error", "_may_be_plain", "_socket", "_wrap")
 
     def __init__(self, sock: socket.socket, wrap: Callable[[socket.socket], ssl.SSLSocket], *, may_be_plain: bool = False) -> None:
         """With `may_be_plain`, a peer that does not begin a TLS handshake is served in plaintext."""
@@ -56,7 +55,8 @@ class TlsSocket:
         self._wrap = wrap
         self._may_be_plain = may_be_plain
         self._socket: ssl.SSLSocket | socket.socket
-        self._ended = False
+        self._error: OSError | None = None
+        """The error of an earlier receive that had data to return. OpenSSL reports an error only once."""
 
     async def handshake(self) -> None:
         """Performs the handshake. Call this before any read or write. On failure, sends the peer an alert and raises `HandshakeFailed`."""
@@ -96,23 +96,33 @@ class TlsSocket:
         self._below.setblocking(flag)
 
     def recv_into(self, room: memoryview) -> int:
+        if self._error is not None:
+            raise self._error
         received, size_bytes = 0, len(room)
-        while received < size_bytes and not self._ended:
-            try:
-                count = self._socket.recv_into(room[received:])
-            except (ssl.SSLWantReadError, BlockingIOError):
-                break
-            if not count:
-                self._end()
-            received += count
-        if not received and not self._ended:
-            raise BlockingIOError
+        try:
+            while count := self._socket.recv_into(room[received:]):
+                received += count
+                if received == size_bytes:
+                    return received
+        except (ssl.SSLWantReadError, BlockingIOError):
+            if not received:
+                raise BlockingIOError from None
+            return received
+        except OSError as error:
+            if not received:
+                raise
+            self._error = error
+        # The connection has ended, but the peer may keep its socket open. This makes ours readable, so that the stream receives again.
+        with contextlib.suppress(OSError):
+            socket.socket.shutdown(self._socket, socket.SHUT_RD)
         return received
 
     def send(self, buffer: Buffer) -> int:
         return self.sendmsg((buffer,))
 
     def sendmsg(self, buffers: Sequence[Buffer]) -> int:
+        if self._error is not None:
+            raise self._error
         sent = 0
         for piece in _joined(buffers):
             rest = memoryview(piece)
@@ -133,12 +143,6 @@ class TlsSocket:
             with contextlib.suppress(OSError, ValueError):
                 self._below.unwrap()
         self._below.close()
-
-    def _end(self) -> None:
-        """Handles the peer's close_notify. The peer may keep its socket open, so this shuts down reading to make our socket readable."""
-        self._ended = True
-        with contextlib.suppress(OSError):
-            socket.socket.shutdown(self._socket, socket.SHUT_RD)
 
 
 def _joined(buffers: Sequence[Buffer]) -> Sequence[Buffer]:

@@ -28,6 +28,10 @@ AUTHORITY = CertificateAuthority.make("tests")
 
 @pytest.fixture
 def keys(tmp_path: Path) -> dict[str, str]:
+    return listener_keys(tmp_path)
+
+
+def listener_keys(tmp_path: Path) -> dict[str, str]:
     """The `ssl.` configs of a listener, with its files in `tmp_path`."""
     (tmp_path / "server.pem").write_bytes(AUTHORITY.issue("n1", hosts=LOCAL_HOSTS))
     (tmp_path / "ca.pem").write_bytes(AUTHORITY.trusted())

@@ -66,6 +66,7 @@ from raftkafka.metadata.control_messages import (
     RegisterBrokerReply,
 )
 from raftkafka.raft import effects as raft_effects
+from raftkafka.raft.lease import MIN_SLEEP_MS, host_woke
 from raftkafka.raft.voters import VoterSet
 from raftkafka.storage.meta_properties import MetaProperties
 
@@ -97,7 +98,7 @@ class BrokerNode:
         """`request_timer` and `clock_ms` (the clock behind `now_ms`) measure how long work takes. The simulator omits them, because work
         takes no virtual time.
         """
-        self.wall_offset_ms = 0
+        self._wall_offset_ms = 0
         self.config = config
         self._effects: list[NodeEffect] = []
         self._to_flush: list[Connection] = []
@@ -170,7 +171,7 @@ class BrokerNode:
         )
 
         def with_instant(process_pending: Callable[[Instant], bool]) -> Callable[[int], bool]:
-            return lambda now_ms: process_pending(Instant(now_ms, now_ms + self.wall_offset_ms))
+            return lambda now_ms: process_pending(Instant(now_ms, now_ms + self._wall_offset_ms))
 
         return [
             Component(process_pending=self._process_control_messages, stage=Stage.METADATA),
@@ -219,12 +220,29 @@ class BrokerNode:
         """The time of the latest input."""
         return self._now_ms
 
+    @property
+    def wall_offset_ms(self) -> int:
+        """The wall-clock time minus `now_ms`. A step forward is the only sign that the host has slept, so it ends this node's leases."""
+        return self._wall_offset_ms
+
+    @wall_offset_ms.setter
+    def wall_offset_ms(self, offset_ms: int) -> None:
+        step_ms, self._wall_offset_ms = offset_ms - self._wall_offset_ms, offset_ms
+        components = self._components
+        for log in (components.group_log, components.transaction_log, self._share.log):
+            log.wall_offset_ms = offset_ms
+        if step_ms >= MIN_SLEEP_MS and self._started_ms:
+            self.mark_dirty()
+            woke_ms = self._now_ms + 1  # messages that the latest input caused were sent before the sleep
+            host_woke(components.raft.state, woke_ms)
+            if components.lifecycle is not None:
+                components.lifecycle.revoke_session(woke_ms)
+
     def start(self, now_ms: int, wall_ms: int) -> None:
         """Joins the metadata quorum at once and opens the logs in a background task. The broker stays fenced until the logs are open."""
-        self._now_ms = self._started_ms = self._components.counts.started_ms = now_ms
         self.wall_offset_ms = wall_ms - now_ms
+        self._now_ms = self._started_ms = self._components.counts.started_ms = now_ms
         components = self._components
-        self._publish_wall_offset()
         for name in sorted(rule.value for rule in self.config.disabled_rules):
             self._effects.append(observed("rule-broken", rule=name))
         components.logs.identify()
@@ -261,7 +279,7 @@ class BrokerNode:
                 return
             if not is_produce_or_fetch(frame):
                 self.mark_dirty()
-            self._components.router.handle(conn, frame, now_ms, now_ms + self.wall_offset_ms)
+            self._components.router.handle(conn, frame, now_ms, now_ms + self._wall_offset_ms)
         elif self._should_disconnect_clients(now_ms):
             raise PeerError(OPENING_LOGS)
         else:
@@ -281,7 +299,7 @@ class BrokerNode:
         if not sasl.principal or sasl.exchange is not None:
             self.mark_dirty()  # A failed authentication sets a timer for its delayed response.
         try:
-            return authenticator.take(conn, sasl, frame, now_ms, now_ms + self.wall_offset_ms)
+            return authenticator.take(conn, sasl, frame, now_ms, now_ms + self._wall_offset_ms)
         except (DecodeError, PeerError):
             raise
         except Exception as error:
@@ -356,11 +374,10 @@ class BrokerNode:
 
     def tick(self, now_ms: int) -> None:
         self._now_ms = now_ms
-        components, wall_ms = self._components, now_ms + self.wall_offset_ms
+        components, wall_ms = self._components, now_ms + self._wall_offset_ms
         if now_ms > self._stalls.watch_ms:
             self._stalled(now_ms)
         self._stalls.ticked()
-        self._publish_wall_offset()
         if now_ms < self._next_deadline_of_others_ms():
             components.replicas.tick(now_ms, wall_ms)
             return
@@ -399,7 +416,7 @@ class BrokerNode:
         if session.state is self._session_state and not releases:
             return False
         self._session_state = session.state
-        wall_ms = now_ms + self.wall_offset_ms
+        wall_ms = now_ms + self._wall_offset_ms
         components.replicas.check_session(now_ms)
         for connection, frames in self._held.release() if releases else ():
             self._schedule_flush(connection)
@@ -408,10 +425,6 @@ class BrokerNode:
         components.transactions.tick(now_ms=now_ms, wall_ms=wall_ms)
         self._share.tick(now_ms, wall_ms)
         return True
-
-    def _publish_wall_offset(self) -> None:
-        for log in (self._components.group_log, self._components.transaction_log, self._share.log):
-            log.wall_offset_ms = self.wall_offset_ms
 
     def next_deadline_ms(self) -> int:
         others_ms, replicas_ms = (
@@ -470,7 +483,7 @@ class BrokerNode:
             self._shutdown.advance(now_ms)
 
     def _process_components(self, now_ms: int) -> None:
-        wall_ms, order = now_ms + self.wall_offset_ms, self._components.router.order
+        wall_ms, order = now_ms + self._wall_offset_ms, self._components.router.order
         moved = self._replication.process_pending(now_ms, wall_ms)
         can_resume = self._to_flush and order.can_resume(self._to_flush)
         if moved or can_resume or self._components.logs.has_pending_work or self._transactions.has_local_requests:
@@ -518,7 +531,7 @@ class BrokerNode:
         moved = not self._round_made_progress and self._apply_session_state(now_ms)
         order = self._components.router.order
         if order.can_resume(self._to_flush):
-            order.resume(now_ms, now_ms + self.wall_offset_ms)
+            order.resume(now_ms, now_ms + self._wall_offset_ms)
             moved = True
         if not self._early:
             return moved
@@ -670,7 +683,7 @@ class BrokerNode:
             request,
             lambda reply: self._replies.append((source, correlation_id, reply)),
             now_ms,
-            wall_offset_ms=self.wall_offset_ms,
+            wall_offset_ms=self._wall_offset_ms,
         )
         self._components.counts.controller_queue_times[rounded(begun_ms - now_ms)] += 1
         self._components.counts.controller_processing_times[rounded(self._clock_ms() - begun_ms)] += 1

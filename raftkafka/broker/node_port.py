@@ -9,6 +9,7 @@ The contract of both runtimes
   connection follows it.
 - An `OpenLink` leads to `link_opened` or `link_closed`. `link_closed` is called at most once per link, and never after `CloseLink`.
 - Each `Persist` leads to exactly one `persisted` or `persist_failed`. Different tokens may complete in any order.
+- `wall_offset_ms` is current at every event.
 - After `Halt`, the runtime sends nothing more from the node.
 - `frame_received` and `link_frame` raise `DecodeError` or `PeerError` for invalid input, and the runtime then closes that connection.
   Any other exception is a bug that could not be contained (`base.failures`), and the process stops.

@@ -7,7 +7,8 @@ Raft itself does not need this. The controller does, because broker sessions are
 - At least one voter of that majority also votes for the successor, and each vote says how long ago the voter last heard from a leader. The
   time that the successor computes is therefore never earlier than the time that the old leader relies on.
 
-Nodes exchange only durations, so their clocks do not need to be synchronized.
+Nodes exchange only durations, so their clocks do not need to be synchronized. The monotonic clock stands still while a host
+sleeps, so a leader that wakes up relies on no round that started before.
 """
 
 from __future__ import annotations
@@ -17,9 +18,18 @@ from raftkafka.raft.effects import LeaderContact
 from raftkafka.raft.roles import Candidate, Follower, Leader
 from raftkafka.raft.state import RaftState
 
+MIN_SLEEP_MS = 20
+"""A step of the wall clock by this much may mean that the host has slept. Leases have a wider margin than this."""
+
+
+def host_woke(state: RaftState, now_ms: int) -> None:
+    """Makes a leader discard its confirmations, and start a new heartbeat round at once."""
+    if isinstance(state.role, Leader):
+        state.role.woke_ms = state.role.heartbeat_ms = now_ms
+
 
 def quorum_silence_ms(state: RaftState, now_ms: int, *, requester: NodeId | None = None) -> int:
-    """Returns the time since a majority of the voters last confirmed this leader. Returns `now_ms` if this node is not the leader.
+    """Returns the time since a majority of the voters last confirmed this leader. Returns `now_ms` if there is no such confirmation.
 
     `requester` is a voter that was following this leader when it sent a request, and that measures the result from its own send time. It
     therefore counts as confirming now. With three voters, this avoids charging a slow network's delay to the lease twice.
@@ -30,7 +40,7 @@ def quorum_silence_ms(state: RaftState, now_ms: int, *, requester: NodeId | None
     confirmed_ms = [now_ms if each.node_id == requester else each.confirmed_ms for each in role.replicas.values() if each.is_voter]
     if state.is_voter:
         confirmed_ms.append(now_ms)
-    confirmed_ms.sort(reverse=True)
+    confirmed_ms = sorted((each for each in confirmed_ms if each >= role.woke_ms), reverse=True)
     return now_ms - confirmed_ms[state.majority - 1] if len(confirmed_ms) >= state.majority else now_ms
 
 

@@ -135,6 +135,8 @@ class Leader:
     """The time at which the latest heartbeat round started."""
     idle_delay_ms: int = 0
     """How much longer than usual that round may last."""
+    woke_ms: int = 0
+    """When the host last woke up from sleep. A round that started earlier is of unknown age (`lease.py`)."""
     transfer: Transfer | None = None
 
 

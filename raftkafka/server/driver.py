@@ -4,6 +4,7 @@ Invariants
 - The node is called only from the poller's thread, and never reentrantly. A consequence of an effect, such as a closed link or a broken
   connection, reaches the node from another callback or task.
 - Effects are executed in order. None is executed after a `Halt` or after the node has raised an exception.
+- The node's wall clock is updated before every input, because the system clock can step at any time.
 - The timer follows `next_deadline_ms`, so a deadline that an event postpones causes no wake-up. An overdue timer is not postponed.
 """
 
@@ -36,7 +37,7 @@ LOGGED_STALL_MS = 500
 """A stall longer than this may make other nodes suspect this one, so it is logged with figures that hint at the cause."""
 
 LONGEST_SLEEP_MS = 1_000
-"""The driver reads the wall clock and notices a stall within about this time, even if the node has no deadline."""
+"""The driver notices a stall within about this time, even if the node has no deadline."""
 PERSIST_POLL_SECONDS = 0.005
 
 
@@ -83,7 +84,6 @@ class NodeDriver:
     def __init__(self, *, node: NodePort, disk: Disk, clock: NodeClock, poller: Poller, observe: Callable[[ObservedEvent], None]) -> None:
         self.node = node
         self.clock = clock
-        self.now_ms = clock.now_ms
         self.poller = poller
         self.failed = False
         self.stopping = trio.Event()
@@ -99,6 +99,15 @@ class NodeDriver:
         self._due_ms = NEVER_MS
         self._is_catching_up = False
         self._usage = Usage()
+        self._wall_offset_ms = 0
+
+    def now_ms(self) -> int:
+        """Returns the time for the node's next input, and tells the node if the wall clock has stepped."""
+        now_ms = self.clock.now_ms()
+        wall_offset_ms = self.clock.wall_offset_ms(now_ms)
+        if wall_offset_ms != self._wall_offset_ms:
+            self.node.wall_offset_ms = self._wall_offset_ms = wall_offset_ms
+        return now_ms
 
     def start(self) -> None:
         """Starts the node. Raises `DiskError` or `CorruptRecord` if the node does."""
@@ -106,9 +115,8 @@ class NodeDriver:
         self._due_ms = now_ms + LONGEST_SLEEP_MS
         self.poller.on_timer = self._timer_expired
         self.poller.set_timer(self._due_ms)
-        self.poller.every(LONGEST_SLEEP_MS, self._read_clocks)
-        self._read_clocks()
-        self.node.start(now_ms, now_ms + self.node.wall_offset_ms)
+        self.poller.every(LONGEST_SLEEP_MS, self._restart_usage)
+        self.node.start(now_ms, now_ms + self._wall_offset_ms)
         self.process_pending(now_ms)
 
     def begin_shutdown(self) -> None:
@@ -165,7 +173,7 @@ class NodeDriver:
             self.poller.set_timer(now_ms + CATCH_UP_MS)
             return
         self._is_catching_up = False
-        self._read_clocks()
+        self._restart_usage()
         if self.node.next_deadline_ms() <= now_ms:
             self.deliver(self.node.tick)
         # Wait for at least 1 ms, so that a deadline that stays in the past cannot use all of the CPU.
@@ -173,8 +181,7 @@ class NodeDriver:
         self._due_ms = min(max(self.node.next_deadline_ms(), now_ms + 1), now_ms + LONGEST_SLEEP_MS)
         self.poller.set_timer(self._due_ms)
 
-    def _read_clocks(self) -> None:
-        self.node.wall_offset_ms = self.clock.wall_offset_ms()
+    def _restart_usage(self) -> None:
         self._usage = Usage()
 
     def deliver(self, event: Callable[[int], None]) -> None:

@@ -121,7 +121,6 @@ async def run_server(
             faults.load()
             faults.apply(itertools.chain(listeners.streams(), links.streams()))
             driver.clock.injected_offset_ms = faults.injected.clock_offset_ms
-            node.wall_offset_ms = driver.clock.wall_offset_ms()
 
         try:
             addresses = listeners.bind()

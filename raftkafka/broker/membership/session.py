@@ -15,6 +15,7 @@ Invariants
   was fenced still believes that it is a leader.
 - Only a controller's response extends a session. Refused connections do not show that there is no controller: a firewall refuses them too.
 - A controller may fence a broker early when their connections close. The broker sees them close too, and gives up its lease (`revoke`).
+  It does the same when its host has slept, because its clock stood still and the controller's may not have.
 
 Sources: the Raft paper, 8 (a leader checks that it was not deposed before it serves a read); Gray and Cheriton, Leases (SOSP 1989).
 """

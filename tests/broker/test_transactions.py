@@ -141,8 +141,7 @@ def test_add_offsets_creates_the_offsets_topic() -> None:
     request = AddOffsetsToTxnRequest(
         transactional_id="t", producer_id=client.producer.producer_id, producer_epoch=client.producer.epoch, group_id="g"
     )
-    codes = [client.cluster.request(request, AddOffsetsToTxnResponse, version=3).error_code for _ in range(2)]
-    assert codes == [ErrorCode.COORDINATOR_NOT_AVAILABLE, 0]
+    assert client.cluster.request(request, AddOffsetsToTxnResponse, version=3).error_code == 0
 
 
 def test_kip_664_open_transaction_can_be_described_and_aborted_manually() -> None:

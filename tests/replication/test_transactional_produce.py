@@ -26,17 +26,20 @@ def entry(key: PartitionKey, sequence: int, *, producer_id: int = 7, epoch: int 
 
 
 class Producer:
-    """A producer, a single-replica leader, and a coordinator that responds only when the test calls `respond`."""
+    """A producer, a leader, and a coordinator that responds only when the test calls `respond`."""
 
-    def __init__(self, *, has_own_epoch: bool = True) -> None:
+    def __init__(self, *, has_own_epoch: bool = True, isr: Sequence[int] = (1,)) -> None:
         self.world = World()
-        self.world.create_topic(1, isr=[1])
+        self.world.create_topic(*isr, isr=isr)
         self.world.create_topic(1, isr=[1], key=OTHER_KEY)
         self.world.run()
-        self.node: Node = self.world[1]
         self.asked: list[tuple[VerificationRequest, ResultsCallback]] = []
-        self.node.manager.transactional.ask = lambda question, answered: self.asked.append((question, answered))
         self.transaction = ProducerTransaction(transactional_id="t", has_own_epoch=has_own_epoch, knows_abortable=True)
+        self.connect(self.world[1])
+
+    def connect(self, node: Node) -> None:
+        self.node = node
+        node.manager.transactional.ask = lambda question, answered: self.asked.append((question, answered))
 
     def send(self, sequence: int, *, epoch: int = 0) -> list[ProducePartitionResult]:
         """Sends a batch. Returns a list that is filled when the response arrives."""
@@ -180,6 +183,37 @@ def test_open_transaction_of_an_older_epoch_is_aborted_first() -> None:
     log = producer.node.partition().log
     assert [(each.first_offset, each.last_offset) for each in log.aborted_transactions(0, 9)] == [(0, 1)]
     assert producer.stable_end == (2, 3)
+
+
+def test_transaction_whose_abort_marker_is_lost_in_an_unclean_election_is_not_committed_with_the_next() -> None:
+    producer = Producer(isr=(1, 2))
+    world = producer.world
+    producer.send(0)
+    producer.respond()
+    world.process_pending(world[1])
+    world.advance(20)
+    world.partition_network((1, 2))
+    world.change_isr(1)
+    assert producer.end(epoch=1) == 0
+    world.elect(2, isr=(2,))
+    producer.connect(world[2])
+    producer.send(0, epoch=1)
+    producer.respond()
+    assert producer.end(epoch=2, commits=True) == 0
+    aborted = producer.node.partition().log.aborted_transactions(0, 4)
+    assert ([each.first_offset for each in aborted], producer.stable_end) == ([0], (4, 4))
+
+
+def test_late_duplicate_does_not_block_the_next_transaction() -> None:
+    """A batch arrives after its transaction, while the coordinator moves. Apache Kafka then rejects every higher sequence number."""
+    producer = Producer(has_own_epoch=False)
+    producer.send(0)
+    producer.respond()
+    producer.end(epoch=0)
+    late, following = producer.send(0), producer.send(1)
+    producer.respond(ErrorCode.NOT_COORDINATOR)
+    producer.respond()
+    assert codes(late, following) == [ErrorCode.NOT_ENOUGH_REPLICAS, 0]
 
 
 def test_verification_does_not_carry_over_to_a_new_leader_epoch() -> None:

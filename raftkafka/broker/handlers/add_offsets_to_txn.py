@@ -30,6 +30,9 @@ def handle(services: Services, request: AddOffsetsToTxnRequest, context: Request
     if offsets is None:
 
         def created(errors: dict[str, ApiError]) -> None:
+            if OFFSETS_TOPIC in services.image.topics.by_name:
+                handle(services, request, context, respond)
+                return
             raise errors.get(OFFSETS_TOPIC) or ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE, "the offsets topic has just been created")
 
         create_topics(services, [OFFSETS_TOPIC], respond.later(created), now_ms=context.now_ms)

@@ -46,6 +46,7 @@ from raftkafka.simulation.world import MakeNode, Violation, World, WorldSettings
 
 LOSSES = ("lost-write", "unseen")
 """The checker's names for a lost record, before and after the last offset that was read back."""
+GRACEFUL_KINDS = (FaultKind.STOP, FaultKind.ROLLING_RESTART)
 START_TIMEOUT_MS = 60_000
 MAX_MOVES_PER_PARTITION = 3
 """The average number of moves per partition within which load balancing must converge."""
@@ -232,6 +233,7 @@ class Run:
         """Records the start or end of a fault in the history, so that readers can relate client errors to faults."""
         if self._detection is not None:
             self._detection.fault_changed(fault)
+        self.clients.recording.has_failed |= fault.kind not in GRACEFUL_KINDS
         nodes = list(fault.machines or self.world.machines)
         self.clients.recording.nemesis(fault.kind.value, {"fault": fault.kind.value, "nodes": nodes, "phase": phase})
 

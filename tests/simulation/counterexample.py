@@ -91,6 +91,7 @@ PROFILES: dict[str, tuple[Rule, ...]] = {
     "emptied": (Rule.REQUIRE_BROKER_EPOCH,),
     "failovers": (Rule.RECORD_EPOCH_AT_ELECTION,),
     "plain": (Rule.RESOLVE_ACKS_AS_FOLLOWER,),
+    "acknowledgements": (Rule.FAIL_ACKS_ON_LOG_RESTART,),
     "moves": (Rule.CATCH_UP_BEFORE_REMOVING, Rule.BUMP_EPOCH_ON_REMOVAL),
     "lost-voters": (Rule.VOTER_NEEDS_ITS_DIRECTORY,),
     "late-batches": (Rule.VERIFY_BEFORE_APPEND,),

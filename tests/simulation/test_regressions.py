@@ -8,6 +8,7 @@ import pytest
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import Profile, load_profile
 from raftkafka.simulation.run import run_seed
+from raftkafka.simulation.settings_paths import with_settings
 
 KILLED_TWICE = """
 311 ms +300 kill n1
@@ -473,7 +474,11 @@ RUNS = {
         104,
         EMPTY_PARTITION,
     ),
-    "a corrupt leader epoch in the middle of a log": (load_profile("swarm"), 73, "15024 ms +1500 flip-bit n2 775"),
+    "a corrupt leader epoch in the middle of a log": (
+        with_settings(load_profile("swarm"), {"workload.delete_interval_ms": 0}),
+        73,
+        "15024 ms +1500 flip-bit n2 775",
+    ),
     "a corrupt leader epoch in the last batch": (
         load_profile("disks"),
         20,

@@ -44,6 +44,8 @@ class FaultSettings:
     kind_share: float = 0.5
     mean_interval_ms: int = 1_500
     max_fault_ms: int = 6_000
+    min_fault_ms: int = 0
+    """Shorter faults are extended to this duration. Otherwise half of all faults end before any broker's session expires."""
     power_off_distance_ms: int = 12_000
     distance_ms: int = 0
     """The minimum time between the end of one fault and the start of the next. With 0, faults may overlap."""
@@ -84,4 +86,5 @@ def _draw_fault(rng: random.Random, settings: FaultSettings, kind: FaultKind, no
         duration_ms = rng.randint(settings.max_fault_ms // 4, settings.max_fault_ms)
     else:
         duration_ms = rng.choice((10, 300, 1_500, rng.randint(1, settings.max_fault_ms)))
+    duration_ms = max(duration_ms, settings.min_fault_ms)
     return Fault(at_ms=at_ms, duration_ms=duration_ms, kind=kind, node=ALL if traits.is_cluster_wide else node, peer=peer, amount=amount)

@@ -44,7 +44,7 @@ from raftkafka.simulation.workload.quota_admin import QuotaAdmin
 from raftkafka.simulation.workload.reassigner import Reassigner
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.workload.scaler import Scaler
-from raftkafka.simulation.workload.settings import Style, WorkloadSettings, draw_producer_style, draw_style
+from raftkafka.simulation.workload.settings import TIMEOUT_MS, VARIED_TIMEOUTS_MS, Style, WorkloadSettings, draw_producer_style, draw_style
 from raftkafka.simulation.workload.share_clients import ShareClients
 from raftkafka.simulation.workload.skew import Skew
 from raftkafka.simulation.workload.slow_consumer import SlowConsumer
@@ -83,6 +83,7 @@ class Clients:
         self.style = draw_style(self._rng, settings)
         self._protocol = self._rng.choice((RANGE, COOPERATIVE))
         self.recording = Recording(world.heap, world.trace, self.style.options)
+        self._timeouts_ms = VARIED_TIMEOUTS_MS if settings.varied_timeouts else (TIMEOUT_MS,)
         self.topics = TOPIC_NAMES[: settings.topics]
         self.topic_partitions: Sequence[TopicAndPartition] = [
             (topic, partition) for topic in self.topics for partition in range(settings.partitions)
@@ -91,7 +92,7 @@ class Clients:
         self.consumers: list[Consumer] = []
         self.members: list[GroupMember | ConsumerMember] = []
         self.admin: Admin | None = None
-        self.deleter: Deleter | None = None
+        self.deleters: list[Deleter] = []
         self.reassigner: Reassigner | None = None
         self.mover: DirectoryMover | None = None
         self.quota_admin: QuotaAdmin | None = None
@@ -163,14 +164,16 @@ class Clients:
                 replication_factor=self._replication_factor(),
             )
             heap.spawn(self.admin.run())
-        if self.settings.delete_interval_ms:
-            self.deleter = Deleter(
+        for timeout_ms in self._timeouts_ms if self.settings.delete_interval_ms else ():
+            deleter = Deleter(
                 client=self._world.add_client(),
                 recording=self.recording,
                 topic_partitions=self.topic_partitions,
                 interval_ms=self.settings.delete_interval_ms,
+                timeout_ms=timeout_ms,
             )
-            heap.spawn(self.deleter.run())
+            self.deleters.append(deleter)
+            heap.spawn(deleter.run())
         if self.settings.reassign_interval_ms:
             self.reassigner = self._make_reassigner()
             self._world.trace.listeners.append(self.reassigner.on_event)
@@ -289,7 +292,7 @@ class Clients:
         """Tells the producers and the admin clients to finish their pending operations and stop."""
         for producer in self.producers:
             producer.running = False
-        for other in (self.admin, self.deleter, self.mover, self.list_offsets_client, self.acl_client, self.upgrader):
+        for other in (self.admin, *self.deleters, self.mover, self.list_offsets_client, self.acl_client, self.upgrader):
             if other is not None:
                 other.running = False
         if self.table is not None:
@@ -354,7 +357,7 @@ class Clients:
     def writing_finished(self) -> bool:
         changing = (
             self.admin,
-            self.deleter,
+            *self.deleters,
             self.reassigner,
             self.mover,
             self.quota_admin,
@@ -393,6 +396,7 @@ class Clients:
     def _make_producer(self, number: int) -> Producer:
         client, settings = self._client(), self.settings
         style = draw_producer_style(self._rng, settings, self.style)
+        style = attrs.evolve(style, timeout_ms=self._timeouts_ms[number % len(self._timeouts_ms)])
         send_loops = 1 if style.max_in_flight == 1 else 4
         unusual = UnusualBatches(self._world.rng(f"{client.name}/odd"), self.recording.unusual_timestamps)
         is_unusual = self._unusual_rng.random() < settings.odd_share

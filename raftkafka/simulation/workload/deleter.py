@@ -19,8 +19,8 @@ from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.fetcher import EARLIEST, LATEST
 from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.workload.settings import RESPONSE_GRACE_MS
 
-TIMEOUT_MS = 2_000
 UNKNOWN_OUTCOME_ERRORS = frozenset({ErrorCode.REQUEST_TIMED_OUT, ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.KAFKA_STORAGE_ERROR})
 """Error codes that leave the outcome unknown, because the leader deletes the records first and then waits for its followers."""
 EXPECTED_ERRORS = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_LEADER_EPOCH})
@@ -29,13 +29,16 @@ EXPECTED_ERRORS = frozenset({ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNK
 class Deleter:
     """Sends DeleteRecords requests, one at a time, until `running` is false."""
 
-    def __init__(self, *, client: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int) -> None:
+    def __init__(
+        self, *, client: SimClient, recording: Recording, topic_partitions: Sequence[TopicAndPartition], interval_ms: int, timeout_ms: int
+    ) -> None:
         self.running = True
         self.finished = False
         self._client = client
         self._recording = recording
         self._topic_partitions = topic_partitions
         self._interval_ms = interval_ms
+        self._timeout_ms = timeout_ms
         self._metadata = MetadataCache(client, dict.fromkeys(topic for topic, _ in topic_partitions))
         self._process = recording.next_process()
 
@@ -81,10 +84,11 @@ class Deleter:
         recording.deletion_begins(topic_partition, offset)
         index = recording.invoke(self._process, "delete", value)
         what = DeleteRecordsTopic(name=topic, partitions=[DeleteRecordsPartition(partition_index=partition, offset=offset)])
+        request = DeleteRecordsRequest(topics=[what], timeout_ms=self._timeout_ms)
         error: str | None = None
         try:
             response = await self._client.call(
-                leader.address, ApiKey.DELETE_RECORDS, DeleteRecordsRequest(topics=[what], timeout_ms=TIMEOUT_MS)
+                leader.address, ApiKey.DELETE_RECORDS, request, timeout_ms=self._timeout_ms + RESPONSE_GRACE_MS
             )
         except RequestLost as lost:
             self._metadata.invalidate(topic_partition)

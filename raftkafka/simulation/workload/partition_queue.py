@@ -5,8 +5,9 @@ Invariants
   newest number at most `max_in_flight`, even across leaders, because a broker deduplicates only a producer's last five batches.
 - A retry sends the same bytes. While any batch awaits a retry, no new batch is sent, and only the first unfinished batch is retried.
 - An idempotent producer that gives up on a batch needs a new epoch or id (`on_broken`), because its sequence would have a permanent gap.
-- A deposed leader returns NOT_LEADER_OR_FOLLOWER only for a batch that it did not append or has truncated. A non-idempotent producer that
-  retries such a batch (`resends`) therefore creates no duplicate. It may create one after a timeout or a lost response.
+- Until the first fault of a run, NOT_LEADER_OR_FOLLOWER counts as a promise that the batch is not stored, so the history checker reports
+  any duplicate that a leader move on a healthy cluster causes (`resends`). After a fault, that error leaves the outcome unknown, as a
+  timeout does: another replica may have the batch, and may be elected.
 
 A producer that is `like_librdkafka` differs in two ways. After an error or a leader change, it waits for the partition's outstanding
 responses before it pipelines again. It also reports OUT_OF_ORDER_SEQUENCE_NUMBER for a batch that follows an unacknowledged one (`on_gap`),
@@ -26,17 +27,16 @@ from typing import Any
 from raftkafka.base.errors import RETRIABLE, ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
-from raftkafka.simulation.client import REQUEST_TIMEOUT_MS, RETRY_MS, Address, RequestLost, SimClient
+from raftkafka.simulation.client import RETRY_MS, Address, RequestLost, SimClient
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS, Promise
 from raftkafka.simulation.workload.batch import Batch, BatchState, Delivery, build_payload, identity_of
 from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, SentBatch, SentBytes, error_name
-from raftkafka.simulation.workload.settings import ProducerStyle
+from raftkafka.simulation.workload.settings import RESPONSE_GRACE_MS, ProducerStyle
 
-PRODUCE_TIMEOUT_MS = 2_000
-LATE_READER_TIMEOUT_MS = 6_000
-"""The request timeout of a producer that reads its responses late."""
+LATE_READER_GRACE_MS = 4_000
+"""Replaces `RESPONSE_GRACE_MS` for a producer that reads its responses late."""
 
 REJECTED_BEFORE_APPEND = frozenset(
     {
@@ -54,11 +54,6 @@ REJECTED_BEFORE_APPEND = frozenset(
     }
 )
 """Error codes that guarantee that nothing was appended. A client must assume that any other error may follow an append."""
-
-NOT_IN_THE_LOG = REJECTED_BEFORE_APPEND | {ErrorCode.NOT_LEADER_OR_FOLLOWER}
-"""Error codes after which the batch must not survive in the log. This is a stronger guarantee than clients can rely on with
-other brokers.
-"""
 
 
 class Identity:
@@ -198,8 +193,8 @@ class PartitionQueue:
             topic_id=self._metadata.topic_id(topic),
             partition_data=[PartitionProduceData(index=partition, records=batch.payload)],
         )
-        request = ProduceRequest(acks=self._style.acks, timeout_ms=PRODUCE_TIMEOUT_MS, topic_data=[data])
-        timeout_ms = LATE_READER_TIMEOUT_MS if self._style.like_librdkafka else REQUEST_TIMEOUT_MS
+        request = ProduceRequest(acks=self._style.acks, timeout_ms=self._style.timeout_ms, topic_data=[data])
+        timeout_ms = request.timeout_ms + (LATE_READER_GRACE_MS if self._style.like_librdkafka else RESPONSE_GRACE_MS)
         promise = self._client.request(leader.address, ApiKey.PRODUCE, request, timeout_ms=timeout_ms)
         sent_us = self._client.heap.now_us
 
@@ -262,7 +257,8 @@ class PartitionQueue:
             self._finish(batch, Delivery(base_offset=outcome.base_offset))
             return
         batch.unsure |= code not in REJECTED_BEFORE_APPEND
-        batch.is_outcome_unknown = code not in NOT_IN_THE_LOG
+        is_healthy_move = code == ErrorCode.NOT_LEADER_OR_FOLLOWER and not self._recording.has_failed
+        batch.is_outcome_unknown = code not in REJECTED_BEFORE_APPEND and not is_healthy_move
         hint = outcome.current_leader
         self._metadata.invalidate(self._topic_partition)
         endpoints = [(endpoint.node_id, Address(endpoint.host, endpoint.port)) for endpoint in response.node_endpoints]

@@ -58,6 +58,8 @@ class Recording:
         self.problems: list[str] = []
         """Incorrect broker behaviour that a client observed, and that the history cannot express."""
         self.sent: list[SentBatch] = []
+        self.has_failed = False
+        """Whether a fault other than a graceful shutdown has begun."""
         self.acknowledged_count = 0
         self.last_acknowledged_us: dict[TopicAndPartition, int] = {}
         """The creation time of the newest acknowledged batch of each partition."""

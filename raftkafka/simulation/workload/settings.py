@@ -8,6 +8,13 @@ import attrs
 
 from raftkafka.storage.compression import Compression
 
+TIMEOUT_MS = 2_000
+"""How long a broker may hold a Produce or DeleteRecords request."""
+VARIED_TIMEOUTS_MS = (30_000, 200)
+"""The first is the default of Kafka's clients, and outlasts any fault. With the second, a client soon moves on to the next leader."""
+RESPONSE_GRACE_MS = 1_000
+"""How much longer than its request's timeout a client waits for the response."""
+
 
 @attrs.frozen(kw_only=True)
 class WorkloadSettings:
@@ -35,6 +42,10 @@ class WorkloadSettings:
     max_in_flight: int = 5
     delivery_timeout_ms: int = 12_000
     """A batch that is not acknowledged within this time fails, and an idempotent producer then bumps its epoch."""
+    varied_timeouts: bool = False
+    """Whether the producers take their request timeouts from `VARIED_TIMEOUTS_MS` in turn, and each of these has a DeleteRecords client.
+    Otherwise all wait for 2 s, which ends most requests before a replaced leader learns of its successor.
+    """
     acks_one_share: float = 0.08
     """The fraction of runs in which the producers use `acks=1`, so that acknowledged records may be lost."""
     plain_share: float = 0.1
@@ -197,6 +208,7 @@ class ProducerStyle:
     like_librdkafka: bool = False
     """Whether it bumps its epoch after a sequence gap and resends all unacknowledged batches; the Java client only retries."""
     max_in_flight: int
+    timeout_ms: int = TIMEOUT_MS
     compression: Compression
     padding_bytes: int
 

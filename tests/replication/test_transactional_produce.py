@@ -193,8 +193,10 @@ def test_transaction_whose_abort_marker_is_lost_in_an_unclean_election_is_not_co
     world.process_pending(world[1])
     world.advance(20)
     world.partition_network((1, 2))
+    world.fence(2, fenced=True)
     world.change_isr(1)
     assert producer.end(epoch=1) == 0
+    world.fence(2, fenced=False)
     world.elect(2, isr=(2,))
     producer.connect(world[2])
     producer.send(0, epoch=1)

@@ -24,6 +24,8 @@ NO_DIRECTORY_ID = DirectoryId(ZERO_ID)
 LOST_DIRECTORY_ID = DirectoryId(bytes(15) + b"\x01")
 """The directory id of a replica whose log is in none of the broker's usable directories. It may be in a failed one."""
 NO_NODE = NodeId(-1)
+INTERNAL_TOPICS = frozenset({"__consumer_offsets", "__transaction_state", "__share_group_state"})
+"""The topics that store the coordinators' state. The leader of one of their partitions is a coordinator."""
 
 
 class TopicPartition(NamedTuple):

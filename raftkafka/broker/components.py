@@ -439,6 +439,7 @@ def _controller(
             delete_topic_enable=config.delete_topic_enable,
             auto_leader_rebalance_enable=config.auto_leader_rebalance_enable,
             leader_imbalance_check_interval_ms=config.leader_imbalance_check_interval_seconds * 1000,
+            coordinator_check_interval_ms=int(config.static.get("leader.imbalance.check.interval.seconds", 300)) * 1000,
             balance=_balance_settings(config),
             static=config.static,
             initial_records=tuple(users),

@@ -31,7 +31,7 @@ from raftkafka.controller.load_balance import (
     mean_load,
     plan_leaders,
 )
-from raftkafka.controller.load_view import PINNED_TOPICS, LoadView
+from raftkafka.controller.load_view import LoadView
 from raftkafka.controller.preferred_leaders import DisplacedLeader
 from raftkafka.controller.replica_offloading import plan_offloading
 from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
@@ -135,7 +135,7 @@ def plan_replica(view: LoadView, plan: BalanceRound, limits: BalanceLimits) -> B
             leader=each.leader,
             size=view.size_of(each.key),
             load=each.load,
-            pinned=each.pinned or view.topic_name(each.key) in PINNED_TOPICS,
+            pinned=each.pinned,
         )
         for each in view.partitions
     ]

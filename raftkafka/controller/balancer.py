@@ -8,6 +8,8 @@ Clients notice every move, so the balancer avoids reacting to noise:
 - It moves leaders for load only after `HOT_ROUNDS` consecutive rounds found a broker overloaded, and only if that load is not already
   dropping.
 - A moved partition gets a cooldown, which is twice as long if the partition moves again soon.
+- Coordinators (the leaders of the internal topics) never move for load. They return to their preferred replicas only in a periodic check
+  of their own, as rarely as in Apache Kafka, because some clients do not recover from a coordinator move.
 - Nothing moves for load while a returning broker is waiting for its preferred leader elections.
 
 Invariants
@@ -26,7 +28,7 @@ from collections import deque
 
 import attrs
 
-from raftkafka.base.ids import PartitionKey
+from raftkafka.base.ids import INTERNAL_TOPICS, PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.controller.auto_reassignment import current_auto_move, decide_begin, decide_end
@@ -105,6 +107,7 @@ class Balancer:
         self._stuck_rounds = 0
         self._logged_reasons: dict[str, None] = {}
         self._next_check_ms = NEVER_MS
+        self._next_coordinator_check_ms = NEVER_MS
         self._next_round_ms = NEVER_MS
         self._next_auto_move_ms = NEVER_MS
 
@@ -121,6 +124,7 @@ class Balancer:
         self._next_auto_move_ms = now_ms if current_auto_move(image) is not None else NEVER_MS
         if self._settings.auto_leader_rebalance_enable:
             self._next_check_ms = now_ms + self._settings.leader_imbalance_check_interval_ms
+            self._next_coordinator_check_ms = now_ms + self._settings.coordinator_check_interval_ms
             if self._by_load:
                 self._next_round_ms = now_ms + self._settings.balance.load_interval_ms
 
@@ -128,7 +132,8 @@ class Balancer:
         """Returns the time at which `decide` must be called next."""
         if not self._settings.auto_leader_rebalance_enable:
             return self._next_auto_move_ms
-        return min(self._next_check_ms, self._next_round_ms, self._next_auto_move_ms, self.preferred_elections.next_due_ms())
+        elections_ms = min(self._next_check_ms, self._next_coordinator_check_ms, self.preferred_elections.next_due_ms())
+        return min(elections_ms, self._next_round_ms, self._next_auto_move_ms)
 
     def decide(self, image: MetadataImage, now_ms: int) -> Decision:
         """Returns the decision that is due now: new moves, the cleanup after a replica move, or nothing."""
@@ -141,6 +146,11 @@ class Balancer:
                 return ended
         if not self._settings.auto_leader_rebalance_enable:
             return Decision()
+        if now_ms >= self._next_coordinator_check_ms:
+            self._next_coordinator_check_ms = now_ms + self._settings.coordinator_check_interval_ms
+            view = self._view(image, now_ms)
+            if coordinators := self._displaced(view, internal=True):
+                return self._to_decision(view, plan_preferred_elections(view, coordinators), now_ms, is_requested=False)
         if now_ms >= self._next_check_ms:
             self._next_check_ms = now_ms + self._settings.leader_imbalance_check_interval_ms
             self._check_due = True
@@ -154,7 +164,7 @@ class Balancer:
         if self._by_load and view.has_enough_reports:
             plan = self._round(view)
         elif not self._by_load or self._check_due:
-            plan = self._plan_preferred_elections(view)
+            plan = plan_preferred_elections(view, self._displaced(view))
         else:
             return Decision()
         self._preferred_elections_due = self._check_due = False
@@ -168,7 +178,7 @@ class Balancer:
         """Returns the plan that a round would make now, regardless of the schedule."""
         view = self._view(image, now_ms)
         if not self._by_load:
-            return view, self._plan_preferred_elections(view)
+            return view, plan_preferred_elections(view, self._displaced(view) + self._displaced(view, internal=True))
         if not view.has_enough_reports:
             return view, attrs.evolve(plan_preferred_elections(view, []), verdict="the brokers have not reported their loads yet")
         plan = plan_round(view, self._displaced(view), self._limits)
@@ -193,12 +203,11 @@ class Balancer:
         in_cooldown = {key for key in self._moved if self.remaining_cooldown_ms(key, now_ms)}
         return LoadView(image, self._loads, in_cooldown, self._settings.disabled_rules)
 
-    def _displaced(self, view: LoadView) -> list[DisplacedLeader]:
+    def _displaced(self, view: LoadView, *, internal: bool = False) -> list[DisplacedLeader]:
+        """Returns the displaced leaders of either the internal topics or all other topics."""
         percentage = self._settings.balance.imbalance_percentage
-        return displaced_leaders(view.image, imbalance_percentage=percentage, disabled_rules=self._settings.disabled_rules)
-
-    def _plan_preferred_elections(self, view: LoadView) -> BalanceRound:
-        return plan_preferred_elections(view, self._displaced(view))
+        displaced = displaced_leaders(view.image, imbalance_percentage=percentage, disabled_rules=self._settings.disabled_rules)
+        return [each for each in displaced if (view.topic_name(each.key) in INTERNAL_TOPICS) == internal]
 
     def _round(self, view: LoadView) -> BalanceRound | None:
         """Plans a round of the `load` strategy. Returns None if there is nothing to do yet."""

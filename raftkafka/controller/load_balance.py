@@ -79,6 +79,7 @@ class LoadedPartition:
     candidates: tuple[NodeId, ...]
     load: PartitionLoad
     pinned: bool = False
+    is_internal: bool = False
     shift: float = attrs.field(init=False)
     """The load that moves with the leadership."""
 
@@ -347,10 +348,12 @@ def _why_stuck(state: _PlannerState, partitions: Sequence[LoadedPartition]) -> s
         return f"broker {hot} leads no partitions with traffic; its load comes from follower replicas"
     biggest = max(led, key=lambda partition: partition.shift)
     share = biggest.load.of_leader(len(biggest.replicas)) / state.loads[hot]
+    if biggest.is_internal:
+        return f"the busiest partition of broker {hot} is {biggest.name}, and coordinators do not move for load"
     if share > 0.5:
         return f"{biggest.name} alone is {100 * share:.0f} % of the load of broker {hot}: split it into more partitions"
     if all(len(partition.candidates) < 2 for partition in led):
         return f"no partition of broker {hot} has another in-sync replica that could be the leader"
-    if any(partition.pinned and len(partition.candidates) > 1 for partition in led):
+    if any(partition.pinned and not partition.is_internal and len(partition.candidates) > 1 for partition in led):
         return f"the movable partitions of broker {hot} are in cooldown after a recent move"
     return f"no leader move would significantly reduce the load of broker {hot}"

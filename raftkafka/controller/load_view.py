@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 from typing import Protocol
 
-from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
+from raftkafka.base.ids import INTERNAL_TOPICS, NO_NODE, NodeId, PartitionKey
 from raftkafka.base.rules import NO_RULES, Rules
 from raftkafka.controller.leader_changes import active_brokers, may_lead
 from raftkafka.controller.load_balance import LoadedPartition, PartitionLoad, broker_loads, hottest, mean_load
@@ -19,11 +19,6 @@ from raftkafka.controller.preferred_leaders import candidates
 from raftkafka.controller.reassignment import is_reassigning
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.topics import PartitionRegistration
-
-PINNED_TOPICS = frozenset({"__consumer_offsets"})
-"""These topics count toward the load but never move because of it, since the groups would have to find their new coordinator. They still
-take part in preferred leader elections.
-"""
 
 
 class Loads(Protocol):
@@ -79,10 +74,10 @@ class LoadView:
         return self.image.topics.by_id[key.topic_id].name
 
     def _loaded(self, key: PartitionKey, partition: PartitionRegistration, load: PartitionLoad, *, in_cooldown: bool) -> LoadedPartition:
-        """Returns the planner's view of a partition. A partition that is offline or being reassigned is pinned."""
+        """Returns the planner's view of a partition. A partition that is offline, internal or being reassigned is pinned."""
         can_lead = may_lead(self.image, partition, self.live)
         topic = self.topic_name(key)
-        others = candidates(partition, self._disabled_rules) if topic not in PINNED_TOPICS else ()
+        others = candidates(partition, self._disabled_rules)
         return LoadedPartition(
             key=key,
             name=f"{topic}-{key.partition}",
@@ -92,5 +87,6 @@ class LoadView:
                 other for other in others if can_lead(other) and (other == partition.leader or other in self._eligible_targets)
             ),
             load=load,
-            pinned=in_cooldown or partition.leader == NO_NODE or is_reassigning(partition),
+            pinned=in_cooldown or partition.leader == NO_NODE or is_reassigning(partition) or topic in INTERNAL_TOPICS,
+            is_internal=topic in INTERNAL_TOPICS,
         )

@@ -55,6 +55,8 @@ class ControllerSettings:
     delete_topic_enable: bool = True
     auto_leader_rebalance_enable: bool = True
     leader_imbalance_check_interval_ms: int = 10_000
+    coordinator_check_interval_ms: int = 300_000
+    """How often coordinators return to their preferred replicas: `leader.imbalance.check.interval.seconds` with Apache Kafka's default."""
     balance: BalanceSettings = BalanceSettings()
     max_partitions_per_request: int = 10_000
     shutdown_wait_ms: int = 1_000

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable, Sequence
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import TopicPartition
+from raftkafka.base.ids import INTERNAL_TOPICS, TopicPartition
 from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.protocol.api_keys import ApiKey
@@ -22,7 +22,7 @@ from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.java_errors import as_java_error, response_error
 from raftkafka.tools.java_lists import split
 from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.topic_filter import INTERNAL_TOPICS, TopicFilter
+from raftkafka.tools.topic_filter import TopicFilter
 
 UNKNOWN_OFFSET = -1
 REQUEST_TIMEOUT_MS = 30_000

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import ZERO_ID, TopicPartition, id_to_text
+from raftkafka.base.ids import INTERNAL_TOPICS, ZERO_ID, TopicPartition, id_to_text
 from raftkafka.client.cluster import ClusterClient, Unsupported
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResourceResult
@@ -25,7 +25,7 @@ from raftkafka.protocol.messages.list_partition_reassignments import (
 from raftkafka.tools.java_errors import ILLEGAL_ARGUMENT, JavaError, raise_for_error
 from raftkafka.tools.java_order import in_hash_map_order, string_hash
 from raftkafka.tools.options import Options
-from raftkafka.tools.topic_filter import INTERNAL_TOPICS, TopicFilter
+from raftkafka.tools.topic_filter import TopicFilter
 
 DEFAULT_PARTITION_LIMIT = 2000
 _TOPIC_RESOURCE = 2

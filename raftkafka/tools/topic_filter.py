@@ -9,9 +9,8 @@ from __future__ import annotations
 
 import re
 
+from raftkafka.base.ids import INTERNAL_TOPICS
 from raftkafka.tools.java_errors import JavaError
-
-INTERNAL_TOPICS = frozenset({"__consumer_offsets", "__transaction_state", "__share_group_state"})
 
 
 class TopicFilter:

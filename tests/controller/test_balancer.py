@@ -7,7 +7,7 @@ import random
 import pytest
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import NodeId
+from raftkafka.base.ids import INTERNAL_TOPICS, NodeId
 from raftkafka.controller.settings import BalanceStrategy
 from raftkafka.metadata.control_messages import AssignReplicas
 from tests.controller.balance_world import MB, BalanceWorld, Traffic, fluctuating
@@ -262,21 +262,36 @@ def test_single_hot_partition_is_logged_once_as_the_reason(world: BalanceWorld) 
     assert world.balance().verdict == events[0].fields["why"]
 
 
-def test_offsets_topic_moves_only_for_preferred_elections(world: BalanceWorld) -> None:
-    world.create("__consumer_offsets", [[1, 2, 3]] * 4)
+@pytest.mark.parametrize("topic", sorted(INTERNAL_TOPICS))
+def test_neither_leaders_nor_replicas_of_an_internal_topic_move_for_load(topic: str) -> None:
+    world = BalanceWorld(brokers=4)
+    world.create(topic, [[1, 2]] * 4)
     for index in range(4):
-        world.write("__consumer_offsets", index, 2 * MB)
-    events = world.pass_time(20_000)
-    assert world.moves(events) == []
-    assert world.balance().verdict.startswith("no partition of broker 1 has another in-sync replica that could be the leader")
+        world.write(topic, index, 2 * MB)
+    assert [event.kind for event in world.pass_time(20_000) if event.kind in ("leader-moved", "replica-moving")] == []
+    requested = world.balance(execute=True)
+    assert requested.moves == []
+    assert "coordinators do not move for load" in requested.verdict
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("strategy", BalanceStrategy)
+@pytest.mark.parametrize("topic", sorted(INTERNAL_TOPICS))
+def test_coordinators_return_to_a_restarted_broker_only_at_their_periodic_check(topic: str, strategy: BalanceStrategy) -> None:
+    world = BalanceWorld(balance={"strategy": strategy}, coordinator_check_interval_ms=40_000)
+    world.create("t", [[1, 2, 3]])
+    world.create(topic, [[1, 2, 3]] * 4)
+    for index in range(3):
+        world.write(topic, index, 2 * MB)
     world.kill(1)
     world.register(1)
     world.pass_time(2_000)
+    world.join_isr("t", 0, [2, 3, 1])
     for index in range(4):
-        world.join_isr("__consumer_offsets", index, [2, 3, 1])
-    world.pass_time(2_000)
-    leaders = [world.partition("__consumer_offsets", index).leader for index in range(4)]
-    assert sorted(leaders) == [1, 1, 2, 2], "preferred elections must stop before broker 1 has the higher load"
+        world.join_isr(topic, index, [2, 3, 1])
+    assert [move.fields["partition"] for move in world.moves(world.pass_time(30_000))] == ["t-0"]
+    world.pass_time(10_000)
+    assert [world.partition(topic, index).leader for index in range(4)] == [1] * 4
 
 
 def test_no_leadership_moves_to_a_cordoned_broker() -> None:

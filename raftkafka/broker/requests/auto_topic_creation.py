@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import NodeId
+from raftkafka.base.ids import INTERNAL_TOPICS, NodeId
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.quorum.control_frames import NODE, ControlReply, Forward, ForwardReply
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
@@ -38,7 +38,7 @@ class TopicCreationServices(Protocol):
 
 def is_internal(topic: str) -> bool:
     """Returns whether a topic is one of the coordinators' internal topics."""
-    return topic in (OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC)
+    return topic in INTERNAL_TOPICS
 
 
 def missing_topic_error(topic: str) -> ErrorCode:

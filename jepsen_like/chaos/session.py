@@ -23,6 +23,7 @@ from jepsen_like.chaos.recording import OperationLog
 from jepsen_like.chaos.results import class_of, class_of_all
 from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
+from raftkafka.tools.clients import retry_offset_fetch
 
 SEND_TIMEOUT_S = 10.0
 POLL_TIMEOUT_S = 0.05
@@ -142,6 +143,7 @@ class Session:
                 trouble = message.error()
                 if trouble is not None:
                     error = trouble.name()
+                    retry_offset_fetch(self._consumer, trouble)
                     continue
                 key, offset, value = record_of(message, self._topic)
                 read.setdefault(key, []).append([offset, value])

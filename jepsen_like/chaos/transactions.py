@@ -27,6 +27,7 @@ from jepsen_like.chaos.results import unwrap_fatal_error
 from jepsen_like.chaos.session import CLOSING_THREAD, SILENT, key_of, partition_of, record_of, topic_of
 from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
+from raftkafka.tools.clients import records_of
 
 GROUP = "copiers"
 _MAX_CONSUMED = 100
@@ -64,6 +65,7 @@ class TransactionalSession:
                 "transactional.id": transactional_id,
                 "transaction.timeout.ms": tuning.transaction_timeout_s * 1000,
                 **tuning.producer,
+                **tuning.transactional_producer,
             },
             logger=SILENT,
         )
@@ -187,10 +189,9 @@ class TransactionalSession:
     def _consume(self) -> dict[str, list[list[int]]]:
         read: dict[str, list[list[int]]] = {}
         with contextlib.suppress(KafkaException):  # reading has no effect: the next copy tries again
-            for message in self._consumer.consume(_MAX_CONSUMED, 0.1):
-                if message.error() is None:
-                    key, offset, value = record_of(message, self._topic)
-                    read.setdefault(key, []).append([offset, value])
+            for message in records_of(self._consumer, self._consumer.consume(_MAX_CONSUMED, 0.1)):
+                key, offset, value = record_of(message, self._topic)
+                read.setdefault(key, []).append([offset, value])
         return read
 
     def _rewind(self) -> None:

@@ -14,12 +14,12 @@ import re
 import signal
 import socket
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from types import FrameType
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, ShareConsumer
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, ShareConsumer
 
 from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.protocol.api_keys import ApiKey
@@ -116,6 +116,34 @@ def open_consumer(settings: Mapping[str, str], *, on_statistics: Callable[[str],
     if wanted.get("auto.offset.reset") == "none":
         wanted["auto.offset.reset"] = "error"
     return _open(Consumer, wanted)
+
+
+def retry_offset_fetch(consumer: Consumer, error: KafkaError) -> bool:
+    """Requests the committed offsets again if `poll` returned this error because the coordinator has moved. Returns whether it did.
+
+    librdkafka does not retry that request, and would never fetch from the partitions that it has just been assigned.
+    """
+    if error.code() not in (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_NOT_AVAILABLE):
+        return False
+    positions = consumer.position(consumer.assignment())
+    waiting = [each for each in positions if each.offset < 0]
+    try:
+        consumer.incremental_unassign(waiting)
+        consumer.incremental_assign(waiting)
+    except KafkaException:  # an eager assignor allows only a complete assignment
+        consumer.assign(positions)
+    return True
+
+
+def records_of(consumer: Consumer, messages: Sequence[Message]) -> list[Message]:
+    """Returns the messages that are records. It calls `retry_offset_fetch` for the errors among them, and ignores all other errors."""
+    records = []
+    for message in messages:
+        if (error := message.error()) is None:
+            records.append(message)
+        else:
+            retry_offset_fetch(consumer, error)
+    return records
 
 
 def open_share_consumer(settings: Mapping[str, str], *, on_statistics: Callable[[str], None] | None = None) -> ShareConsumer:

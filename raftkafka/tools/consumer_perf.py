@@ -17,7 +17,7 @@ from datetime import datetime
 import attrs
 from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
 
-from raftkafka.tools.clients import check_bootstrap, java_error, open_consumer, startup_error
+from raftkafka.tools.clients import check_bootstrap, java_error, open_consumer, retry_offset_fetch, startup_error
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.metrics_table import LastStatistics
 from raftkafka.tools.options import OptionParser, Options, flag, value
@@ -176,7 +176,7 @@ class _Run:
         for message in batch:
             error = message.error()
             if error is not None:
-                return _without_errors(batch)
+                return _without_errors(consumer, batch)
         return batch
 
     def _report(self, now: float) -> None:
@@ -203,11 +203,13 @@ class _Run:
         self._join_started = time.time()
 
 
-def _without_errors(batch: list[Message]) -> list[Message]:
+def _without_errors(consumer: Consumer, batch: list[Message]) -> list[Message]:
     """Removes error events from a batch. Raises `ToolError` for an error that is not transient."""
     for message in batch:
         error = message.error()
-        if error is not None and error.code() not in _TRANSIENT_ERRORS and not error.retriable():
+        if error is None or retry_offset_fetch(consumer, error):
+            continue
+        if error.code() not in _TRANSIENT_ERRORS and not error.retriable():
             raise ToolError(java_error(error))
     return [message for message in batch if message.error() is None]
 

@@ -9,7 +9,8 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 def copy(bootstrap: str, source: str, target: str) -> None:
     """Runs a consume-transform-produce loop that commits the consumed offsets in the same transaction as the produced records."""
-    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": f"copy-{source}", "transaction.timeout.ms": 10_000})
+    timeouts = {"transaction.timeout.ms": 10_000, "connections.max.idle.ms": 2_000}  # see docs/reference/librdkafka.md
+    producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": f"copy-{source}", **timeouts})
     consumer = Consumer(
         {"bootstrap.servers": bootstrap, "group.id": f"copy-{source}", "auto.offset.reset": "earliest", "enable.auto.commit": False}
     )

@@ -17,6 +17,7 @@ from itertools import pairwise
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
+from raftkafka.tools.clients import retry_offset_fetch
 from tests.cluster.real_cluster import RealCluster, eventually
 
 PARTITIONS = 3
@@ -137,10 +138,10 @@ class GroupReader:
             message = self._consumer.poll(0.1)
             if message is None:
                 continue
-            if message.error() is not None:
-                self.errors.append(message.error())
-            else:
+            if (error := message.error()) is None:
                 self.seen[message.partition()].append((message.offset(), int(message.value())))
+            elif not retry_offset_fetch(self._consumer, error):
+                self.errors.append(error)
         self._consumer.close()
 
 

@@ -17,7 +17,16 @@ from collections.abc import Callable, Iterable, Sequence
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from raftkafka.tools.clients import check_bootstrap, end_on_sigterm, java_error, log, open_consumer, startup_error
+from raftkafka.tools.clients import (
+    check_bootstrap,
+    end_on_sigterm,
+    java_error,
+    log,
+    open_consumer,
+    records_of,
+    retry_offset_fetch,
+    startup_error,
+)
 from raftkafka.tools.console_consumer.command_line import PARSER, CommandLine, read_command_line
 from raftkafka.tools.console_consumer.errors import FormatError
 from raftkafka.tools.console_consumer.formatters import Formatter, make_formatter, null_literal, shows_only_values
@@ -117,8 +126,8 @@ class _Run:
                 error = first.error()
                 if error is None:
                     rest = self._consumer.consume(limit - 1, 0) if limit > 1 else []
-                    return [first, *(each for each in rest if each.error() is None)]
-                if not self._can_continue(error):
+                    return [first, *records_of(self._consumer, rest)]
+                if not retry_offset_fetch(self._consumer, error) and not self._can_continue(error):
                     return None
             if deadline is not None and time.monotonic() >= deadline:
                 self._log_fatal_error("org.apache.kafka.common.errors.TimeoutException")

@@ -32,8 +32,6 @@ from raftkafka.protocol.registry import APIS
 API_KEY = ApiKey.API_VERSIONS
 PRODUCE_ADVERTISED_MIN_VERSION = 0
 
-_LIBRDKAFKA = re.compile(r"confluent-kafka|.*rdkafka")
-"""Matches the software names of librdkafka and of the clients that are built on it."""
 _SOFTWARE = re.compile(r"[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?")
 
 
@@ -42,7 +40,6 @@ def handle(services: Services, request: ApiVersionsRequest, context: RequestCont
     version = context.api_version
     if version >= 3:
         _check_software(request)
-        context.connection.uses_librdkafka = _LIBRDKAFKA.match(request.client_software_name) is not None
     if version >= 5:
         _check_target(services, request)
     respond(describe(services, version))

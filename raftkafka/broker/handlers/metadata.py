@@ -10,10 +10,8 @@
 - A broker whose session has expired does not name itself as the leader of a partition that has probably moved. It returns
   LEADER_NOT_AVAILABLE, so that the client retries. If the client requested such a topic by name, or a topic that must be created, the
   broker disconnects it, so that it tries other brokers.
-- Responses to librdkafka also list fenced brokers. librdkafka forgets an unlisted broker, and a transaction that waits for a coordinator on
-  that broker then hangs forever, even after the broker returns or the coordinator moves.
 - A topic that is requested twice appears once in the response.
-- With `like.kafka`, the response waits neither for a new topic nor for an election, and lists no fenced broker.
+- With `like.kafka`, the response waits neither for a new topic nor for an election.
 """
 
 from __future__ import annotations
@@ -115,16 +113,13 @@ def _topics_to_create(services: Services, request: MetadataRequest, context: Req
 
 
 def _describe(services: Services, request: MetadataRequest, context: RequestContext, errors: dict[str, ApiError]) -> MetadataResponse:
-    alive = _addresses(services.alive_brokers(), context)
-    brokers = alive
-    if context.connection.uses_librdkafka and len(alive) < len(services.image.brokers) and not services.config.like_kafka:
-        brokers = _addresses([broker for _, broker in sorted(services.image.brokers.items())], context)
+    brokers = _addresses(services.alive_brokers(), context)
     return MetadataResponse(
         brokers=brokers,
         cluster_id=services.cluster_id,
         cluster_authorized_operations=cluster_operations(request.include_cluster_authorized_operations),
-        controller_id=_controller_id(services, alive),
-        topics=_topics(services, request, context, errors, {broker.node_id for broker in alive}),
+        controller_id=_controller_id(services, brokers),
+        topics=_topics(services, request, context, errors, {broker.node_id for broker in brokers}),
     )
 
 

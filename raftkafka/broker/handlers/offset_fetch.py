@@ -3,13 +3,11 @@
 - From version 8, a request holds several groups. Version 10 identifies topics by id.
 - Groups and topics are in the order of the request, except that unknown topic ids and unauthorized topics come last, as in Kafka.
 - With `require_stable`, a partition whose offset an open transaction may change gets UNSTABLE_OFFSET_COMMIT (KIP-447).
-- A broker that is not the coordinator disconnects a librdkafka consumer instead of sending the error. After the error, that client would
-  never fetch from its assigned partitions (librdkafka#5586). After a disconnect, it finds the coordinator and retries.
 """
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.errors import ApiError
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
@@ -18,22 +16,10 @@ from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetF
 
 API_KEY = ApiKey.OFFSET_FETCH
 
-_NOT_RETRIED = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_NOT_AVAILABLE})
-
 
 def handle(services: Services, request: OffsetFetchRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-
-    def respond_or_disconnect(response: OffsetFetchResponse) -> None:
-        if _NOT_RETRIED.isdisjoint((response.error_code, *(group.error_code for group in response.groups))):
-            respond(response)
-        else:
-            services.close_connection(context.connection, "this broker is not the group's coordinator; the client should find the new one")
-
-    # A consumer sets `require_stable` by default. An admin client does not, and would keep using this broker after a disconnect.
-    is_librdkafka_consumer = context.connection.uses_librdkafka and request.require_stable
-    done = respond.later(respond_or_disconnect) if is_librdkafka_consumer and not services.config.like_kafka else respond
-    services.groups.offset_fetch(request, context, done, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.offset_fetch(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
 
 
 def error_response(request: OffsetFetchRequest, error: ApiError, version: int) -> OffsetFetchResponse:

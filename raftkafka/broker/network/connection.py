@@ -72,7 +72,6 @@ class Connection:
         "room",
         "sasl",
         "slots",
-        "uses_librdkafka",
     )
 
     def __init__(
@@ -116,8 +115,6 @@ class Connection:
         """Whether a follower fetches on this connection. Client quotas do not apply to it."""
         self.is_peer = False
         """Whether another broker sends requests on this connection. It accepts responses in any order (`inter_broker_client.py`)."""
-        self.uses_librdkafka = False
-        """Whether the client software name in ApiVersions identifies librdkafka (KIP-511)."""
 
     def reserve(self, *, api_key: int, now_ms: int, changes: bool = True, request_bytes: int = 0) -> ResponseSlot:
         """Appends a slot to the response queue. `request_bytes` is the memory that the request holds until its response is sent."""

@@ -97,9 +97,9 @@ class Services:
     def disconnect_if_isolated(self, connection: Connection) -> bool:
         """Disconnects a client if this broker is isolated from the controller and the request needs the controller. Returns whether it did.
 
-        librdkafka keeps retrying on the same broker as long as it has no connection to another one. A client that is waiting for other
-        responses on this connection stays connected. So does every client while the metadata quorum seems to be down: no other broker
-        could serve it better, and librdkafka can hang in the re-bootstrap that follows the loss of its last connection.
+        No error code tells a client to use another broker, so a client with only this connection would retry here until the network
+        partition ends. A client that is waiting for other responses on this connection stays connected. So does every client while the
+        metadata quorum seems to be down, because no other broker could serve it better.
         """
         if not self.channel.is_isolated or len(connection.slots) > 1 or self.replicas.quorum_seems_down:
             return False

@@ -59,6 +59,14 @@ def test_metadata_rejects_invalid_topic_names(node: OneNode, creates: bool) -> N
     assert codes == dict.fromkeys(INVALID_NAMES, ErrorCode.INVALID_TOPIC_EXCEPTION)
 
 
+def test_metadata_lists_unknown_ids_first_and_unknown_names_last() -> None:
+    node = OneNode()
+    known = node.create_topic("orders")
+    assert [topic.name for topic in metadata(node, "missing", "orders").topics] == ["orders", "missing"]
+    by_id = MetadataRequest(topics=[MetadataRequestTopic(name=None, topic_id=each) for each in (known, b"x" * 16)])
+    assert [topic.name for topic in node.request(by_id, MetadataResponse, version=12).topics] == [None, "orders"]
+
+
 def test_topic_is_unknown_until_there_are_enough_brokers_to_auto_create_it() -> None:
     (topic,) = metadata(OneNode(default_replication_factor="2"), "new", creates=True).topics
     assert topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -137,7 +145,7 @@ def test_delete_topics_rejects_a_duplicated_topic_once(node: OneNode) -> None:
     response = node.request(DeleteTopicsRequest(topics=wanted, timeout_ms=1_000), DeleteTopicsResponse, version=6)
     codes = [(topic.name, topic.error_code) for topic in response.responses]
     assert codes == [("orders", ErrorCode.INVALID_REQUEST), ("payments", ErrorCode.NONE), ("both-ways", ErrorCode.INVALID_REQUEST)]
-    assert [topic.error_code for topic in metadata(node, "orders", "payments", "both-ways").topics] == [0, 3, 0]
+    assert [topic.error_code for topic in metadata(node, "orders", "both-ways", "payments").topics] == [0, 0, 3]
 
 
 @pytest.mark.parametrize("key", [76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92])

@@ -13,7 +13,6 @@ from raftkafka.metadata.config_table import BROKER_ROWS
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
-from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from tests.broker.one_node import PROPERTIES, OneNode
 
 
@@ -30,15 +29,6 @@ def test_periodic_check_notices_an_expired_session_later(is_periodic: bool, dead
     sessions = BrokerSessions(9_000, is_checked_periodically=is_periodic)
     sessions.registered(NodeId(1), 0, MetadataImage(cluster_id=""), 100)
     assert sessions.next_deadline_ms([NodeId(1)]) == deadline_ms
-
-
-@pytest.mark.parametrize(("like_kafka", "first"), [("false", ErrorCode.NONE), ("true", ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)])
-def test_auto_created_topic_is_unknown_in_the_first_response(like_kafka: str, first: ErrorCode) -> None:
-    node = OneNode(like_kafka=like_kafka)
-    request = MetadataRequest(topics=[MetadataRequestTopic(name="new")], allow_auto_topic_creation=True)
-    assert node.request(request, MetadataResponse, version=12).topics[0].error_code == first
-    node.run(100)
-    assert node.request(request, MetadataResponse, version=12).topics[0].error_code == ErrorCode.NONE
 
 
 @pytest.mark.slow

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from tests.broker.one_node import OneNode
 
@@ -44,6 +45,8 @@ def test_topic_is_auto_created_only_if_broker_and_client_allow_it() -> None:
 
     def partitions(node: OneNode, name: str, *, allowed: bool = True) -> int:
         requested = MetadataRequest(topics=[MetadataRequestTopic(name=name)], allow_auto_topic_creation=allowed)
+        assert node.request(requested, MetadataResponse, version=9).topics[0].error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        node.run(100)
         return len(node.request(requested, MetadataResponse, version=9).topics[0].partitions)
 
     willing = OneNode(num_partitions="3")

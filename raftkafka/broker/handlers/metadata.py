@@ -3,15 +3,15 @@
 - In version 0, an empty list means all topics. From version 1, null means all topics and an empty list means none.
 - Topics can be requested by id only from version 12. In versions 10 and 11 the id must be null (KAFKA-10774). The names in a request that
   contains an id are ignored.
-- An unknown topic is created if both `auto.create.topics.enable` and the request allow it. The response waits until the topic is usable.
+- An unknown topic is created if both `auto.create.topics.enable` and the request allow it. It stays unknown until it exists.
 - If a leader's connection to this broker has just closed, the response waits briefly for the election (`membership/suspects.py`).
 - A partition without a leader has LEADER_NOT_AVAILABLE. If the leader lacks the client's listener, the error is LISTENER_NOT_FOUND, or
   LEADER_NOT_AVAILABLE before version 6.
 - A broker whose session has expired does not name itself as the leader of a partition that has probably moved. It returns
   LEADER_NOT_AVAILABLE, so that the client retries. If the client requested such a topic by name, or a topic that must be created, the
   broker disconnects it, so that it tries other brokers.
-- A topic that is requested twice appears once in the response.
-- With `like.kafka`, the response waits neither for a new topic nor for an election.
+- A topic that is requested twice appears once in the response. Unknown topic ids come first and unknown names last, as in Kafka.
+- With `like.kafka`, the response does not wait for an election.
 """
 
 from __future__ import annotations
@@ -42,33 +42,23 @@ API_KEY = ApiKey.METADATA
 
 
 def handle(services: Services, request: MetadataRequest, context: RequestContext, respond: Respond) -> None:
-    """Responds at once, or after the missing topics have been auto-created."""
+    """Starts to create the missing topics, and responds with the current metadata."""
     request = normalize_topics(request, context.api_version)
     has_ids = any(requested.name is None or requested.topic_id != NO_TOPIC_ID for requested in request.topics or [])
     if has_ids and context.api_version < FIRST_VERSION_WITH_TOPIC_IDS:
         raise ApiError(ErrorCode.INVALID_REQUEST, "requesting topics by id requires version 12 or later")
-    missing = _topics_to_create(services, request, context)
-    like_kafka = services.config.like_kafka
-    if missing and like_kafka:
+    missing = _topics_to_create(services, request)
+    if missing:
         create_topics(services, missing, lambda _: None, now_ms=context.now_ms)
-        missing = []
 
     def send_response() -> None:
-        if not (_may_have_lost_leadership(services, request) and services.disconnect_if_isolated(context.connection)):
-            respond(_describe(services, request, context, {}))
+        if not ((missing or _may_have_lost_leadership(services, request)) and services.disconnect_if_isolated(context.connection)):
+            respond(_describe(services, request, context))
 
-    if not missing:
-        if request.topics and len(services.image.brokers) > 1 and not like_kafka:
-            services.suspects.hold(lambda: _leaders(services, request), respond.later(send_response), context.now_ms)
-        else:
-            send_response()
-        return
-
-    def created(errors: dict[str, ApiError]) -> None:
-        if not (errors and services.disconnect_if_isolated(context.connection)):
-            respond(_describe(services, request, context, errors))
-
-    create_topics(services, missing, respond.later(created), now_ms=context.now_ms)
+    if request.topics and len(services.image.brokers) > 1 and not services.config.like_kafka:
+        services.suspects.hold(lambda: _leaders(services, request), respond.later(send_response), context.now_ms)
+    else:
+        send_response()
 
 
 def error_response(request: MetadataRequest, error: ApiError, version: int) -> MetadataResponse:
@@ -105,21 +95,21 @@ def _may_have_lost_leadership(services: Services, request: MetadataRequest) -> b
     )
 
 
-def _topics_to_create(services: Services, request: MetadataRequest, context: RequestContext) -> list[str]:
+def _topics_to_create(services: Services, request: MetadataRequest) -> list[str]:
     if not request.topics or not request.allow_auto_topic_creation or not services.config.auto_create_topics_enable:
         return []
     by_name = services.image.topics.by_name
     return [topic.name for topic in request.topics if topic.name is not None and topic.name not in by_name]
 
 
-def _describe(services: Services, request: MetadataRequest, context: RequestContext, errors: dict[str, ApiError]) -> MetadataResponse:
+def _describe(services: Services, request: MetadataRequest, context: RequestContext) -> MetadataResponse:
     brokers = _addresses(services.alive_brokers(), context)
     return MetadataResponse(
         brokers=brokers,
         cluster_id=services.cluster_id,
         cluster_authorized_operations=cluster_operations(request.include_cluster_authorized_operations),
         controller_id=_controller_id(services, brokers),
-        topics=_topics(services, request, context, errors, {broker.node_id for broker in brokers}),
+        topics=_topics(services, request, context, {broker.node_id for broker in brokers}),
     )
 
 
@@ -141,28 +131,21 @@ def _controller_id(services: Services, brokers: list[MetadataResponseBroker]) ->
     return ids[0] if ids else NO_NODE
 
 
-def _topics(
-    services: Services,
-    request: MetadataRequest,
-    context: RequestContext,
-    errors: dict[str, ApiError],
-    reachable: set[int],
-) -> list[MetadataResponseTopic]:
+def _topics(services: Services, request: MetadataRequest, context: RequestContext, reachable: set[int]) -> list[MetadataResponseTopic]:
     topics = services.image.topics
     wants_all = request.topics is None or (context.api_version == 0 and not request.topics)
     if wants_all:
         listed = [_topic(services, topic, reachable, context.api_version) for _, topic in sorted(topics.by_name.items())]
     else:
-        listed = [_requested_topic(services, requested, errors, reachable, context.api_version) for requested in request.topics or []]
+        listed = [_requested_topic(services, requested, reachable, context.api_version) for requested in request.topics or []]
+        listed.sort(key=lambda topic: (topic.name is not None, topic.error_code != ErrorCode.NONE))
     for topic in listed:
         if topic.error_code == ErrorCode.NONE:
             topic.topic_authorized_operations = topic_operations(request.include_topic_authorized_operations)
     return listed
 
 
-def _requested_topic(
-    services: Services, requested: MetadataRequestTopic, errors: dict[str, ApiError], reachable: set[int], version: int
-) -> MetadataResponseTopic:
+def _requested_topic(services: Services, requested: MetadataRequestTopic, reachable: set[int], version: int) -> MetadataResponseTopic:
     topics = services.image.topics
     if requested.name is None:
         by_id = topics.by_id.get(TopicId(requested.topic_id))
@@ -172,9 +155,9 @@ def _requested_topic(
     topic = topics.by_name.get(requested.name)
     if topic is not None:
         return _topic(services, topic, reachable, version)
-    error = errors.get(requested.name)
-    code = error.code if error is not None else missing_topic_error(requested.name)
-    return MetadataResponseTopic(error_code=code, name=requested.name, is_internal=is_internal(requested.name))
+    return MetadataResponseTopic(
+        error_code=missing_topic_error(requested.name), name=requested.name, is_internal=is_internal(requested.name)
+    )
 
 
 def _topic(services: Services, topic: TopicImage, reachable: set[int], version: int) -> MetadataResponseTopic:

@@ -53,7 +53,7 @@ def missing_topic_error(topic: str) -> ErrorCode:
 def create_topics(services: TopicCreationServices, names: Sequence[str], done: Created, *, now_ms: int) -> None:
     """Creates topics with the broker's defaults, or with the coordinator's configs for an internal topic.
 
-    `done` gets the errors by topic name. A topic that already exists is not an error.
+    `done` gets the errors by topic name, as a coordinator's client should see them. A topic that already exists is not an error.
     """
     request = CreateTopicsRequest(topics=[_creatable(services, name) for name in names], timeout_ms=TIMEOUT_MS)
     forward = Forward(
@@ -76,7 +76,7 @@ def create_topics(services: TopicCreationServices, names: Sequence[str], done: C
             code = ErrorCode(topic.error_code)
             if code not in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS):
                 if code == ErrorCode.INVALID_REPLICATION_FACTOR:  # As on Apache Kafka, the client retries until there are enough brokers.
-                    code = ErrorCode.COORDINATOR_NOT_AVAILABLE if is_internal(topic.name) else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+                    code = ErrorCode.COORDINATOR_NOT_AVAILABLE
                 errors[topic.name] = ApiError(code, topic.error_message or "")
         done(errors)
 

@@ -43,8 +43,7 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
     if result.error_code:
         return _handle_error(replicas, partition, result)
     if result.diverging_epoch is not None:
-        _truncate_to_divergence(replicas, partition, *result.diverging_epoch)
-        return FetchAction.MOVED
+        return _truncate_to_divergence(replicas, partition, result, *result.diverging_epoch)
     log = partition.log
     if _has_unverifiable_tail(partition, result.log_start_offset):
         return _restart_log(replicas, partition, result.log_start_offset)
@@ -138,7 +137,9 @@ def _has_unverifiable_tail(partition: Partition, leader_log_start_offset: int) -
     )
 
 
-def _truncate_to_divergence(replicas: Replicas, partition: Partition, leader_epoch: int, leader_end_offset: int) -> None:
+def _truncate_to_divergence(
+    replicas: Replicas, partition: Partition, result: FetchPartitionResult, leader_epoch: int, leader_end_offset: int
+) -> FetchAction:
     """Truncates the log to the point where it diverges from the leader's (KIP-279).
 
     `leader_epoch` is the leader's largest epoch that is not above this log's last epoch, and `leader_end_offset` is where that epoch ends
@@ -152,7 +153,10 @@ def _truncate_to_divergence(replicas: Replicas, partition: Partition, leader_epo
         leader_epoch=leader_epoch,
         leader_end_offset=leader_end_offset,
     )
-    _truncate(replicas, partition, max(log.log_start_offset, min(offset, log.log_end_offset)), reason="diverged")
+    if offset < log.log_start_offset:  # After an unclean election, the leader has new records at offsets that this log has deleted.
+        return _restart_log(replicas, partition, result.log_start_offset)
+    _truncate(replicas, partition, min(offset, log.log_end_offset), reason="diverged")
+    return FetchAction.MOVED
 
 
 def _truncate(replicas: Replicas, partition: Partition, offset: int, *, reason: str) -> None:

@@ -176,3 +176,9 @@ def test_log_without_epochs_is_truncated_to_the_high_watermark() -> None:
     world.create_topic(1, 2, isr=(1,), epoch=9)
     world.advance(20)
     assert world[2].values() == ["a", "b"]
+
+
+def test_follower_that_diverges_below_its_log_start_offset_restarts_after_an_unclean_election() -> None:
+    """Otherwise it would join the ISR without "c" and "d", and its election would lose them."""
+    world = replicate(((1, "ab"), (3, "cd")), ((1, "xy"),), follower_start=4)
+    assert world[2].values() == ["a", "b", "c", "d"]

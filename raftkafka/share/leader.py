@@ -281,6 +281,8 @@ class ShareLeader:
                     raise ApiError(ErrorCode.INVALID_REQUEST, "A request that renews acquisition locks must set IsRenewAck.")
                 if renews and not led.settings.renews:
                     raise ApiError(ErrorCode.INVALID_RECORD_STATE, "The group's share.renew.acknowledge.enable is false.")
+                if renews and readable.leader_epoch > led.leader_epoch + 1:  # A renewal is not written, so no coordinator fences it.
+                    raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The partition leader has changed in the meantime. Fetch again.")
                 if led.is_ready:
                     led.follow_log_start(readable.start_offset, instant)
                 led.acknowledge(session.member_id, batches, _bind_key(key, count_and_notify), instant)

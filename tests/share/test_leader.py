@@ -22,7 +22,7 @@ from raftkafka.storage.record_batch import Record, build_batch
 
 KEY = PartitionKey(TopicId(b"t" * 16), 0)
 EXPIRY_MS = 300
-ACCEPT = 1
+ACCEPT, RENEW = 1, 4
 
 
 class World:
@@ -260,3 +260,15 @@ def test_acknowledging_a_deleted_record_succeeds_once_the_start_offset_is_durabl
     assert world.responses[0].responses[0].partitions[0].acknowledge_error_code == ErrorCode.NONE
     (led,) = world.leader.led_partitions()
     assert led.records.start_offset == log_start_offset
+
+
+@pytest.mark.parametrize(("leader_epoch", "error"), [(1, ErrorCode.NONE), (2, ErrorCode.NOT_LEADER_OR_FOLLOWER)])
+def test_a_lock_is_not_renewed_if_another_broker_may_have_led_since(leader_epoch: int, error: ErrorCode) -> None:
+    """A broker can apply two elections in one step. A renewal writes nothing, so the share coordinator cannot fence it."""
+    world = World()
+    world.fetch()
+    world.coordinator_responds()
+    world.log.readable.return_value = ReadableRange(leader_epoch=leader_epoch, start_offset=0, end_offset=2, log_end_offset=2)
+    renewal = AcknowledgementBatch(first_offset=0, last_offset=0, acknowledge_types=[RENEW])
+    world.fetch(renewal, is_renew_ack=True, max_records=0, min_bytes=0, max_bytes=0, max_wait_ms=0)
+    assert world.responses[-1].responses[0].partitions[0].acknowledge_error_code == error

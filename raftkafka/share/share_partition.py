@@ -112,7 +112,7 @@ class SharePartition:
     def __init__(self, start_offset: int, batches: Iterable[StateBatch] = (), *, unsafe_ignore_delivery_count: bool = False) -> None:
         self.version = 0
         self._unsafe_ignore_delivery_count = unsafe_ignore_delivery_count
-        self._log_start_offset = 0
+        self._log_start_offset = self._lost_end_offset = 0
         self._runs: Runs[Delivery] = Runs(start_offset)
         for batch in batches:
             first_offset = max(batch.first_offset, start_offset)
@@ -320,6 +320,7 @@ class SharePartition:
     def log_ends_at(self, offset: int) -> None:
         """Drops the records from this offset on. An unclean leader election lost them, and new records will reuse their offsets."""
         if offset < self._runs.end_offset:
+            self._lost_end_offset = self._runs.end_offset
             self._runs.drop_from(offset)
             self.version += 1
 
@@ -339,6 +340,8 @@ class SharePartition:
             else:
                 durable_state = (value.state, value.delivery_count)
             runs.put(run.first_offset, run.end_offset, durable_state)
+        # The share coordinator keeps the old state of the offsets that a write omits, and that would hide the records that reuse them.
+        runs.put(runs.end_offset, self._lost_end_offset, (DeliveryState.AVAILABLE, 0))
         while (first := next(iter(runs), None)) is not None and first.value[0].is_final:
             runs.drop_before(first.end_offset)
         return runs.start_offset, [StateBatch(run.first_offset, run.end_offset, *run.value) for run in runs]

@@ -7,9 +7,11 @@ import random
 import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.coordinator.share_states import DeliveryState, StateBatch
+from raftkafka.coordinator.share_states import DeliveryState, ShareStateRequest, StateApi, StateBatch
+from raftkafka.share.decisions import decide
 from raftkafka.share.settings import ShareSettings
 from raftkafka.share.share_partition import Acknowledgement, AcknowledgeType, FetchLimits, LogBatch, SharePartition
+from raftkafka.share.state_records import ShareState
 
 SETTINGS = ShareSettings()
 LOCK_MS = SETTINGS.record_lock_duration_ms
@@ -288,3 +290,15 @@ def test_a_full_lock_window_moves_past_released_records_that_can_no_longer_be_de
     acknowledge(partition, "slow", 0, 500, RELEASE)
     assert take(partition, "quick", batch) == []
     assert partition.start_offset == WINDOW
+
+
+@pytest.mark.parametrize("log_end_offset", [1, 3])
+def test_new_records_at_the_offsets_of_lost_records_are_delivered_by_the_next_leader(log_end_offset: int) -> None:
+    """The share coordinator merges a write into its state, so the write must reset the offsets that an unclean election has freed."""
+    stored = ShareState(state_epoch=0, start_offset=2, state_batches=(StateBatch(2, 4, AVAILABLE, 0), StateBatch(4, 6, ACKNOWLEDGED, 1)))
+    partition = SharePartition(stored.start_offset, stored.state_batches)
+    partition.log_ends_at(log_end_offset)
+    start_offset, batches = partition.durable()
+    _, written = decide(StateApi.WRITE, stored, ShareStateRequest(start_offset=start_offset, state_batches=batches), 0)
+    assert written is not None
+    assert take(SharePartition(written.start_offset, written.state_batches), "a", LogBatch(0, 8)) == [(start_offset, 8, 1)]

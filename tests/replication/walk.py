@@ -1,0 +1,426 @@
+"""One random walk: client requests, background work and faults in a random order that its seed determines.
+
+A stub controller manages two partitions: one of an ordinary topic, and one that stores the state of a real share coordinator. It elects
+from the ISR or the eligible leader replicas, and in some walks uncleanly. The ids in messages are those of docs/internals/invariants.md.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import random
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+
+import attrs
+
+from raftkafka.base.errors import ApiError
+from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId, TopicPartition
+from raftkafka.base.rules import NO_RULES, Rules
+from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
+from raftkafka.metadata.image import PartitionRegistration
+from raftkafka.metadata.records import PartitionChangeRecord
+from raftkafka.storage.config import LONG_MAX, NO_LIMIT, LogConfig
+from tests.replication.walk_clients import Clients
+from tests.replication.watched_world import DIRECTORIES, MIN_ISR, TIMEOUT_MS, Broker, WatchedWorld
+from tests.replication.world import SETTINGS, TOPIC
+
+NODES = (NodeId(1), NodeId(2), NodeId(3))
+TOPICS = (TOPIC, SHARE_STATE_TOPIC)
+STEPS = 80
+
+
+class Walk:
+    """A walk draws its own configs and its own weights for the faults, so that rare combinations are frequent in some walks."""
+
+    def __init__(self, seed: int, disabled_rules: Rules = NO_RULES) -> None:
+        rng = self.rng = random.Random(seed)
+        log_config = LogConfig(
+            segment_bytes=300,
+            cleanup_policy=rng.choice((("delete",), ("compact", "delete"))),
+            min_cleanable_dirty_ratio=0.0,
+            retention_bytes=rng.choice((NO_LIMIT, NO_LIMIT, 300)),
+            flush_messages=rng.choice((LONG_MAX, 1)),
+        )
+        self.world = WatchedWorld(attrs.evolve(SETTINGS, disabled_rules=disabled_rules), log_config)
+        self.world.records_per_image = rng.choice((1, 1_000))
+        self.clients = Clients(self.world, rng)
+        self.keys: dict[str, PartitionKey] = {}
+        self.slow_disks: set[int] = set()
+        self.plan: deque[Callable[[], None]] = deque()
+        """Steps that belong together. Random steps still come between them."""
+        self._topic_numbers = itertools.count(1)
+        self.may_elect_uncleanly = rng.random() < 0.5
+        faults: dict[Callable[[], None], int] = {
+            self.kill: 1,
+            self.fence: 1,
+            self.replace_leader: 4,
+            self.work_on_disk: 4,
+            self.partition_network: 2,
+            self.delay_metadata: 1,
+            self.lose_session: 1,
+            self.slow_down_disk: 2,
+            partial(self.under_load, self.elect): 2,
+            partial(self.under_load, self.reassign): 4,
+            partial(self.under_load, self.recreate_topic): 1,
+        }
+        self.weights: dict[Callable[[], None], int] = {
+            partial(self.under_load, self.elect_uncleanly): 2 * self.may_elect_uncleanly,
+            self.send_requests: 20,
+            self.deliver: 10,
+            self.run_briefly: 25,
+            self.pass_time: 3,
+            self.verify: 2,
+            self.restart: 3,
+            self.heal: 7,
+            **{fault: weight * rng.choice((0, 1, 2)) for fault, weight in faults.items()},
+        }
+
+    def run(self) -> None:
+        for topic in TOPICS:
+            self.create_topic(topic)
+        self.run_briefly()
+        self.clients.initialize_group(self.world.brokers[self.registration(SHARE_STATE_TOPIC).leader], self.keys[TOPIC])
+        for _ in range(STEPS):
+            if self.plan and self.rng.random() < 0.9:
+                self.plan.popleft()()
+            else:
+                self.rng.choices(list(self.weights), list(self.weights.values()))[0]()
+            self.check()
+        self.finish()
+
+    # Clients and background work.
+
+    def send_requests(self) -> None:
+        """Sends some requests to a broker that considers itself a leader, although it may have been replaced."""
+        topic = self.any_topic()
+        self.send_to_leader(topic, share=0.4)
+        broker, key = self.any_broker(), self.keys[TOPIC]
+        if broker.node.manager.partition(key) is not None:
+            self.clients.consume(broker, key)
+
+    def send_to_leader(self, topic: str, *, share: float, node_id: int | None = None) -> None:
+        """Sends about this share of all kinds of request. The partition's key is the one in the broker's own metadata."""
+        clients, rng = self.clients, self.rng
+        leaders = [
+            (broker, partition.key)
+            for broker in self.world.running()
+            for partition in broker.node.manager.hosted.values()
+            if partition.topic == topic and partition.leader is not None and node_id in (None, broker.node_id)
+        ]
+        if not leaders:
+            return
+        broker, key = rng.choice(leaders)
+        if topic == SHARE_STATE_TOPIC:
+            clients.initialize_group(broker, self.keys[TOPIC])
+            if rng.random() < share / 4:
+                clients.delete_records(broker, key)
+            return
+        requests = (
+            clients.produce,
+            clients.produce_with_acks_one,
+            clients.produce_idempotently,
+            clients.retry,
+            clients.begin_transaction,
+            clients.end_transaction,
+            clients.delete_records,
+            clients.consume,
+            clients.share_fetch,
+            clients.share_acknowledge,
+        )
+        for send in rng.sample(requests, len(requests)):
+            if rng.random() < share:
+                send(broker, key)
+
+    def delete_committed(self, topic: str) -> None:
+        broker, key = self.world.brokers.get(self.registration(topic).leader), self.keys[topic]
+        if broker in self.world.running() and broker.leads(key):
+            self.clients.delete_records(broker, key)
+
+    def verify(self) -> None:
+        """Lets the transaction coordinator respond."""
+        verifications, self.clients.verifications = self.clients.verifications, []
+        for broker, respond in verifications:
+            if broker in self.world.running():
+                respond()
+
+    def deliver(self) -> None:
+        for _ in range(self.rng.randint(1, 12)):
+            self.world.deliver_any(self.rng)
+
+    def run_storage(self) -> None:
+        for broker in self.world.running():
+            if broker.node_id not in self.slow_disks:
+                broker.run_storage()
+
+    def run_briefly(self) -> None:
+        """Lets the cluster work for long enough to commit records, unless a fault prevents that."""
+        for _ in range(self.rng.randint(1, 4)):
+            self.world.tick(6)
+            self.run_storage()
+            for _ in range(30):
+                if not self.world.deliver_any(self.rng):
+                    break
+
+    def pass_time(self) -> None:
+        self.world.tick(self.rng.choice((20, 100, 600)))
+
+    # Faults of brokers, disks and the network.
+
+    def any_broker(self) -> Broker:
+        return self.rng.choice(self.world.running())
+
+    def kill(self) -> None:
+        if len(self.world.down) < 2:
+            node_id = self.any_broker().node_id
+            self.world.stop(node_id)
+            self.take_out(node_id)
+
+    def restart(self) -> None:
+        """Starts a broker again. After a power failure it is not eligible, and if it was the last eligible one, records may be lost."""
+        if not self.world.down:
+            return
+        node_id = self.rng.choice(sorted(self.world.down))
+        is_last = any(self.world.histories[key].electable == {node_id} for key in self.keys.values())
+        has_lost_power = self.rng.random() < 0.5 and (not is_last or self.may_elect_uncleanly)
+        for topic in TOPICS:
+            if has_lost_power and node_id in (elr := self.registration(topic).elr):
+                self.change(topic, elr=tuple(each for each in elr if each != node_id))
+        self.world[node_id].disk.failing = ()
+        self.world.metadata_delayed.discard(node_id)
+        self.world.restart(node_id, power_failure=self.rng if has_lost_power else None)
+        self.elect_where_leaderless()
+
+    def fence(self) -> None:
+        self.take_out(self.any_broker().node_id)
+
+    def replace_leader(self) -> None:
+        """Plans to replace a leader while requests wait on it. The new leader may append and delete records before the old one hears of it.
+
+        Independent random steps would almost never do all of this before the requests time out.
+        """
+        topic, rng = self.any_topic(), self.rng
+        old = self.registration(topic).leader
+        if old == NO_NODE or self.plan:
+            return
+        steps: list[Callable[[], None]] = [partial(self.send_to_leader, topic, share=0.8, node_id=old)]
+        if self.may_elect_uncleanly and rng.random() < 0.5:
+            lagging = rng.choice([each for each in NODES if each != old])
+            steps = [partial(self.take_out, lagging), partial(self.isolate, lagging), *steps, self.run_briefly, self.run_briefly, *steps]
+            steps += [self.run_briefly] * rng.randint(0, 1)
+            self.plan += [*steps, partial(self.elect_uncleanly, topic), self.heal, self.run_briefly]
+            return
+        if rng.random() < 0.5:
+            steps.append(partial(self.replicate_from, old))
+        steps += [partial(self.isolate, old), partial(self.take_out, old), self.run_briefly]
+        for _ in range(rng.randint(0, 2)):
+            steps += [lambda: self.send_to_leader(topic, share=0.6, node_id=self.registration(topic).leader), self.run_briefly]
+        if rng.random() < 0.7:
+            steps += [self.run_briefly, partial(self.delete_committed, topic)]
+        self.plan += [*steps, self.heal, self.run_briefly]
+
+    def replicate_from(self, node_id: NodeId) -> None:
+        """Delivers the messages that this broker has sent, but none to it. Followers get records, and their leader does not learn that."""
+        silenced = {(other, node_id) for other in NODES} - self.world.blocked
+        self.world.blocked |= silenced
+        self.world.run()
+        self.world.blocked -= silenced
+
+    def isolate(self, node_id: NodeId) -> None:
+        """Isolates a broker from the other brokers and from the metadata."""
+        self.world.partition_network(*((node_id, other) for other in NODES if other != node_id))
+        self.world.metadata_delayed.add(node_id)
+
+    def under_load(self, fault: Callable[[str], None], topic: str | None = None) -> None:
+        """Causes a fault just after a leader has received requests. Sometimes they are replicated first, so that followers wait too."""
+        topic = topic or self.any_topic()
+        self.send_to_leader(topic, share=0.7)
+        if self.rng.random() < 0.3:
+            self.run_briefly()
+        fault(topic)
+
+    def partition_network(self) -> None:
+        one, other = self.rng.sample(NODES, 2)
+        self.world.partition_network((one, other))
+
+    def delay_metadata(self) -> None:
+        self.world.metadata_delayed.add(self.any_broker().node_id)
+
+    def lose_session(self) -> None:
+        broker = self.any_broker()
+        broker.has_session = False
+        broker.tick()
+
+    def slow_down_disk(self) -> None:
+        self.slow_disks = {self.any_broker().node_id} - self.slow_disks
+
+    def work_on_disk(self) -> None:
+        """Lets the background work on the disks run while requests wait for the network. It may move logs, or find a failed directory."""
+        topic = self.any_topic()
+        self.rng.choice((self.move_logs, self.move_logs, partial(self.under_load, self.fail_directory)))(topic)
+        for _ in range(6):
+            self.send_to_leader(topic, share=0.3)
+            self.world.tick(6)
+            self.run_storage()
+
+    def fail_directory(self, topic: str) -> None:
+        """Lets the directory of a replica fail, on at most one broker at a time. The broker notices that at its next access."""
+        node = self.world.nodes.get(self.registration(topic).leader) if self.rng.random() < 0.7 else self.any_broker().node
+        directory = None if node is None else node.logs.placement.get(self.keys[topic])
+        if node is not None and directory is not None and not any(each.disk.failing for each in self.world.nodes.values()):
+            node.disk.failing = (directory.path,)
+
+    def move_logs(self, topic: str) -> None:
+        for broker in self.world.running():
+            source = broker.node.logs.placement.get(self.keys[topic])
+            with contextlib.suppress(ApiError):  # The broker has no replica, or a directory has failed.
+                broker.node.logs.move(TopicPartition(topic, 0), DIRECTORIES[source is not None and source.path == DIRECTORIES[0]])
+
+    def heal(self) -> None:
+        """Ends the network faults. The controller learns of failed directories, and their brokers stop for a repair."""
+        world = self.world
+        world.heal()
+        world.metadata_delayed.clear()
+        world.publish()
+        for broker in world.running():
+            broker.has_session = True
+            broker.tick()
+            if any(directory.offline_reason for directory in broker.node.logs.placement.directories) and len(world.down) < 2:
+                world.stop(broker.node_id)
+                self.take_out(broker.node_id)
+            elif not self.is_active(broker.node_id):
+                world.fence(broker.node_id, fenced=False)
+        self.elect_where_leaderless()
+
+    # The controller.
+
+    def any_topic(self) -> str:
+        return self.rng.choice((TOPIC, *TOPICS))
+
+    def registration(self, topic: str) -> PartitionRegistration:
+        registration = self.world.image.partition(self.keys[topic])
+        assert registration is not None
+        return registration
+
+    def is_active(self, node_id: NodeId) -> bool:
+        return self.world.image.brokers[node_id].is_active
+
+    def change(self, topic: str, **fields: object) -> None:
+        self.world.commit_metadata(PartitionChangeRecord(topic_id=self.keys[topic].topic_id, partition=0, **fields))  # type: ignore[arg-type]
+
+    def create_topic(self, topic: str) -> None:
+        key = self.keys[topic] = PartitionKey(TopicId(next(self._topic_numbers).to_bytes(16, "big")), 0)
+        if topic == SHARE_STATE_TOPIC:
+            self.world.state_keys.append(key)
+        active = [node_id for node_id in self.rng.sample(NODES, 3) if self.is_active(node_id)]
+        self.world.create_topic(*dict.fromkeys((*active, *NODES)), isr=active, key=key, topic=topic)
+
+    def recreate_topic(self, topic: str) -> None:
+        if sum(map(self.is_active, NODES)) >= MIN_ISR:
+            self.world.histories[self.keys[topic]].lose_electable(self.registration(topic).leader_epoch + 1)
+            self.world.delete_topic(self.keys[topic].topic_id)
+            self.create_topic(topic)
+
+    def take_out(self, node_id: NodeId) -> None:
+        """Fences a broker, and removes it from the ISRs and the leaderships. An ISR may become empty (KIP-966)."""
+        self.world.fence(node_id)
+        for topic in TOPICS:
+            registration = self.registration(topic)
+            if node_id in registration.isr:
+                isr = tuple(each for each in registration.isr if each != node_id)
+                leader = {"leader": self.rng.choice(isr) if isr else NO_NODE} if registration.leader == node_id else {}
+                self.change(topic, isr=isr, elr=self.world.elr_after(self.keys[topic], isr), **leader)
+        self.elect_where_leaderless()
+
+    def elect_where_leaderless(self) -> None:
+        """Elects an eligible leader replica where the ISR is empty, or any replica if none is eligible."""
+        for topic in TOPICS:
+            registration = self.registration(topic)
+            if registration.isr:
+                continue
+            if not registration.elr:
+                self.elect_uncleanly(topic)
+            elif eligible := list(filter(self.is_active, registration.elr)):
+                leader = self.rng.choice(eligible)
+                self.change(topic, leader=leader, isr=(leader,), elr=tuple(each for each in registration.elr if each != leader))
+
+    def elect(self, topic: str) -> None:
+        if isr := self.registration(topic).isr:
+            self.change(topic, leader=self.rng.choice(isr))
+
+    def elect_uncleanly(self, topic: str) -> None:
+        """Elects a replica that may lack committed records, as if all the others had been fenced."""
+        key, registration = self.keys[topic], self.registration(topic)
+        history = self.world.histories[key]
+        if candidates := [each for each in registration.replicas if each not in history.electable and each not in self.world.down]:
+            leader = self.rng.choice(candidates)
+            if not self.is_active(leader):
+                self.world.fence(leader, fenced=False)
+            history.lose_electable(registration.leader_epoch + 1)
+            self.world.unclean_epochs[key].append(registration.leader_epoch + 1)
+            self.change(topic, leader=leader, isr=(leader,), elr=())
+
+    def reassign(self, topic: str) -> None:
+        """Adds the missing replica, or removes one if the ISR stays large enough. A removal begins a new leader epoch."""
+        registration = self.registration(topic)
+        if len(registration.replicas) < len(NODES):
+            self.change(topic, replicas=NODES)
+            return
+        removed = self.rng.choice((registration.leader, *NODES))
+        isr = tuple(each for each in registration.isr if each != removed)
+        if len(isr) >= MIN_ISR:
+            leader = registration.leader if registration.leader in isr else self.rng.choice(isr)
+            self.change(topic, replicas=tuple(each for each in NODES if each != removed), isr=isr, leader=leader)
+
+    # Invariants.
+
+    def check(self) -> None:
+        for topic, key in self.keys.items():
+            history = self.world.histories[key]
+            history.check_electable()
+            for broker in self.world.running():
+                partition = broker.node.manager.partition(key)
+                if partition is None or partition.log.offline_reason is not None:
+                    continue
+                assert partition.log.log_start_offset <= partition.high_watermark <= partition.log.log_end_offset
+                leader = partition.leader
+                if leader is not None and leader.epoch == self.registration(topic).leader_epoch:
+                    assert self.registration(topic).leader == broker.node_id
+                    assert leader.under_min_isr or leader.maximal_isr >= history.electable, "D3: an electable replica is not counted"
+        for broker in self.world.running():
+            broker.check_logs(only_rewritten=True)
+
+    def finish(self) -> None:
+        """Ends all faults, and checks that every request gets a response and that the replicas converge."""
+        world = self.world
+        self.slow_disks = set()
+        for broker in world.running():
+            if broker.node.disk.failing:
+                world.stop(broker.node_id)
+                self.take_out(broker.node_id)
+        while world.down:
+            self.restart()
+        self.heal()
+        self.verify()
+        waiting = [request for broker in world.running() for request in broker.requests]
+        for _ in range(40):
+            self.run_briefly()
+            self.check()
+            if self.has_converged() and all(request.has_response for request in waiting):
+                for broker in world.running():
+                    broker.check_logs(only_rewritten=False)
+                return
+            world.tick(TIMEOUT_MS // 10)
+        assert self.has_converged(), "the replicas do not converge"
+        raise AssertionError(f"no response to {[request.kind for request in waiting if not request.has_response]}")
+
+    def has_converged(self) -> bool:
+        for topic, key in self.keys.items():
+            registration = self.registration(topic)
+            end_offset = self.world[registration.leader].partition(key).log.log_end_offset
+            for node_id in registration.replicas:
+                partition = self.world[node_id].partition(key)
+                if node_id not in registration.isr or not partition.high_watermark == partition.log.log_end_offset == end_offset:
+                    return False
+        return True

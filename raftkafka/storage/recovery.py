@@ -165,7 +165,8 @@ def _load_derived(
             if scanned.checkpoint is not None:
                 log.epochs.clear()
                 log.epochs.extend(scanned.checkpoint.epochs)
-            log.epochs.truncate_from_end(scanned.start_offset)
+            # The epochs of an empty log may be those from before a log restart.
+            log.epochs.truncate_from_end(0 if _is_empty(segments) else scanned.start_offset)
             log.epochs.extend(scanned.epochs)
             producer_snapshots.delete_after(disk, log.directory, scanned.start_offset)
             if scanned.checkpoint is not None:

@@ -383,3 +383,13 @@ def test_missing_time_index_is_rebuilt_from_the_batches() -> None:
             world.disk.delete(f"{DIRECTORY}/{name}")
     world.restart()
     assert {segment.max_timestamp for segment in world.log.segments} == {1000}
+
+
+def test_empty_log_has_no_epochs_from_before_its_restart() -> None:
+    """The process is killed before the epoch file is rewritten. A leader would take the old epoch as a sign that the logs diverge."""
+    world = LogWorld()
+    world.append(b"a")
+    world.flush()
+    world.log.truncate_fully_and_start_at(4)
+    world.restart()
+    assert (world.log.log_start_offset, world.log.log_end_offset, world.log.latest_epoch()) == (4, 4, -1)

@@ -297,8 +297,8 @@ class PosixDisk:
             with sync_batch() as sync:
                 for path in persist.syncs:
                     self.raise_if_failed(path)
-                    _sync_if_present(self.absolute(path), sync)
-                    self._sync_directories(path, sync)
+                    is_present = _sync_if_present(self.absolute(path), sync)
+                    self._sync_directories(path, sync, entry_changed=not is_present)
         except OSError as error:
             raise _disk_error(path, error) from error
 
@@ -307,7 +307,7 @@ class PosixDisk:
         try:
             self._use_space(len(write.data))
             self._replace(write.path, write.data)
-            self._sync_directories(write.path, sync)
+            self._sync_directories(write.path, sync, entry_changed=True)
         except OSError:
             if not write.skip_if_directory_missing or os.path.isdir(os.path.dirname(self.absolute(write.path))):
                 raise
@@ -370,7 +370,6 @@ class PosixDisk:
                 raise
         finally:
             self._temporary.discard(temporary)
-        self._entry_changed(path)
 
     def _take_temporary(self, absolute: str) -> str:
         """Returns a temporary file name that no other thread is using. Names of files that a crash left behind are reused."""
@@ -382,9 +381,12 @@ class PosixDisk:
                     return temporary
         raise AssertionError("itertools.count never ends")
 
-    def _sync_directories(self, path: str, sync: Callable[[str], None]) -> None:
-        # The lock makes a second `persist` wait until the first has finished a directory sync that both need.
+    def _sync_directories(self, path: str, sync: Callable[[str], None], *, entry_changed: bool) -> None:
+        # The lock makes a second `persist` wait until the first has finished a directory sync that both need. On macOS the first may not
+        # have flushed the drive yet, so a `persist` that has no file to sync always syncs its own directory, and thus flushes too.
         with self._directory_lock:
+            if entry_changed:
+                self._entry_changed(path)
             for directory in self._directories_above(path):
                 if directory in self._unsynced_directories:
                     self._unsynced_directories.discard(directory)
@@ -414,10 +416,13 @@ def _write_fully(descriptor: int, data: memoryview, position: int) -> None:
         position += written
 
 
-def _sync_if_present(absolute: str, sync: Callable[[str], None]) -> None:
-    """Syncs a file or directory. If it was deleted, only the sync of its parent directory matters."""
-    with contextlib.suppress(FileNotFoundError):
+def _sync_if_present(absolute: str, sync: Callable[[str], None]) -> bool:
+    """Syncs a file or directory, and returns whether it exists. If it was deleted, only the sync of its parent directory matters."""
+    try:
         sync(absolute)
+    except FileNotFoundError:
+        return False
+    return True
 
 
 def _disk_error(path: str, error: OSError) -> DiskError:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import contextlib
 import errno
 import fcntl
 import os
@@ -105,6 +106,24 @@ def test_a_replaced_file_is_flushed_before_and_after_its_rename(tmp_path: Path, 
     drive = MacDrive(monkeypatch)
     PosixDisk(str(tmp_path)).persist(Persist(1, writes=(FileWrite("checkpoint", b"1"), FileWrite("marker", b"2"))))
     assert drive.calls == [*["fsync", "flush", "rename", "fsync"] * 2, "flush"]
+
+
+@pytest.mark.parametrize("persist", [Persist(1, writes=(FileWrite("vote", b"1"),)), Persist(1, syncs=("deleted",))])
+def test_persist_flushes_the_drive_even_if_another_thread_has_just_synced_its_directory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, persist: Persist
+) -> None:
+    drive, disk = MacDrive(monkeypatch), PosixDisk(str(tmp_path))
+
+    class ContendedLock(contextlib.nullcontext):
+        """The thread that held the lock has synced the directory, but has not flushed the drive yet."""
+
+        def __enter__(self) -> None:
+            disk._unsynced_directories.clear()
+            drive.calls.clear()
+
+    monkeypatch.setattr(disk, "_directory_lock", ContendedLock())
+    disk.persist(persist)
+    assert drive.calls == ["fsync", "flush"]
 
 
 def test_an_unsupported_flush_is_skipped_and_a_failed_one_is_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

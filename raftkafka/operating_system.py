@@ -93,7 +93,7 @@ def sync_batch() -> Iterator[Callable[[str], None]]:
 
 def write_buffers(descriptor: int, buffers: Sequence[bytes | bytearray | memoryview], position: int) -> int:
     """Writes the buffers at a position with one system call, and returns the number of bytes written, which may be less than all."""
-    if hasattr(os, "pwritev"):  # macOS has it since version 11
+    if buffers and hasattr(os, "pwritev"):  # macOS has it since version 11, and rejects a call without buffers
         return os.pwritev(descriptor, buffers[:MAX_IO_BUFFERS], position)
     return os.pwrite(descriptor, b"".join(buffers), position)
 
@@ -207,6 +207,14 @@ def open_file_limit() -> int:
 
     soft = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     return _MAX_OPEN_FILES if soft == resource.RLIM_INFINITY else min(soft, _MAX_OPEN_FILES)
+
+
+def open_file_count() -> int:
+    """The number of file descriptors that this process has open. If the system does not list them, only the standard streams count."""
+    try:
+        return len(os.listdir("/dev/fd")) - 1  # listing the directory takes one
+    except OSError:
+        return 3
 
 
 def raise_open_file_limit() -> int:

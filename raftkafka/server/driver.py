@@ -28,9 +28,6 @@ from raftkafka.server.clock import NodeClock
 from raftkafka.server.poller import Poller
 from raftkafka.server.stream import FrameStream
 
-PERSIST_THREADS = 16
-"""The number of `Persist` effects that run concurrently. Further ones wait for a thread."""
-
 STALL_MS = 50
 CATCH_UP_MS = 10
 LOGGED_STALL_MS = 500
@@ -81,7 +78,16 @@ class Usage:
 class NodeDriver:
     """Owns the node. Every input to the node goes through `deliver`, or is followed by a call of `process_pending`."""
 
-    def __init__(self, *, node: NodePort, disk: Disk, clock: NodeClock, poller: Poller, observe: Callable[[ObservedEvent], None]) -> None:
+    def __init__(
+        self,
+        *,
+        node: NodePort,
+        disk: Disk,
+        clock: NodeClock,
+        poller: Poller,
+        observe: Callable[[ObservedEvent], None],
+        persist_threads: int = 1,
+    ) -> None:
         self.node = node
         self.clock = clock
         self.poller = poller
@@ -93,6 +99,7 @@ class NodeDriver:
         """The number of completed `Persist` effects. A slow shutdown uses it as a sign of progress."""
         self._disk = disk
         self._observe = observe
+        self._persist_threads = persist_threads
         self._waiting_persists: deque[Persist] = deque()
         self._running_persists: set[int] = set()
         """The tokens of the `Persist` effects that a thread is working on. That thread removes its token."""
@@ -223,7 +230,7 @@ class NodeDriver:
                 assert_never(effect)
 
     def _start_persists(self) -> None:
-        while self._waiting_persists and len(self._running_persists) < PERSIST_THREADS:
+        while self._waiting_persists and len(self._running_persists) < self._persist_threads:
             persist = self._waiting_persists.popleft()
             self._running_persists.add(persist.token)
             trio.lowlevel.start_thread_soon(partial(self._disk.persist, persist), partial(self._thread_finished, persist.token))

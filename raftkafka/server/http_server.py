@@ -31,7 +31,6 @@ from raftkafka.security.basic import CHALLENGE, has_password
 from raftkafka.server.log import ServerLog
 
 LISTEN_AGAIN_SECONDS = 5.0
-MAX_CONNECTIONS = 64
 MAX_HEAD_BYTES = 16 * 1024
 REQUEST_SECONDS = 10.0
 """The time allowed for a request to arrive completely after its first byte."""
@@ -123,7 +122,14 @@ class HttpServer:
     """Listens for connections, and passes each request to the route for its path. `/` lists the routes."""
 
     def __init__(
-        self, *, address: HostPort, routes: Mapping[str, Route], log: ServerLog, names: Iterable[str] = (), password: str | None = None
+        self,
+        *,
+        address: HostPort,
+        routes: Mapping[str, Route],
+        log: ServerLog,
+        names: Iterable[str] = (),
+        password: str | None = None,
+        max_connections: int = 64,
     ) -> None:
         """`names` are additional host names under which clients reach this node."""
         self.port = 0
@@ -134,6 +140,7 @@ class HttpServer:
         self._routes = routes
         self._log = log
         self._password = password
+        self._max_connections = max_connections
 
     async def run(self) -> None:
         """Serves until it is cancelled."""
@@ -155,7 +162,7 @@ class HttpServer:
             await trio.sleep(LISTEN_AGAIN_SECONDS)
 
     async def _serve(self, stream: trio.SocketStream) -> None:
-        if self.open_count >= MAX_CONNECTIONS:
+        if self.open_count >= self._max_connections:
             stream.socket.close()
             return
         self.open_count += 1

@@ -24,6 +24,7 @@ from raftkafka.operating_system import set_unacknowledged_timeout
 from raftkafka.security.exchange import AuthenticationError
 from raftkafka.server.driver import NodeDriver
 from raftkafka.server.faults import Faults
+from raftkafka.server.listeners import Listeners
 from raftkafka.server.log import ServerLog
 from raftkafka.server.settings import ServerSettings
 from raftkafka.server.stream import BufferPool, FrameStream, StreamSocket
@@ -86,6 +87,7 @@ class Links:
         nursery: trio.Nursery,
         log: ServerLog,
         faults: Faults,
+        listeners: Listeners,
         tls: ListenerTls | None = None,
         exchange_of: ExchangeOf | None = None,
     ) -> None:
@@ -96,6 +98,7 @@ class Links:
         self._nursery = nursery
         self._log = log
         self._faults = faults
+        self._listeners = listeners
         self._tls = tls
         self._exchange_of = exchange_of
 
@@ -128,13 +131,16 @@ class Links:
                 yield link.stream, link.peer_id
 
     async def _run(self, link: Link, host: str, port: int) -> None:
-        refused = await self._connect(link, host, port)
-        stream = link.stream
-        if stream is None or link.abandoned:
-            self._ended(link, refused=refused)
-            return
-        self._driver.deliver(lambda now_ms: self._driver.node.link_opened(link.link_id, now_ms))
-        await stream.run(link, lambda: self._ended(link, refused=False))
+        with self._listeners.descriptor_for_link() as has_room:
+            if not has_room:
+                self._log.peer_warning("link-closed", link=link.link_id, reason="the open file limit allows no more connections")
+            refused = has_room and await self._connect(link, host, port)
+            stream = link.stream
+            if stream is None or link.abandoned:
+                self._ended(link, refused=refused)
+                return
+            self._driver.deliver(lambda now_ms: self._driver.node.link_opened(link.link_id, now_ms))
+            await stream.run(link, lambda: self._ended(link, refused=False))
 
     def _ended(self, link: Link, *, refused: bool) -> None:
         if link.stream is not None and link.stream.hostile:

@@ -2,6 +2,7 @@
 
 Invariants
 - A connection counts towards the limits from the moment it is accepted until its stream ends.
+- Connections and the node's own links together never exceed `max_connections + max_beyond_limits`.
 - The node learns of a connection only after it is admitted, and learns of its end exactly once.
 - Clients can never lock other nodes out. A connection above a limit is admitted provisionally, and stays open only if its first request
   identifies a node. When there is no more room, the oldest provisional connection is closed.
@@ -173,6 +174,7 @@ class Listeners:
         tls: ListenerTls | None = None,
     ) -> None:
         self.connections: dict[InboundConnection, None] = {}
+        self._link_count = 0
         self._driver = driver
         self._settings = settings
         self._pool = pool
@@ -212,6 +214,16 @@ class Listeners:
         for inbound in self.connections:
             yield inbound.stream, CLIENTS if inbound.is_client else inbound.connection.node_id
 
+    @contextlib.contextmanager
+    def descriptor_for_link(self) -> Iterator[bool]:
+        """Counts an outbound link like a connection from another node. Yields False if there is no room for it."""
+        has_room = self._make_room()
+        self._link_count += has_room
+        try:
+            yield has_room
+        finally:
+            self._link_count -= has_room
+
     async def flush(self) -> None:
         """Waits until every connection has sent its queued bytes."""
         for inbound in list(self.connections):
@@ -240,7 +252,7 @@ class Listeners:
     def _admit(self, sock: socket.socket, listener: str, host: str, port: int) -> int:
         """Admits or closes a new connection. Returns how many milliseconds to wait before accepting the next one."""
         admission = self._admission(listener, host)
-        if admission.error and not (admission.allows_nodes and self._make_room_for_provisional(admission)):
+        if admission.error and not (admission.allows_nodes and self._make_room(is_throttled=admission.close_after_ms > 0)):
             self._log.peer_warning("connection-rejected", listener=listener, peer=f"{host}:{port}", reason=admission.error)
             sock.close()
             return admission.pause_ms
@@ -306,13 +318,13 @@ class Listeners:
     def _on_authenticated(self, stream: FrameStream) -> None:
         stream.max_frame_bytes = self._settings.max_frame_bytes
 
-    def _make_room_for_provisional(self, admission: Admission) -> bool:
-        """Returns whether one more provisional connection may be opened, and closes the oldest one if necessary.
+    def _make_room(self, *, is_throttled: bool = False) -> bool:
+        """Returns whether one more provisional connection or link may be opened, and closes the oldest provisional one if necessary.
 
         A real node identifies itself immediately, so the oldest provisional connection is the least likely to come from one.
         """
-        is_flood = admission.close_after_ms > 0 and len(self._provisional) >= MAX_CLOSING_LATER
-        if not is_flood and len(self.connections) < self._settings.max_connections + self._settings.max_beyond_limits:
+        is_flood = is_throttled and len(self._provisional) >= MAX_CLOSING_LATER
+        if not is_flood and len(self.connections) + self._link_count < self._settings.max_connections + self._settings.max_beyond_limits:
             return True
         if not self._provisional:
             return False
@@ -332,7 +344,7 @@ class Listeners:
 
     def _admission(self, listener: str, host: str) -> Admission:
         """Decides whether to admit a connection from this host. Checks the process's descriptor limit first, and then the node's limits."""
-        if len(self.connections) >= self._settings.max_connections:
+        if len(self.connections) + self._link_count >= self._settings.max_connections:
             reason = f"the open file limit allows only {self._settings.max_connections} connections"
             return Admission(reason, allows_nodes=self._admission_control is not None)
         if self._admission_control is None:

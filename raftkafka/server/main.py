@@ -33,12 +33,13 @@ from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
 from raftkafka.broker.quorum.control_links import leads_to_controller_listener
 from raftkafka.metadata.configs import ResourceType
-from raftkafka.operating_system import raise_open_file_limit
+from raftkafka.operating_system import open_file_count, raise_open_file_limit
 from raftkafka.security.exchange import ClientExchange
 from raftkafka.security.listener_keys import keys_of_listener, tls_keys_of_listener
 from raftkafka.security.sasl import sasl_settings
 from raftkafka.security.tls import TlsError, TlsSettings, tls_settings
 from raftkafka.server.clock import NodeClock
+from raftkafka.server.descriptors import DescriptorBudget, TooFewDescriptors, divide
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.driver import NodeDriver, NodeHalted
 from raftkafka.server.listeners import ListenError
@@ -60,9 +61,6 @@ FAULTS_FILE = "faults.json"
 LOG_FORMAT_VARIABLE = "RAFTKAFKA_LOG_FORMAT"
 """Set this environment variable to `json` for machine-readable log lines."""
 
-RESERVED_DESCRIPTORS = 256
-"""The descriptors reserved for files that are not counted, such as libraries, the log output and the files that fsync threads open."""
-
 
 class DirectoryInUse(Exception):
     """Another process holds the lock of a log directory."""
@@ -79,6 +77,7 @@ EXPECTED = (
     DecodeError,
     NewerFormat,
     TlsError,
+    TooFewDescriptors,
 )
 """The exceptions that may stop the process without being a bug."""
 
@@ -102,7 +101,7 @@ def run_broker(config: BrokerConfig, *, control_socket: int | None = None) -> in
     return 0
 
 
-def server_settings(config: BrokerConfig, *, max_descriptors: int) -> ServerSettings:
+def server_settings(config: BrokerConfig, budget: DescriptorBudget) -> ServerSettings:
     """Returns the server's part of the config. Unless they are set explicitly, socket buffer sizes are left to the kernel's auto-tuning."""
     return ServerSettings(
         serves_one_request_at_a_time=config.like_kafka,
@@ -112,7 +111,9 @@ def server_settings(config: BrokerConfig, *, max_descriptors: int) -> ServerSett
             each.name: config.sasl_server_max_receive_size for each in config.listeners if each.security_protocol.startswith("SASL")
         },
         in_flight_bytes=config.queued_max_request_bytes if config.queued_max_request_bytes > 0 else None,
-        max_connections=max_descriptors // 2,
+        max_connections=budget.connections,
+        max_beyond_limits=budget.beyond_limits,
+        persist_threads=budget.persist_threads,
         idle_ms=config.connections_max_idle_ms,
         backlog=config.socket_listen_backlog_size,
         connect_timeout_ms=config.controller_quorum_request_timeout_ms,
@@ -136,11 +137,11 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
     identity, failed = required_identity(config)
     for path, reason in failed.items():
         log.error("log-directory-failed", path=path, reason=reason)
-    max_descriptors = raise_open_file_limit()
+    budget = divide(raise_open_file_limit(), in_use=open_file_count() + len(directories_of(config)) + len(config.listeners))
     with locked([path for path in directories_of(config) if path not in failed]) as refused:
         if config.metadata_log_dir in refused or set(config.log_dirs) <= {*failed, *refused}:
             raise UnreadableDirectory("; ".join(f"{path} cannot be locked: {reason}" for path, reason in refused.items()))
-        disk = PosixDisk("", max_open_files=max_descriptors // 2 - min(RESERVED_DESCRIPTORS, max_descriptors // 4))
+        disk = PosixDisk("", max_open_files=budget.files)
         disk.fail(list(refused))
         clock = NodeClock()
         node = BrokerNode(
@@ -165,7 +166,7 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
             await run_server(
                 node=_captured(node if control_socket is None else control_socket.node, node),
                 disk=disk,
-                settings=server_settings(config, max_descriptors=max_descriptors),
+                settings=server_settings(config, budget),
                 log=log,
                 clock=clock,
                 poller=poller,
@@ -177,7 +178,7 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
                 tls=_tls(config, node, log, clock),
                 exchange_of=_exchange_of(config),
                 refresh_jwks=_jwks_refresher(node, log),
-                make_http_server=_http_server(config, node, log, recent),
+                make_http_server=_http_server(config, node, log, recent, budget),
                 faults_path=os.path.join(config.metadata_log_dir, FAULTS_FILE),
                 fail_directories=lambda paths: disk.fail([*refused, *paths]),
                 impair_disk=disk.impair,
@@ -302,7 +303,9 @@ def _jwks_refresher(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable[
     return refresh_all
 
 
-def _http_server(config: BrokerConfig, node: BrokerNode, log: ServerLog, recent: RecentEvents) -> Callable[[NodeDriver], HttpServer] | None:
+def _http_server(
+    config: BrokerConfig, node: BrokerNode, log: ServerLog, recent: RecentEvents, budget: DescriptorBudget
+) -> Callable[[NodeDriver], HttpServer] | None:
     """Returns a factory for the HTTP server, or None if `http.listener` is not set."""
     address = config.http_listener
     if address is None:
@@ -317,6 +320,7 @@ def _http_server(config: BrokerConfig, node: BrokerNode, log: ServerLog, recent:
         log=log,
         names=[each.host for each in config.advertised_listeners],
         password=config.http_listener_password,
+        max_connections=budget.http_connections,
     )
 
 

@@ -91,7 +91,9 @@ async def run_server(
     Raises an exception group with `ListenError`, `NodeHalted`, `ShutdownTimedOut`, an error from `node.start`, or the exception of a bug.
     """
     async with trio.open_nursery() as nursery:
-        driver = NodeDriver(node=node, disk=disk, clock=clock, poller=poller, observe=observe or log.observed)
+        driver = NodeDriver(
+            node=node, disk=disk, clock=clock, poller=poller, observe=observe or log.observed, persist_threads=settings.persist_threads
+        )
         pool = BufferPool(limit_bytes=settings.in_flight_bytes)
         faults = Faults(path=faults_path, log=log, fail_directories=fail_directories, impair_disk=impair_disk)
         listeners = Listeners(
@@ -114,6 +116,7 @@ async def run_server(
             faults=faults,
             tls=tls,
             exchange_of=exchange_of,
+            listeners=listeners,
         )
         driver.links = links
 

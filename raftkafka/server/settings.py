@@ -34,9 +34,11 @@ class ServerSettings:
     in_flight_bytes: int | None = None
     """`queued.max.request.bytes` (KIP-72): the total size of the partially received frames, or None for no limit."""
     max_connections: int = 10_000
-    """The number of client connections that the process can support. `max.connections` and `max.connections.per.ip` may admit fewer."""
+    """Clients are admitted up to this number of connections and links (`descriptors.py`). `max.connections` may admit fewer."""
     max_beyond_limits: int = 128
-    """The number of additional connections for other nodes and for provisional connections."""
+    """The number of additional connections for other nodes, links and provisional connections."""
+    persist_threads: int = 16
+    """The number of `Persist` effects that run concurrently. Further ones wait for a thread."""
     provisional_timeout_ms: int = 2_000
     """The time within which a provisional connection must identify itself as a node."""
     idle_ms: int = 600_000

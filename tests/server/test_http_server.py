@@ -42,9 +42,9 @@ ROUTES: Mapping[str, Route] = {"/hello": hello, "/pieces": in_pieces, "/broken":
 
 
 @contextlib.asynccontextmanager
-async def opened(routes: Mapping[str, Route] = ROUTES, *, port: int = 0) -> AsyncIterator[tuple[HttpServer, RecordingLog]]:
+async def opened(routes: Mapping[str, Route] = ROUTES, *, port: int = 0, **limits: int) -> AsyncIterator[tuple[HttpServer, RecordingLog]]:
     log = RecordingLog()
-    server = HttpServer(address=HostPort("127.0.0.1", port), routes=routes, log=log, names=["kafka-1.example"])
+    server = HttpServer(address=HostPort("127.0.0.1", port), routes=routes, log=log, names=["kafka-1.example"], **limits)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(server.run)
         yield server, log
@@ -185,9 +185,8 @@ async def test_address_in_use_is_retried(monkeypatch: pytest.MonkeyPatch) -> Non
             assert " 200 " in await round_trip(server, get("/hello"))
 
 
-async def test_connections_above_the_limit_are_closed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http_server, "MAX_CONNECTIONS", 2)
-    async with opened() as (server, _):
+async def test_connections_above_the_limit_are_closed() -> None:
+    async with opened(max_connections=2) as (server, _):
         await eventually(lambda: server.port)
         connect = partial(trio.open_tcp_stream, "127.0.0.1", server.port)
         idle = [await connect(), await connect()]

@@ -30,6 +30,20 @@ async def test_link_opens_carries_frames_and_reports_closing(tmp_path: Path) -> 
         await eventually(lambda: "link_closed control/2 refused=False" in server.node.calls)
 
 
+async def test_links_and_connections_share_one_limit(tmp_path: Path) -> None:
+    async with running_server(tmp_path, max_connections=2, max_beyond_limits=0) as server:
+        peer = await _open_link(server)
+        client = await server.connect()
+        server.node.effects.append(OpenLink(LinkId("control/3"), "127.0.0.1", server.port))
+        await client.round_trip(b"e")
+        await eventually(lambda: "link_closed control/3 refused=False" in server.node.calls)
+        assert await (await server.connect()).closed_by_server()
+        await peer.stream.aclose()
+        await eventually(lambda: "link_closed control/2 refused=False" in server.node.calls)
+        await client.round_trip(b"e")
+        assert await (await server.connect()).round_trip(b"e") == b"e"
+
+
 async def test_link_reports_connection_refused(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]

@@ -14,10 +14,12 @@ from raftkafka.broker.bootstrap.formatting import format_directories
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.raft.frames import encode_frame
+from raftkafka.server.descriptors import divide
 from raftkafka.server.main import LOCK_FILE, DirectoryInUse, locked, run_broker, server_settings
 from raftkafka.storage.meta_properties import METADATA_DIRECTORY
 
 CLUSTER_ID = id_to_text(ZERO_ID)
+BUDGET = divide(2048, in_use=6)
 
 
 def one_node(directory: Path, *, port: int = 9092, **properties: str) -> BrokerConfig:
@@ -76,13 +78,13 @@ def test_a_port_in_use_is_named(tmp_path: Path, capsys: pytest.CaptureFixture[st
 
 
 def test_buffer_sizes_are_the_kernels_unless_set(tmp_path: Path) -> None:
-    assert server_settings(one_node(tmp_path), max_descriptors=2048).receive_buffer_bytes == -1
+    assert server_settings(one_node(tmp_path), BUDGET).receive_buffer_bytes == -1
     chosen = one_node(tmp_path, **{"socket.receive.buffer.bytes": "65536"})
-    assert server_settings(chosen, max_descriptors=2048).receive_buffer_bytes == 65536
+    assert server_settings(chosen, BUDGET).receive_buffer_bytes == 65536
 
 
 def test_connections_leave_descriptors_for_files(tmp_path: Path) -> None:
-    assert server_settings(one_node(tmp_path), max_descriptors=2048).max_connections == 1024
+    assert server_settings(one_node(tmp_path), BUDGET).max_connections == 1024
 
 
 def test_unlockable_directory_is_reported_and_others_are_locked(tmp_path: Path) -> None:

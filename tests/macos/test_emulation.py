@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.linux("the emulation runs on Linux")
 
 ROOT = Path(__file__).parents[2]
 PRELUDE = """
-import errno, fcntl, os, pathlib, resource, socket, struct, sys
+import errno, fcntl, os, pathlib, resource, selectors, socket, struct, sys
 
 def error_of(call, *arguments):
     try:
@@ -56,6 +56,45 @@ for _ in range(2):
     addresses.append(address)
     assert error_of(accepted.setsockopt, socket.IPPROTO_TCP, socket.TCP_NODELAY, 1) == "EINVAL"
 assert addresses[0] is None and addresses[1] is not None
+""",
+    "reset connection": """
+listener = socket.create_server(("127.0.0.1", 0))
+client = socket.create_connection(listener.getsockname())
+with listener.accept()[0] as accepted:
+    accepted.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+assert error_of(client.recv, 1) == "ECONNRESET"
+assert error_of(client.getpeername) == error_of(client.setsockopt, socket.IPPROTO_TCP, socket.TCP_NODELAY, 1) == "EINVAL"
+assert [error_of(client.send, b"x") for _ in range(2)] == ["EPROTOTYPE", "EPIPE"]
+assert error_of(socket.socket().getpeername) == "ENOTCONN"
+""",
+    "shutdown after the peer": """
+ours, theirs = socket.socketpair()
+theirs.shutdown(socket.SHUT_WR)
+assert error_of(ours.shutdown, socket.SHUT_RD) == "ENOTCONN"
+""",
+    "accept inherits O_NONBLOCK": """
+listener = socket.create_server(("127.0.0.1", 0))
+client = socket.create_connection(listener.getsockname())
+listener.setblocking(False)
+with selectors.DefaultSelector() as selector:
+    selector.register(listener, selectors.EVENT_READ)
+    selector.select()
+accepted, _ = listener.accept()
+assert not os.get_blocking(accepted.fileno())
+""",
+    "no buffers": """
+ours, theirs = socket.socketpair()
+assert error_of(ours.sendmsg, []) == "EMSGSIZE" and ours.sendmsg([b""]) == 0
+assert error_of(os.pwritev, os.open("file", os.O_RDWR | os.O_CREAT), [], 0) == "EINVAL"
+from raftkafka.server.disk import PosixDisk
+PosixDisk(".").open("file").append([])
+""",
+    "kqueue": """
+ours, theirs = socket.socketpair()
+theirs.send(b"x")
+selector = selectors.DefaultSelector()
+selector.register(ours, selectors.EVENT_READ | selectors.EVENT_WRITE)
+assert [events for _, events in selector.select()] == [selectors.EVENT_READ, selectors.EVENT_WRITE]
 """,
     "open files": """
 assert resource.getrlimit(resource.RLIMIT_NOFILE) == (256, resource.RLIM_INFINITY)

@@ -17,6 +17,7 @@ from typing import Any
 from emulated_macos import trace
 
 F_FULLFSYNC = 51
+_UIO_MAXIOV = 1024
 
 _MISSING_PATHS = ("/proc/", "/sys/", "/dev/shm/", "/dev/full/")
 _MISSING_IN_OS = (
@@ -33,6 +34,8 @@ def install() -> None:
         _replace_in_os(name, _with_stored_path(getattr(os, name)))
     for name in ("rename", "replace", "link"):
         _replace_in_os(name, _with_two_stored_paths(getattr(os, name)))
+    for name in ("pwritev", "preadv", "writev", "readv"):
+        setattr(os, name, _with_buffer_count(getattr(os, name)))
     builtins.open = io.open = _with_stored_path(io.open)
     fcntl.F_FULLFSYNC = F_FULLFSYNC
     fcntl.fcntl = _with_full_fsync(fcntl.fcntl)
@@ -105,6 +108,17 @@ def _is_called_by_psutil() -> bool:
         if frame.f_globals.get("__name__", "").startswith("psutil"):
             return True
     return False
+
+
+def _with_buffer_count(call: Callable[..., int]) -> Callable[..., int]:
+    """Linux accepts a call without buffers, and macOS does not (sys_generic.c of xnu)."""
+
+    def wrapper(descriptor: int, buffers: Any, *rest: Any) -> int:
+        if not 0 < len(buffers) <= _UIO_MAXIOV:
+            raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
+        return call(descriptor, buffers, *rest)
+
+    return wrapper
 
 
 def _with_full_fsync(call: Callable[..., Any]) -> Callable[..., Any]:

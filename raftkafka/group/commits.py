@@ -11,6 +11,7 @@ offsets that were committed to the old topic are not returned.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Sequence
+from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId, TopicPartition
@@ -66,10 +67,19 @@ def resolve_commits(request: OffsetCommitRequest, api_version: int, topics: Topi
                 result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
             else:
                 commits.append((TopicPartition(name, partition.partition_index), topic_id, partition, result))
+    list_errors_first(response.topics)
     return response, commits
 
 
-def fail_commits(commits: Iterable[Commit], code: ErrorCode) -> None:
+def list_errors_first(topics: list[Any]) -> None:
+    """Orders the topics of a response as Kafka does: partitions with an error come first, and so do their topics."""
+    topics[:] = [topic for topic in topics if topic.partitions]
+    for topic in topics:
+        topic.partitions.sort(key=lambda result: result.error_code == ErrorCode.NONE)
+    topics.sort(key=lambda topic: topic.partitions[0].error_code == ErrorCode.NONE)
+
+
+def fail_commits(commits: Iterable[Commit | TransactionalCommit], code: ErrorCode) -> None:
     """Sets this error code on every partition that has no error yet."""
     for _, _, _, result in commits:
         if result.error_code == ErrorCode.NONE:
@@ -103,11 +113,12 @@ def commit(
 def _validate_commit(table: GroupTable, request: OffsetCommitRequest, commits: list[Commit], api_version: int, instant: Instant) -> None:
     """Raises `ApiError` unless the sender may commit. A commit also counts as a heartbeat of a classic member."""
     generation = request.generation_id_or_member_epoch
+    table.reject_share_group(request.group_id)
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None:
         from raftkafka.group.consumer import offsets  # deferred to shorten startup
 
-        partitions = [PartitionKey(topic_id, partition.partition) for partition, topic_id, _, _ in commits]
+        partitions = writable_partitions(table, commits)
         offsets.validate_commit(table, consumer_group, request.member_id, epoch=generation, partitions=partitions, api_version=api_version)
         return
     group = table.find(request.group_id)
@@ -130,19 +141,27 @@ def _validate_commit(table: GroupTable, request: OffsetCommitRequest, commits: l
     schedule_heartbeat(table, group, member, instant)
 
 
+def writable_partitions(table: GroupTable, commits: Sequence[Commit | TransactionalCommit]) -> list[PartitionKey]:
+    """Returns the partitions for which `commit_records` yields a record."""
+    return [PartitionKey(topic_id, each.partition) for each, topic_id, wanted, _ in commits if _fits(table, wanted.committed_metadata)]
+
+
+def _fits(table: GroupTable, metadata: str | None) -> bool:
+    return java_string_length(metadata or "") <= table.settings.offset_metadata_max_bytes
+
+
 def commit_records(
     table: GroupTable, group_id: str, commits: Sequence[Commit | TransactionalCommit], instant: Instant, *, expire_ms: int = -1
 ) -> Iterable[CoordinatorRecord]:
     """Yields the offset records for these commits. A commit whose metadata is too long gets an error code instead of a record."""
     for partition, topic_id, wanted, result in commits:
-        metadata = wanted.committed_metadata or ""
-        if java_string_length(metadata) > table.settings.offset_metadata_max_bytes:
+        if not _fits(table, wanted.committed_metadata):
             result.error_code = ErrorCode.OFFSET_METADATA_TOO_LARGE
             continue
         committed = CommittedOffset(
             offset=wanted.committed_offset,
             leader_epoch=wanted.committed_leader_epoch,
-            metadata=metadata,
+            metadata=wanted.committed_metadata or "",
             commit_timestamp_ms=instant.wall_ms,
             expire_timestamp_ms=expire_ms,
             topic_id=topic_id,
@@ -168,30 +187,17 @@ def fetch(
     response = _fetch(table, request, api_version, topics)
     staged = table.state.staged.partitions(request.group_id) if require_stable else ()
     if staged:
-        _reject_unstable(response, staged, topics, by_id=api_version >= FIRST_VERSION_WITH_TOPIC_IDS, fetches_all=request.topics is None)
+        _reject_unstable(response, staged, topics, by_id=api_version >= FIRST_VERSION_WITH_TOPIC_IDS)
     return response
 
 
-def _reject_unstable(
-    response: OffsetFetchResponseGroup, staged: Collection[TopicPartition], topics: TopicResolver, *, by_id: bool, fetches_all: bool
-) -> None:
+def _reject_unstable(response: OffsetFetchResponseGroup, staged: Collection[TopicPartition], topics: TopicResolver, *, by_id: bool) -> None:
     """Sets UNSTABLE_OFFSET_COMMIT in the response for each partition that has an offset in an open transaction."""
-    missing = dict.fromkeys(staged)
     for topic in response.topics:
         name = topics.name_of(TopicId(bytes(topic.topic_id))) if by_id else topic.name
         for index, item in enumerate(topic.partitions):
-            partition = TopicPartition(name or "", item.partition_index)
-            if partition in missing:
-                del missing[partition]
+            if TopicPartition(name or "", item.partition_index) in staged:
                 topic.partitions[index] = no_offset(item.partition_index, ErrorCode.UNSTABLE_OFFSET_COMMIT)
-    by_name = {topic.name: topic for topic in response.topics}
-    for partition in missing if fetches_all else ():
-        topic_id = topics.id_of(partition.topic) or NO_TOPIC_ID
-        failed = no_offset(partition.partition, ErrorCode.UNSTABLE_OFFSET_COMMIT)
-        if partition.topic not in by_name:
-            by_name[partition.topic] = OffsetFetchResponseTopics(name=partition.topic, topic_id=topic_id)
-            response.topics.append(by_name[partition.topic])
-        by_name[partition.topic].partitions.append(failed)
 
 
 def _fetch(table: GroupTable, request: OffsetFetchRequestGroup, api_version: int, topics: TopicResolver) -> OffsetFetchResponseGroup:

@@ -75,7 +75,6 @@ coordinator.
 """
 _FIRST_VERSION_WITH_GROUPS = 8
 _FIRST_VERSION_WITH_TOP_LEVEL_ERROR = 2
-_FIRST_VERSION_WITH_OPERATIONS = 3
 US_PER_DESCRIBED_GROUP, US_PER_WRITTEN_MEMBER = 20, 10
 """The estimated CPU time, in microseconds, to describe a group without its members, and to encode one member in the response."""
 MEMBERS_AT_ONCE = 100
@@ -210,22 +209,9 @@ class GroupCoordinator:
             raise ApiError(ErrorCode.COORDINATOR_NOT_AVAILABLE)
         return partition_for(group_id, partition_count)
 
-    def _operate(
-        self,
-        group_id: str,
-        operation: Callable[[GroupTable], None],
-        instant: Instant,
-        *,
-        share_group_error: ErrorCode = ErrorCode.GROUP_ID_NOT_FOUND,
-    ) -> None:
-        """Runs an operation on the table that holds a group. Raises the same errors as `table`, or the given code for a share group."""
-
-        def operate(shard: GroupShard) -> None:
-            if group_id in shard.table.shares:
-                raise ApiError(share_group_error, f"Group {group_id} is a share group.")
-            operation(shard.table)
-
-        self._runtime.operate(self._partition_of(group_id), operate, instant)
+    def _operate(self, group_id: str, operation: Callable[[GroupTable], None], instant: Instant) -> None:
+        """Runs an operation on the table that holds a group. Raises the same errors as `table`."""
+        self._runtime.operate(self._partition_of(group_id), lambda shard: operation(shard.table), instant)
 
     def _send_state_requests(
         self,
@@ -239,7 +225,7 @@ class GroupCoordinator:
 
         def on_results(results: Mapping[PartitionKey, ShareStateResult], instant: Instant) -> None:
             try:
-                self._runtime.operate(self._partition_of(group_id), lambda shard: on_current_table(shard.table, results, instant), instant)
+                self._operate(group_id, lambda table: on_current_table(table, results, instant), instant)
             except ApiError as error:
                 reject(error)
 
@@ -261,18 +247,15 @@ class GroupCoordinator:
             response.protocol_name = response.protocol_name or (None if context.api_version >= 7 else "")
             done(response)
 
+        rejection = joining.rejection_of(request, self._settings)
+        if rejection is not None:
+            respond(rejection)
+            return
         try:
-            joining.validate_join(request, self._settings)
             instant = Instant(now_ms, wall_ms)
-            rejection = ErrorCode.INCONSISTENT_GROUP_PROTOCOL
-            self._operate(
-                request.group_id,
-                lambda table: joining.join(table, request, context, respond, instant),
-                instant,
-                share_group_error=rejection,
-            )
+            self._operate(request.group_id, lambda table: joining.join(table, request, context, respond, instant), instant)
         except ApiError as error:
-            respond(joining.join_error(request.member_id, client_error(error)))
+            respond(JoinGroupResponse(error_code=client_error(error)))
 
     def sync_group(
         self, request: SyncGroupRequest, context: RequestContext, done: Callable[[SyncGroupResponse], None], now_ms: int, wall_ms: int
@@ -306,8 +289,7 @@ class GroupCoordinator:
         try:
             _require_group_id(request.group_id)
             instant = Instant(now_ms, wall_ms)
-            partition = self._partition_of(request.group_id)
-            self._runtime.operate(partition, lambda shard: leaving.leave(shard.table, request, context.api_version, done, instant), instant)
+            self._operate(request.group_id, lambda table: leaving.leave(table, request, context.api_version, done, instant), instant)
         except ApiError as error:
             done(LeaveGroupResponse(error_code=client_error(error)))
 
@@ -341,13 +323,10 @@ class GroupCoordinator:
         """Handles ShareGroupHeartbeat, version 1."""
         from raftkafka.group.share import heartbeat  # deferred to shorten startup
 
-        def beat(shard: GroupShard) -> None:
-            heartbeat.heartbeat(shard.table, request, context, done, instant)
-
         try:
             heartbeat.validate(request)
             instant = Instant(now_ms, wall_ms)
-            self._runtime.operate(self._partition_of(request.group_id), beat, instant)
+            self._operate(request.group_id, lambda table: heartbeat.heartbeat(table, request, context, done, instant), instant)
         except ApiError as error:
             done(heartbeat.rejected(error))
 
@@ -391,7 +370,7 @@ class GroupCoordinator:
         adds = context.api_version >= _FIRST_VERSION_WITH_OWN_EPOCH
 
         def reject(code: ErrorCode) -> None:
-            transactional_commits.fail(wanted, transactional_commits.error_for_version(code, context.api_version))
+            commits.fail_commits(wanted, transactional_commits.error_for_version(code, context.api_version))
             done(response)
 
         def commit(guard: VerificationGuard | None, instant: Instant) -> None:
@@ -551,7 +530,7 @@ class GroupCoordinator:
                 described = overview.describe(self.table(group_id), group_id, context.api_version)
             except ApiError as error:
                 described = DescribedGroup(group_id=group_id, error_code=client_error(error))
-            if request.include_authorized_operations and context.api_version >= _FIRST_VERSION_WITH_OPERATIONS:
+            if request.include_authorized_operations and described.error_code == ErrorCode.NONE:
                 described.authorized_operations = _GROUP_OPERATIONS
             response.groups.append(described)
         done(response)
@@ -610,7 +589,7 @@ class GroupCoordinator:
                 described = response_type(
                     group_id=group_id, error_code=self._failures.contain(error, part="coordinator", group=group_id).code
                 )
-            if request.include_authorized_operations:
+            if request.include_authorized_operations and described.error_code == ErrorCode.NONE:
                 described.authorized_operations = _GROUP_OPERATIONS
             found.append(described)
             member_count += len(described.members)
@@ -664,8 +643,7 @@ class GroupCoordinator:
         instant = Instant(now_ms, wall_ms)
         try:
             _require_group_id(request.group_id)
-            partition = self._partition_of(request.group_id)
-            self._runtime.operate(partition, lambda shard: offsets.alter(shard.table, request, done, instant), instant)
+            self._operate(request.group_id, lambda table: offsets.alter(table, request, done, instant), instant)
         except ApiError as error:
             done(AlterShareGroupOffsetsResponse(error_code=client_error(error), error_message=error.message or None))
 
@@ -683,8 +661,7 @@ class GroupCoordinator:
         instant = Instant(now_ms, wall_ms)
         try:
             _require_group_id(request.group_id)
-            partition = self._partition_of(request.group_id)
-            self._runtime.operate(partition, lambda shard: offsets.delete(shard.table, request, done, instant), instant)
+            self._operate(request.group_id, lambda table: offsets.delete(table, request, done, instant), instant)
         except ApiError as error:
             done(DeleteShareGroupOffsetsResponse(error_code=client_error(error), error_message=error.message or None))
 
@@ -765,7 +742,7 @@ class GroupCoordinator:
 def _require_group_id(group_id: str) -> None:
     """Raises INVALID_GROUP_ID for an empty id. Like Kafka, the APIs that old consumers use for offsets accept one, and do not call this."""
     if not group_id:
-        raise ApiError(ErrorCode.INVALID_GROUP_ID)
+        raise ApiError(ErrorCode.INVALID_GROUP_ID, "The group id is invalid.")
 
 
 def _delete_groups(group_ids: list[str], done: Callable[[list[DeletableGroupResult]], None], instant: Instant, shard: GroupShard) -> None:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 import attrs
 
-from raftkafka.base.errors import ApiError
+from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.scheduler import for_each
 from raftkafka.coordinator.records import CoordinatorRecord
@@ -136,6 +136,17 @@ class GroupTable:
     def modern_group(self, group_id: str) -> ConsumerGroup | ShareGroup | None:
         """Returns the consumer group or share group with this id, or None."""
         return self.consumers.get(group_id) or self.shares.get(group_id)
+
+    def reject_share_group(self, group_id: str) -> None:
+        """Raises GROUP_ID_NOT_FOUND if the id belongs to a share group."""
+        if group_id in self.shares:
+            raise self.not_found(group_id, "consumer")
+
+    def not_found(self, group_id: str, group_type: str, *, subject: str = "Group") -> ApiError:
+        """Returns the error for a group that does not exist or is not of this type."""
+        exists = group_id in self.state.groups or group_id in self.shares
+        message = f"Group {group_id} is not a {group_type} group." if exists else f"{subject} {group_id} not found."
+        return ApiError(ErrorCode.GROUP_ID_NOT_FOUND, message)
 
     def new_member_id(self, prefix: str) -> str:
         """Returns the prefix followed by a random UUID. A long prefix is truncated so that the id fits into a protocol string."""

@@ -23,7 +23,6 @@ from raftkafka.group.rebalance import (
     rebalance_or_complete_join,
     schedule_heartbeat,
 )
-from raftkafka.group.records import GroupMetadata
 from raftkafka.group.settings import GroupSettings
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 
@@ -36,12 +35,13 @@ def join_error(member_id: str, code: ErrorCode) -> JoinGroupResponse:
     return JoinGroupResponse(error_code=code, member_id=member_id, protocol_name="")
 
 
-def validate_join(request: JoinGroupRequest, settings: GroupSettings) -> None:
-    """Raises `ApiError` if the request is invalid regardless of the state of the group."""
+def rejection_of(request: JoinGroupRequest, settings: GroupSettings) -> JoinGroupResponse | None:
+    """Returns the error response for a request that is invalid regardless of the state of the group, or None if it is valid."""
     if not request.group_id:
-        raise ApiError(ErrorCode.INVALID_GROUP_ID)
+        return join_error(request.member_id, ErrorCode.INVALID_GROUP_ID)
     if not settings.min_session_timeout_ms <= request.session_timeout_ms <= settings.max_session_timeout_ms:
-        raise ApiError(ErrorCode.INVALID_SESSION_TIMEOUT)
+        return join_error(request.member_id, ErrorCode.INVALID_SESSION_TIMEOUT)
+    return None
 
 
 @attrs.frozen(kw_only=True)
@@ -69,24 +69,24 @@ class _Join:
 
 
 def join(table: GroupTable, request: JoinGroupRequest, context: RequestContext, done: JoinDone, instant: Instant) -> None:
-    """Handles JoinGroup, and calls `done` now or when the join phase ends. Raises `ApiError` if a new group cannot be written."""
+    """Handles JoinGroup, and calls `done` now or when the join phase ends. Raises `ApiError` for errors that name no member."""
+    if request.group_id in table.shares:
+        raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None:
         from raftkafka.group.consumer import classic_members, downgrade  # deferred to shorten startup
 
-        if not consumer_group.is_empty or request.member_id != UNKNOWN_MEMBER_ID:
+        if not consumer_group.is_empty:
             classic_members.join(table, consumer_group, request, context, done, instant)
             return
-        downgrade.delete_empty_group(table, consumer_group, instant)
+        if request.member_id == UNKNOWN_MEMBER_ID:
+            downgrade.delete_empty_group(table, consumer_group, instant)
     protocols = {protocol.name: bytes(protocol.metadata) for protocol in request.protocols}
     joining = _Join(request=request, context=context, done=done, instant=instant, protocols=protocols)
     group = table.find(request.group_id)
     if group is None:
         if request.member_id != UNKNOWN_MEMBER_ID:
             joining.reject(request.member_id, ErrorCode.UNKNOWN_MEMBER_ID)
-            return
-        if not ClassicGroup(request.group_id, GroupMetadata()).supports(request.protocol_type, protocols):
-            joining.reject(UNKNOWN_MEMBER_ID, ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
             return
         group = table.create(request.group_id, instant)
     if not group.accepts(request.member_id, table.settings.max_size):
@@ -98,6 +98,8 @@ def join(table: GroupTable, request: JoinGroupRequest, context: RequestContext, 
     elif request.member_id == UNKNOWN_MEMBER_ID:
         _join_unknown(table, group, joining)
     elif request.member_id in group.pending_members:
+        if request.group_instance_id is not None:
+            raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, "A member id that was issued to a dynamic member has no instance id.")
         _add_member(table, group, joining, request.member_id)
     else:
         _join_known(table, group, joining)

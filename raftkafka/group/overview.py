@@ -24,8 +24,7 @@ def describe(table: GroupTable, group_id: str, api_version: int) -> DescribedGro
         described = DescribedGroup(group_id=group_id, group_state=ClassicGroupState.DEAD.value)
         if api_version >= _FIRST_VERSION_WITH_GROUP_ID_NOT_FOUND:
             described.error_code = ErrorCode.GROUP_ID_NOT_FOUND
-            is_other = group_id in table.consumers or group_id in table.shares
-            described.error_message = f"Group {group_id} is not a classic group." if is_other else f"Group {group_id} not found."
+            described.error_message = table.not_found(group_id, CLASSIC).message
         return described
     is_stable = group.state is ClassicGroupState.STABLE
     return DescribedGroup(
@@ -50,7 +49,7 @@ def _describe_member(group: ClassicGroup, member: Member, *, with_metadata: bool
 
 def list_groups(table: GroupTable, request: ListGroupsRequest) -> list[ListedGroup]:
     """Returns the groups that match the state and type filters, ignoring case. An empty filter matches all groups."""
-    states = {state.lower() for state in request.states_filter}
+    states = {state.lower().strip() for state in request.states_filter}
     types = {group_type.lower() for group_type in request.types_filter}
     listed = []
     for group in _all(table):

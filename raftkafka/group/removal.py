@@ -21,6 +21,7 @@ from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import ClassicGroup, ClassicGroupState
+from raftkafka.group.commits import list_errors_first
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.records import CommittedOffset, offset_record
@@ -92,14 +93,20 @@ def delete_offsets(
     if isinstance(group, ClassicGroup) and group.state is not ClassicGroupState.EMPTY and not group.uses_consumer_protocol:
         raise ApiError(ErrorCode.NON_EMPTY_GROUP)
     response = OffsetDeleteResponse()
-    removed: list[TopicPartition] = []
     for topic in request.topics:
-        partitions = [TopicPartition(topic.name, each.partition_index) for each in topic.partitions]
-        codes = [(partition, _offset_deletion_error(group, partition, topics)) for partition in partitions]
-        if codes:
-            responses = [OffsetDeleteResponsePartition(partition_index=partition.partition, error_code=code) for partition, code in codes]
-            response.topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=responses))
-        removed += [partition for partition, code in codes if code is ErrorCode.NONE and _is_set(table, request.group_id, partition)]
+        results = [OffsetDeleteResponsePartition(partition_index=each.partition_index) for each in topic.partitions]
+        for result in results:
+            if not 0 <= result.partition_index < topics.partition_count(topic.name):
+                result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        response.topics.append(OffsetDeleteResponseTopic(name=topic.name, partitions=results))
+    list_errors_first(response.topics)
+    removed: list[TopicPartition] = []
+    for name, result in [(item.name, result) for item in response.topics for result in item.partitions if not result.error_code]:
+        partition = TopicPartition(name, result.partition_index)
+        if group.is_subscribed_to(name):
+            result.error_code = ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC
+        elif _is_set(table, request.group_id, partition):
+            removed.append(partition)
     if not removed:
         done(response)
         return
@@ -114,12 +121,6 @@ def delete_offsets(
 def _is_set(table: GroupTable, group_id: str, partition: TopicPartition) -> bool:
     """Returns whether the group has an offset for the partition, including one in an open transaction."""
     return table.state.offset(group_id, partition) is not None or partition in table.state.staged.partitions(group_id)
-
-
-def _offset_deletion_error(group: AnyGroup, partition: TopicPartition, topics: TopicResolver) -> ErrorCode:
-    if not 0 <= partition.partition < topics.partition_count(partition.topic):
-        return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-    return ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC if group.is_subscribed_to(partition.topic) else ErrorCode.NONE
 
 
 def remove_offsets_of_topics(table: GroupTable, topics: Mapping[str, TopicId], now: Callable[[], Instant]) -> CooperativeTask:

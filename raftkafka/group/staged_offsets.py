@@ -2,8 +2,8 @@
 
 Invariants
 - Of two offsets for a partition, the one whose record is later in the log wins. This holds regardless of which transaction ends first, and
-  of whether the other offset is transactional. A staged offset is therefore dropped as soon as a later one takes effect. This matches
-  compaction, which keeps the last record.
+  of whether the other offset is transactional. A staged offset therefore loses its value as soon as a later one takes effect. This
+  matches compaction, which keeps the last record. As in Kafka, the partition stays unstable until the transaction ends.
 - Transactions end in the order of their markers. Set iteration order never influences an effect.
 
 Sources: KIP-98, KIP-447; redpanda#31483 (live state and a replay resolve the same key differently).
@@ -18,10 +18,10 @@ from raftkafka.base.ids import TopicPartition
 
 
 class StagedOffset(NamedTuple):
-    """An encoded offset value, and an increasing sequence number that tells when it was staged."""
+    """An increasing sequence number that tells when an offset was staged, and its encoded value unless a later offset has won."""
 
     number: int
-    value: bytes
+    value: bytes | None
 
 
 class StagedOffsets:
@@ -48,19 +48,19 @@ class StagedOffsets:
             self._forget(producer_id, group_id, partition)
         return taken
 
-    def written(self, group_id: str, partition: TopicPartition, *, before: int | None = None) -> None:
-        """Drops the partition's staged offsets because a later offset has taken effect. With `before`, drops only those
-        numbered below it.
-        """
+    def written(self, group_id: str, partition: TopicPartition, value: bytes | None, *, before: int | None = None) -> None:
+        """Overrides the partition's staged offsets with a later offset or tombstone. With `before`, only those numbered below it."""
         if not self._by_producer:
             return
         for producer_id in list(self._producers.get(group_id, {}).get(partition, ())):
             staged = self._by_producer[producer_id]
-            if before is None or staged[group_id, partition].number < before:
+            if value is None:
                 del staged[group_id, partition]
                 if not staged:
                     del self._by_producer[producer_id]
                 self._forget(producer_id, group_id, partition)
+            elif before is None or staged[group_id, partition].number < before:
+                staged[group_id, partition] = staged[group_id, partition]._replace(value=None)
 
     def _forget(self, producer_id: int, group_id: str, partition: TopicPartition) -> None:
         of_group = self._producers[group_id]

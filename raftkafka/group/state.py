@@ -93,7 +93,7 @@ class GroupState:
         try:
             if is_offset_key(record.key):
                 group_id, partition, value = read_offset(record.key, record.value)
-                self.staged.written(group_id, partition)
+                self.staged.written(group_id, partition, value)
                 self._replay_offset(record.offset, group_id, partition, value)
                 return
             changed = read_group_key(record.key)
@@ -137,9 +137,10 @@ class GroupState:
         """Removes the staged offsets of a finished transaction. Returns them if it committed, and nothing if it aborted."""
         taken = self.staged.take(end.producer_id)
         if end.commits:
-            for (group_id, partition), offset in taken.items():
-                self.staged.written(group_id, partition, before=offset.number)
-            return [(group_id, partition, offset.value) for (group_id, partition), offset in taken.items()]
+            winners = [(*key, offset.value) for key, offset in taken.items() if offset.value is not None]
+            for group_id, partition, value in winners:
+                self.staged.written(group_id, partition, value, before=taken[group_id, partition].number)
+            return winners
         for group_id, _ in taken:
             self._forget_if_empty(group_id)
         return []
@@ -186,7 +187,7 @@ class GroupState:
         try:
             if is_offset_key(key):
                 group_id, partition, value = read_offset(key, value)
-                self.staged.written(group_id, partition)
+                self.staged.written(group_id, partition, value)
                 self._put(group_id, partition, value)
                 if len(self._known_partitions) >= KNOWN_PARTITIONS:
                     self._known_partitions.clear()

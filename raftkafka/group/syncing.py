@@ -21,10 +21,10 @@ _FIRST_VERSION_NAMING_PROTOCOL = 5
 
 def validate_sync(request: SyncGroupRequest, api_version: int) -> None:
     """Raises `ApiError` if the request is invalid regardless of the state of the group."""
-    if not request.group_id:
-        raise ApiError(ErrorCode.INVALID_GROUP_ID)
     if api_version >= _FIRST_VERSION_NAMING_PROTOCOL and (request.protocol_type is None or request.protocol_name is None):
         raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+    if not request.group_id:
+        raise ApiError(ErrorCode.INVALID_GROUP_ID)
 
 
 def sync(table: GroupTable, request: SyncGroupRequest, done: SyncDone, instant: Instant) -> None:

@@ -15,17 +15,16 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId, TopicPartition
+from raftkafka.base.ids import NO_TOPIC_ID, TopicId, TopicPartition
 from raftkafka.base.rules import Rule
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.records import NO_PRODUCER, BatchProducer
 from raftkafka.coordinator.timers import Instant
 from raftkafka.coordinator.verification import VerificationGuard
 from raftkafka.group.classic_group import ClassicGroupState
-from raftkafka.group.commits import TransactionalCommit, commit_records
+from raftkafka.group.commits import TransactionalCommit, commit_records, fail_commits, list_errors_first, writable_partitions
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.rebalance import schedule_heartbeat
 from raftkafka.protocol.messages.txn_offset_commit import (
     TxnOffsetCommitRequest,
     TxnOffsetCommitResponse,
@@ -60,14 +59,8 @@ def resolve(
                 commits.append((TopicPartition(name, partition.partition_index), topics.id_of(name) or NO_TOPIC_ID, partition, result))
             else:
                 result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+    list_errors_first(response.topics)
     return response, commits
-
-
-def fail(commits: list[TransactionalCommit], code: ErrorCode) -> None:
-    """Sets this error code on every partition that has no error yet."""
-    for _, _, _, result in commits:
-        if result.error_code == ErrorCode.NONE:
-            result.error_code = code
 
 
 def error_for_version(code: ErrorCode, api_version: int) -> ErrorCode:
@@ -111,7 +104,7 @@ def commit(
     producer = producer_of(request)
     if guard is not None and table.guards.get(request.producer_id) is not guard and not table.has_open_transaction(producer):
         raise ApiError(ErrorCode.INVALID_TXN_STATE, "The transaction ended while it was being verified.")
-    _validate(table, request, api_version, commits, instant)
+    _validate(table, request, api_version, commits)
     records = list(commit_records(table, request.group_id, commits, instant))
     if not records:
         done()
@@ -119,7 +112,7 @@ def commit(
 
     def committed(error: ApiError | None, _: Instant) -> None:
         if error is not None:
-            fail(commits, client_error(error))
+            fail_commits(commits, client_error(error))
         done()
 
     if table.settings.unsafe_skips(Rule.OFFSETS_WITH_TRANSACTION):
@@ -128,10 +121,9 @@ def commit(
     table.guards.pop(request.producer_id, None)
 
 
-def _validate(
-    table: GroupTable, request: TxnOffsetCommitRequest, api_version: int, commits: list[TransactionalCommit], instant: Instant
-) -> None:
+def _validate(table: GroupTable, request: TxnOffsetCommitRequest, api_version: int, commits: list[TransactionalCommit]) -> None:
     """Raises `ApiError` unless the sender may commit. A commit during a rebalance is allowed if it has the current generation."""
+    table.reject_share_group(request.group_id)
     consumer_group = table.consumers.get(request.group_id)
     if consumer_group is not None:
         _validate_in_consumer_group(table, consumer_group, request, commits)
@@ -149,10 +141,9 @@ def _validate(
         return  # clients from before KIP-447 do not identify their member
     if request.generation_id < 0 and group.state is ClassicGroupState.EMPTY:
         return  # a consumer that assigns partitions to itself may still have a group.instance.id
-    member = group.validate_member(request.member_id, request.group_instance_id)
+    group.validate_member(request.member_id, request.group_instance_id)
     if request.generation_id != group.generation:
         raise ApiError(ErrorCode.ILLEGAL_GENERATION)
-    schedule_heartbeat(table, group, member, instant)
 
 
 def _validate_in_consumer_group(
@@ -161,7 +152,7 @@ def _validate_in_consumer_group(
     """Validates the member as OffsetCommit does. Producers from before KIP-447 name no member, and are not validated."""
     from raftkafka.group.consumer import offsets  # deferred to shorten startup
 
-    if request.generation_id < 0 and not request.member_id and request.group_instance_id is None:
+    if request.generation_id == -1 and not request.member_id and request.group_instance_id is None:
         return
-    partitions = [PartitionKey(topic_id, partition.partition) for partition, topic_id, _, _ in commits]
+    partitions = writable_partitions(table, commits)
     offsets.validate_commit(table, group, request.member_id, epoch=request.generation_id, partitions=partitions)

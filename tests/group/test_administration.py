@@ -71,8 +71,9 @@ def test_describe_of_an_unknown_group(version: int, code: int, message: str | No
 
 def test_describe_includes_authorized_operations_only_on_request() -> None:
     world = World()
-    assert describe(world, "no")[0].authorized_operations == -(2**31)
-    assert describe(world, "no", operations=True)[0].authorized_operations == 3400
+    world.stable()
+    assert describe(world, "g")[0].authorized_operations == -(2**31)
+    assert [group.authorized_operations for group in describe(world, "g", "no", operations=True)] == [3400, -(2**31)]
 
 
 def test_list_filters_by_state_and_type_ignoring_case() -> None:

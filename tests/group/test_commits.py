@@ -8,6 +8,7 @@ import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import TopicId
+from raftkafka.protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
 from raftkafka.protocol.messages.offset_fetch import (
     OffsetFetchRequest,
     OffsetFetchRequestGroup,
@@ -174,6 +175,7 @@ def test_recreated_topic_does_not_inherit_offsets() -> None:
     world = World()
     world.commit_code(5)
     world.topics.ids["orders"] = type(world.topics.ids["orders"])(bytes([99] * 16))
+    world.fail_over()  # no coordinator has seen the deletion
     assert world.offset() == -1
     assert world.fetch_offsets(None).value.groups[0].topics == []
     world.commit_code(1)
@@ -219,3 +221,15 @@ def test_fetch_by_id_keeps_the_order_of_the_request_but_lists_unknown_ids_last()
     (group,) = world.fetch_offsets({"unknown": [0], "z": [0], "orders": [2, 1], "a": [0]}, version=10).value.groups
     assert [world.topics.name_of(TopicId(topic.topic_id)) for topic in group.topics] == ["z", "orders", "a", None]
     assert [partition.partition_index for partition in group.topics[1].partitions] == [2, 1]
+
+
+def test_unknown_partitions_and_their_topics_come_first() -> None:
+    world = World()
+    wanted = {"clicks": [0], "orders": [0, 9], "missing": [0]}
+    topics = [
+        OffsetCommitRequestTopic(name=name, partitions=[OffsetCommitRequestPartition(partition_index=index) for index in indexes])
+        for name, indexes in wanted.items()
+    ]
+    response = world.call(world.coordinator.offset_commit, OffsetCommitRequest(group_id="g", topics=topics), 9).value
+    listed = [(topic.name, [each.partition_index for each in topic.partitions]) for topic in response.topics]
+    assert listed == [("orders", [9, 0]), ("missing", [0]), ("clicks", [0])]

@@ -167,7 +167,16 @@ def test_join_error_codes(options: dict[str, object], code: ErrorCode, version: 
     options = dict(options)
     member_id = str(options.pop("member_id", ""))
     assert world.join(member_id, version=version, **options).value.error_code == code  # type: ignore[arg-type]
-    assert world.coordinator.table("new").find("new") is None
+    assert world.coordinator.table("unknown").find("unknown") is None
+
+
+def test_pending_member_cannot_take_an_instance_id() -> None:
+    world = World()
+    world.join(instance="i")
+    world.advance(0)
+    response = world.join(world.new_id(), instance="i").value
+    assert (response.error_code, response.member_id) == (ErrorCode.UNKNOWN_SERVER_ERROR, "")
+    assert world.coordinator.table("g").find("g") is not None
 
 
 def test_group_max_size_is_enforced() -> None:

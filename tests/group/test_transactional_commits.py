@@ -117,12 +117,20 @@ def test_a_consumer_with_an_instance_id_but_no_generation_commits_for_an_empty_g
     assert commit(world, 10, group_instance_id="i") == [ErrorCode.NONE]
 
 
-def test_a_topic_with_only_staged_offsets_in_some_partitions_is_listed_once() -> None:
+def test_partition_is_unstable_until_the_transaction_ends_even_if_a_later_offset_wins() -> None:
+    def fetch_all() -> dict[int, tuple[int, int]]:
+        (topic,) = world.fetch_offsets(None, require_stable=True).value.groups[0].topics
+        return {each.partition_index: (each.committed_offset, each.error_code) for each in topic.partitions}
+
     world = World()
     world.commit_offset(1, partition=1)
     commit(world, 10)
-    (topic,) = world.fetch_offsets(None, require_stable=True).value.groups[0].topics
-    assert {each.partition_index: each.error_code for each in topic.partitions} == {1: 0, 0: ErrorCode.UNSTABLE_OFFSET_COMMIT}
+    assert fetch_all() == {1: (1, 0)}, "a partition without a committed offset is not listed"
+    world.commit_offset(20)
+    world.fail_over()
+    assert fetch_all() == {1: (1, 0), 0: (-1, ErrorCode.UNSTABLE_OFFSET_COMMIT)}
+    end(world, commits=True)
+    assert fetch_all() == {1: (1, 0), 0: (20, 0)}
 
 
 def test_staged_offsets_survive_a_failover() -> None:

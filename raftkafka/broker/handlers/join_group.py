@@ -24,4 +24,4 @@ def handle(services: Services, request: JoinGroupRequest, context: RequestContex
 
 def error_response(request: JoinGroupRequest, error: ApiError, version: int) -> JoinGroupResponse:
     """Builds an error response."""
-    return JoinGroupResponse(error_code=error.code, member_id=request.member_id, protocol_name="" if version < 7 else None)
+    return JoinGroupResponse(error_code=error.code, protocol_name="" if version < 7 else None)

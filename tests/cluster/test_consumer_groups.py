@@ -178,6 +178,10 @@ def test_group_migrates_between_protocols_under_load(own_cluster: Start, readers
     def kind() -> str:
         return str(admin.list_consumer_groups().result(10).valid[0].type.name)
 
+    def is_stable() -> bool:
+        readers.run_for(0.2)
+        return str(admin.list_consumer_groups().result(10).valid[0].state.name) == "STABLE"
+
     settings = {"partition.assignment.strategy": strategy}
     old = [readers.start("classic", **settings) for _ in range(3)]
     readers.wait_for(2, 2, 2)
@@ -191,6 +195,7 @@ def test_group_migrates_between_protocols_under_load(own_cluster: Start, readers
         readers.wait_for(2, 2, 2)
     assert kind() == "CONSUMER"
     for member in new:
+        eventually(is_stable, what="all members are at the group epoch")  # a downgrade fences the others
         readers.stop(member)
         readers.start("classic", **settings)
         readers.wait_for(2, 2, 2)

@@ -14,19 +14,20 @@ from collections.abc import Callable
 import attrs
 
 from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
-from raftkafka.base.ids import PartitionKey
+from raftkafka.base.ids import PartitionKey, id_to_text, random_id
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
+from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup, ConsumerGroupState
 from raftkafka.group.consumer.downgrade import can_downgrade, convert_to_classic, is_large_downgrade, start_downgrade_task
 from raftkafka.group.consumer.joining import admit_member, update_member, write
-from raftkafka.group.consumer.leaving import remove
+from raftkafka.group.consumer.leaving import remove, require_identity
 from raftkafka.group.consumer.member_timers import start_rejoin_timer, start_session_timer, start_sync_timer
-from raftkafka.group.consumer.timer_keys import member_sync_key, pending_member_key
+from raftkafka.group.consumer.timer_keys import member_sync_key
 from raftkafka.group.consumer.values import ClassicProtocols, Member, MemberState
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE, read_subscription, write_assignment
 from raftkafka.group.context import RequestContext, TopicResolver
 from raftkafka.group.group_table import GroupTable
+from raftkafka.group.modern.heartbeat import require_room
 from raftkafka.group.modern.values import Partitions
 from raftkafka.group.settings import MigrationPolicy
 from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscription
@@ -48,37 +49,33 @@ def join(
 ) -> None:
     """Handles JoinGroup. Raises `ApiError` to reject the request."""
     protocols = tuple((protocol.name, bytes(protocol.metadata)) for protocol in request.protocols)
-    member_id = request.member_id or table.new_member_id(request.group_instance_id or context.client_id or "")
-    subscription = _validated_subscription(table, group, member_id, request, protocols)
-    owned, newcomer = _owned(subscription, table.topics), pending_member_key(group.group_id, member_id)
-    if not request.member_id and request.group_instance_id is None and context.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:
-        if owned:  # some clients keep their partitions after they lose their member id
-            table.timers.schedule(newcomer, instant.now_ms + request.session_timeout_ms, lambda _: None)
-        done(JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id, protocol_name=""))
+    member_id, instance_id = request.member_id or id_to_text(random_id(table.rng)), request.group_instance_id
+    _validate_join(table, group, member_id, request)
+    if not request.member_id and instance_id is None and context.api_version >= _FIRST_VERSION_REQUIRING_MEMBER_ID:
+        done(JoinGroupResponse(error_code=ErrorCode.MEMBER_ID_REQUIRED, member_id=member_id))
         return
     draft = ConsumerDraft(group)
-    _check_instance(group, request.member_id, request.group_instance_id)
-    has_expired = request.member_id and member_id not in group.members and newcomer not in table.timers
-    if owned and has_expired and not table.settings.like_kafka:
-        # This member has expired. If it rejoined as it is, it would commit old offsets when it revokes its partitions, and overwrite the
-        # progress of their new owners.
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
-    table.timers.cancel(newcomer)
-    settings = table.consumer_settings(group.group_id)
-    admit_member(draft, member_id, request.group_instance_id, is_classic=True, max_size=settings.max_size)
+    if not request.member_id:
+        admit_member(draft, member_id, instance_id, is_classic=True)
+    elif instance_id is not None:
+        require_identity(group, member_id, instance_id)
+    try:
+        subscription = read_subscription(protocols[0][1])
+    except DecodeError as error:
+        raise ApiError(ErrorCode.UNKNOWN_SERVER_ERROR, f"The subscription of member {member_id} cannot be parsed: {error}") from None
+    before = draft.group.members.get(member_id, Member())
     member = attrs.evolve(
-        draft.group.members.get(member_id, Member()),
-        instance_id=request.group_instance_id,
-        rack_id=subscription.rack_id,
+        before,
+        instance_id=before.instance_id if instance_id is None else instance_id,
+        rack_id=subscription.rack_id or before.rack_id,
         client_id=context.client_id or "",
         client_host=context.client_host,
         topics=tuple(sorted(set(subscription.topics))),
         regex="",
         rebalance_timeout_ms=request.rebalance_timeout_ms if context.api_version >= 1 else request.session_timeout_ms,
-        assignor=None,
         classic=ClassicProtocols(session_timeout_ms=request.session_timeout_ms, protocols=protocols),
     )
-    current_assignment = update_member(table, draft, member_id, member, owned, instant)
+    current_assignment = update_member(table, draft, member_id, member, _owned(subscription, table.topics), instant)
     response = JoinGroupResponse(
         generation_id=current_assignment.epoch,
         protocol_type=CONSUMER_PROTOCOL_TYPE,
@@ -87,46 +84,26 @@ def join(
     )
 
     def committed(error: ApiError | None, _: Instant) -> None:
-        if error is None:
-            done(response)
-        else:
-            done(JoinGroupResponse(error_code=client_error(error), member_id=request.member_id, protocol_name=""))
+        done(response if error is None else JoinGroupResponse(error_code=client_error(error)))
 
+    replaces_last_consumer_member = not group.has_only_classic_members and can_downgrade(table, draft.group)
+    if replaces_last_consumer_member and not is_large_downgrade(draft.group):
+        is_stable = draft.group.state is ConsumerGroupState.STABLE
+        convert_to_classic(table, group, draft.group, None if is_stable else "a static member was replaced", committed, instant)
+        return
     write(table, draft, member_id, committed, instant)
     start_sync_timer(table, table.consumers[group.group_id], member_id, instant)
 
 
-def _validated_subscription(
-    table: GroupTable, group: ConsumerGroup, member_id: str, request: JoinGroupRequest, protocols: tuple[tuple[str, bytes], ...]
-) -> ConsumerProtocolSubscription:
-    """Returns the member's subscription. Raises INCONSISTENT_GROUP_PROTOCOL if the member is not compatible with the group."""
-    rejection = ""
-    offered = {name for name, _ in protocols}
-    others = [member.classic for other, member in group.members.items() if member.classic is not None and other != member_id]
-    policy = table.consumer_settings(group.group_id).migration_policy
-    if policy is MigrationPolicy.DISABLED and member_id not in group.members:
-        rejection = "group.consumer.migration.policy does not allow members of the classic protocol"
-    elif request.protocol_type != CONSUMER_PROTOCOL_TYPE or not protocols:
-        rejection = "the protocol type must be `consumer`, with at least one protocol"
-    elif not offered.intersection(*({name for name, _ in other.protocols} for other in others)):
-        rejection = "it supports no assignor that all other classic members support"
-    else:
-        try:
-            return read_subscription(protocols[0][1])
-        except DecodeError as error:
-            rejection = f"its subscription cannot be parsed: {error}"
-    raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, f"Member {member_id} cannot join {group.group_id}: {rejection}.")
-
-
-def _check_instance(group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
-    """Raises `ApiError` if a static member sends a member id that does not currently own its instance id."""
-    owner = group.static_member(instance_id)
-    if instance_id is None or not member_id:
-        return
-    if owner is None:
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
-    if owner != member_id:
-        raise ApiError(ErrorCode.FENCED_INSTANCE_ID)
+def _validate_join(table: GroupTable, group: ConsumerGroup, member_id: str, request: JoinGroupRequest) -> None:
+    """Raises `ApiError` unless classic members may join, the group has room, and all classic members share one of the protocols."""
+    settings = table.consumer_settings(group.group_id)
+    if settings.migration_policy is MigrationPolicy.DISABLED:
+        raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
+    require_room(group, member_id, "consumer", settings.max_size)
+    supported = [{name for name, _ in member.classic.protocols} for member in group.members.values() if member.classic is not None]
+    if request.protocol_type != CONSUMER_PROTOCOL_TYPE or not {protocol.name for protocol in request.protocols}.intersection(*supported):
+        raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
 
 
 def _owned(subscription: ConsumerProtocolSubscription, topics: TopicResolver) -> Partitions:
@@ -147,7 +124,7 @@ def sync(
     if request.protocol_type not in (None, CONSUMER_PROTOCOL_TYPE) or request.protocol_name not in (None, classic.protocols[0][0]):
         raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
     current_assignment = group.current_assignment(member_id)
-    if group.epoch > current_assignment.epoch and current_assignment.state is not MemberState.UNREVOKED_PARTITIONS:
+    if group.target_epoch > current_assignment.epoch and current_assignment.state is not MemberState.UNREVOKED_PARTITIONS:
         start_rejoin_timer(table, group, member_id, instant)
         raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
     response = SyncGroupResponse(
@@ -170,23 +147,21 @@ def heartbeat(table: GroupTable, group: ConsumerGroup, request: HeartbeatRequest
     _classic_member(group, member_id, request.group_instance_id, request.generation_id)
     start_session_timer(table, group, member_id, instant)
     if can_downgrade(table, group):
-        reason = "no member uses the consumer protocol anymore"
-        if not is_large_downgrade(group):
-            convert_to_classic(table, group, group.copy(), reason, lambda error, _: None, instant)
-            raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
-        start_downgrade_task(table, group, reason)
+        start_downgrade_task(table, group, "no member uses the consumer protocol anymore")
     current_assignment = group.current_assignment(member_id)
     waits = current_assignment.state is MemberState.UNRELEASED_PARTITIONS
-    gets_some = waits and not group.owners.keys() >= group.target(member_id).difference(current_assignment.assigned)
-    if current_assignment.epoch < group.epoch or current_assignment.state is MemberState.UNREVOKED_PARTITIONS or gets_some:
+    gets_the_rest = waits and group.owners.keys().isdisjoint(group.target(member_id).difference(current_assignment.assigned))
+    # A classic heartbeat computes no target assignment. Without a member of the other protocol, only a JoinGroup does.
+    epoch = group.epoch if group.has_only_classic_members else group.target_epoch
+    if current_assignment.epoch < epoch or current_assignment.state is MemberState.UNREVOKED_PARTITIONS or gets_the_rest:
         start_rejoin_timer(table, group, member_id, instant)
         raise ApiError(ErrorCode.REBALANCE_IN_PROGRESS)
 
 
 def _classic_member(group: ConsumerGroup, member_id: str, instance_id: str | None, generation: int) -> ClassicProtocols:
-    _check_instance(group, member_id, instance_id)
-    member = group.members.get(member_id)
-    if member is None or member.classic is None:
+    require_identity(group, member_id, instance_id)
+    member = group.members[member_id]
+    if member.classic is None:
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
     if generation != group.current_assignment(member_id).epoch:
         raise ApiError(ErrorCode.ILLEGAL_GENERATION)
@@ -221,12 +196,6 @@ def leave(
 
 
 def _leaving(group: ConsumerGroup, identity: MemberIdentity) -> str:
-    if not identity.member_id:
-        owner = group.static_member(identity.group_instance_id)
-        if owner is None:
-            raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
-        return owner
-    _check_instance(group, identity.member_id, identity.group_instance_id)
-    if identity.member_id not in group.members:
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID)
-    return identity.member_id
+    member_id = identity.member_id or group.static_member(identity.group_instance_id) or ""
+    require_identity(group, member_id, identity.group_instance_id)
+    return member_id

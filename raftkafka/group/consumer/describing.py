@@ -21,8 +21,7 @@ def describe(table: GroupTable, group_id: str) -> Generator[int, None, Described
     """Describes the group as of the first step. A classic group gets GROUP_ID_NOT_FOUND, so clients fall back to DescribeGroups."""
     group = table.consumers.get(group_id)
     if group is None:
-        is_classic = group_id in table.state.groups
-        reason = f"Group {group_id} is not a consumer group." if is_classic else f"Group {group_id} not found."
+        reason = table.not_found(group_id, "consumer").message
         return DescribedGroup(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND, error_message=reason)
     assignor = preferred_assignor(group, table.consumer_settings(group_id))
     return (yield from describe_group(DescribedGroup, group, assignor, partial(_member, topics=table.topics)))
@@ -38,7 +37,7 @@ def _member(group: ConsumerGroup, member_id: str, topics: TopicResolver) -> Memb
         client_id=member.client_id,
         client_host=member.client_host,
         subscribed_topic_names=list(member.topics),
-        subscribed_topic_regex=member.regex or None,
+        subscribed_topic_regex=member.regex,
         assignment=_assignment((*current_assignment.assigned, *current_assignment.revoked), topics),
         target_assignment=_assignment(group.target(member_id), topics),
         member_type=_CONSUMER_MEMBER if member.classic is None else _CLASSIC_MEMBER,

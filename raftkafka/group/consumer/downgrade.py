@@ -1,8 +1,8 @@
-"""Converts a consumer group back to a classic group, once only classic members remain and all of them have reached the group epoch.
+"""Converts a consumer group back to a classic group when only classic members remain.
 
-That epoch becomes the generation, and the group rebalances to elect a leader. Apache Kafka does not wait for the epoch, so members that lag
-lose their partitions and reprocess uncommitted records. `group.consumer.migration.policy` may forbid the downgrade, and the group then
-stays a consumer group. An empty group is converted regardless of the policy.
+The group epoch becomes the generation, so a member that has not reached that epoch gets ILLEGAL_GENERATION and loses its partitions.
+`group.consumer.migration.policy` may forbid the downgrade, and the group then stays a consumer group. An empty group is converted
+regardless of the policy.
 
 For a large group, a background task prepares the records and writes them in one step. It starts over if the group has changed in the
 meantime. Until the write, the group is still a consumer group and its members keep their partitions.
@@ -46,19 +46,12 @@ def delete_empty_group(table: GroupTable, group: ConsumerGroup, instant: Instant
 
 
 def can_downgrade(table: GroupTable, group: ConsumerGroup) -> bool:
-    """Returns whether the group has only classic members, all of them are at the group epoch, and a downgrade is allowed."""
+    """Returns whether the group has only classic members, and a downgrade is allowed."""
     return (
         group.has_only_classic_members
         and table.consumer_settings(group.group_id).migration_policy.allows_downgrade
         and len(group.members) <= table.settings.max_size
-        and group.epoch == group.target_epoch
-        and all(group.current_assignment(member_id).is_at(group.epoch) for member_id in group.members)
-        and bool(_common_protocols(group))
     )
-
-
-def _common_protocols(group: ConsumerGroup) -> set[str]:
-    return set.intersection(*({name for name, _ in _classic(member).protocols} for member in group.members.values()))
 
 
 def is_large_downgrade(group: ConsumerGroup) -> bool:
@@ -90,9 +83,9 @@ def _downgrade_in_steps(table: GroupTable, group: ConsumerGroup, reason: str) ->
 
 
 def convert_to_classic(
-    table: GroupTable, group: ConsumerGroup, after: ConsumerGroup, reason: str, committed: Committed, instant: Instant
+    table: GroupTable, group: ConsumerGroup, after: ConsumerGroup, reason: str | None, committed: Committed, instant: Instant
 ) -> None:
-    """Converts the remaining members (`after`) to a classic group, which then rebalances. Raises `ApiError` if the append fails."""
+    """Converts the remaining members (`after`) to a classic group, which rebalances if there is a `reason`. Raises `ApiError`."""
     _write_downgrade(table, group, run_to_completion(_prepare_downgrade(group, after, table.topics, instant)), reason, committed, instant)
 
 
@@ -131,7 +124,7 @@ def _prepare_downgrade(
 
 
 def _write_downgrade(
-    table: GroupTable, group: ConsumerGroup, successor: _Downgrade, reason: str, committed: Committed, instant: Instant
+    table: GroupTable, group: ConsumerGroup, successor: _Downgrade, reason: str | None, committed: Committed, instant: Instant
 ) -> None:
     classic_group = successor.classic_group
     member_ids = list(group.members)
@@ -142,7 +135,8 @@ def _write_downgrade(
     table.observe(
         "group-downgraded-to-classic", group=group.group_id, generation=classic_group.generation, members=len(classic_group.members)
     )
-    prepare_rebalance(table, classic_group, f"downgraded to a classic group: {reason}", instant)
+    if reason is not None:
+        prepare_rebalance(table, classic_group, f"downgraded to a classic group: {reason}", instant)
     table.run_task(start_session_timers(table, classic_group))
 
 
@@ -157,7 +151,7 @@ def _as_classic_member(group: ConsumerGroup, member_id: str, topics: TopicResolv
         rebalance_timeout_ms=member.rebalance_timeout_ms,
         session_timeout_ms=classic.session_timeout_ms,
         protocols=dict(classic.protocols),
-        assignment=write_assignment(group.current_assignment(member_id).assigned, topics, classic.protocols[0][1]),
+        assignment=write_assignment(group.target(member_id), topics, classic.protocols[0][1]),
     )
 
 

@@ -19,13 +19,20 @@ from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.changes import CurrentAssignmentChange
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
 from raftkafka.group.consumer.joining import admit_member, update_member, write
-from raftkafka.group.consumer.leaving import leave
+from raftkafka.group.consumer.leaving import leave, require_identity
 from raftkafka.group.consumer.upgrade import open_for_join
 from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, CurrentAssignment, Member
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.changes import MemberChange, by_topic, partitions_in
-from raftkafka.group.modern.heartbeat import error_response, next_interval_ms, require_member, require_not_blank, respond_on_commit
+from raftkafka.group.modern.heartbeat import (
+    error_response,
+    fenced_epoch,
+    next_interval_ms,
+    require_not_blank,
+    require_room,
+    respond_on_commit,
+)
 from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH, Partitions
 from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.protocol.messages.consumer_group_heartbeat import (
@@ -49,11 +56,11 @@ def rejected(error: ApiError) -> ConsumerGroupHeartbeatResponse:
 def validate(request: ConsumerGroupHeartbeatRequest, api_version: int, settings: ConsumerGroupSettings) -> None:
     """Raises `ApiError` if the request is invalid regardless of the state of the group."""
     # From version 1 on, the consumer generates its member id (KIP-1082), so a join whose response is lost leaves no extra member behind.
-    if (api_version >= _FIRST_VERSION_WITH_CLIENT_MEMBER_ID or request.member_epoch != JOIN_EPOCH) and not request.member_id.strip():
-        raise ApiError(ErrorCode.INVALID_REQUEST, "MemberId can't be empty.")
+    if api_version >= _FIRST_VERSION_WITH_CLIENT_MEMBER_ID or request.member_epoch > JOIN_EPOCH or request.member_epoch == LEAVE_EPOCH:
+        require_not_blank(MemberId=request.member_id)
     require_not_blank(GroupId=request.group_id, InstanceId=request.instance_id, RackId=request.rack_id)
     if request.member_epoch < STATIC_LEAVE_EPOCH:
-        raise ApiError(ErrorCode.INVALID_REQUEST, f"MemberEpoch is invalid: {request.member_epoch}.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "MemberEpoch is invalid.")
     if request.member_epoch == STATIC_LEAVE_EPOCH and request.instance_id is None:
         raise ApiError(ErrorCode.INVALID_REQUEST, "InstanceId can't be null.")
     if request.member_epoch == JOIN_EPOCH:
@@ -85,12 +92,14 @@ def heartbeat(
         _leave(table, request, done, instant)
         return
     joins = request.member_epoch == JOIN_EPOCH
-    draft = open_for_join(table, request.group_id) if joins else ConsumerDraft(_group(table, request.group_id))
+    table.reject_share_group(request.group_id)
+    draft = open_for_join(table, request.group_id) if joins else ConsumerDraft(_group(table, request.group_id, "Consumer group"))
     member_id = request.member_id or id_to_text(random_id(table.rng))
     owned = None if request.topic_partitions is None else partitions_in(request.topic_partitions)
     settings = table.consumer_settings(request.group_id)
+    require_room(draft.group, member_id, "consumer", settings.max_size)
     if joins:
-        admit_member(draft, member_id, request.instance_id, is_classic=False, max_size=settings.max_size)
+        admit_member(draft, member_id, request.instance_id, is_classic=False)
     else:
         if table.settings.unsafe_skips(Rule.UNKNOWN_MEMBERS_REJOIN):
             _unsafe_admit_unknown_member(draft, member_id, request, owned)
@@ -107,45 +116,29 @@ def heartbeat(
     write(table, draft, member_id, respond_on_commit(response, done), instant)
 
 
-def _group(table: GroupTable, group_id: str) -> ConsumerGroup:
+def _group(table: GroupTable, group_id: str, subject: str) -> ConsumerGroup:
     group = table.consumers.get(group_id)
-    if group is None and table.find(group_id) is not None and not table.settings.like_kafka:
-        # The group was downgraded, for example when this member's session expired. Clients rejoin after UNKNOWN_MEMBER_ID, whereas
-        # GROUP_ID_NOT_FOUND is fatal to them.
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Group {group_id} is now a classic group. Rejoin the group.")
     if group is None:
-        raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Consumer group {group_id} not found.")
+        raise table.not_found(group_id, "consumer", subject=subject)
     return group
 
 
 def _leave(table: GroupTable, request: ConsumerGroupHeartbeatRequest, done: HeartbeatDone, instant: Instant) -> None:
     response = ConsumerGroupHeartbeatResponse(member_id=request.member_id, member_epoch=request.member_epoch)
-    group = _group(table, request.group_id)
+    group = _group(table, request.group_id, "Group")
     committed = respond_on_commit(response, done)
     leave(table, group, request.member_id, request.instance_id, request.member_epoch, committed, instant)
 
 
 def _check_member(group: ConsumerGroup, member_id: str, request: ConsumerGroupHeartbeatRequest, owned: Partitions | None) -> None:
     """Raises `ApiError` unless the member is in the group and sends its current epoch, or its previous one after a lost response."""
-    instance_id = request.instance_id
-    owner = group.static_member(instance_id)
-    if instance_id is not None and owner is None:
-        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Instance id {instance_id} is unknown.")
-    if owner is not None and owner != member_id:
-        raise ApiError(
-            ErrorCode.FENCED_INSTANCE_ID, f"Static member {member_id} with instance id {instance_id} was fenced by member {owner}."
-        )
-    require_member(group, member_id)
+    require_identity(group, member_id, request.instance_id)
     current_assignment = group.current_assignment(member_id)
     if request.member_epoch == current_assignment.epoch:
         return
     has_missed_response = request.member_epoch == current_assignment.previous_epoch < current_assignment.epoch
     if not has_missed_response or owned is None or not owned <= current_assignment.assigned.keys():
-        raise ApiError(
-            ErrorCode.FENCED_MEMBER_EPOCH,
-            f"The consumer group member has another member epoch ({request.member_epoch}) than the one known by the group coordinator"
-            f" ({current_assignment.epoch}). The member must abandon all its partitions and rejoin.",
-        )
+        raise fenced_epoch("consumer", request.member_epoch, current_assignment.epoch)
 
 
 def _unsafe_admit_unknown_member(

@@ -1,7 +1,6 @@
 """The steps that ConsumerGroupHeartbeat and JoinGroup share: admit the member, update its subscription, assign, reconcile and write.
 
-Sources: KIP-848, KIP-345; Apache Kafka's GroupMetadataManager. Differences from Kafka: a static member may rejoin with its own member id,
-and a static member that rejoins with a new id does not count as an additional member of a full group (KAFKA-20601).
+Sources: KIP-848, KIP-345; Apache Kafka's GroupMetadataManager.
 """
 
 from __future__ import annotations
@@ -35,23 +34,21 @@ from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, JOIN_EPOCH, Parti
 from raftkafka.security.authorizer import Client
 
 
-def admit_member(draft: ConsumerDraft, member_id: str, instance_id: str | None, *, is_classic: bool, max_size: int) -> None:
-    """Admits a member. If another member has the same instance id, the new member replaces it and inherits its assignments.
+def admit_member(draft: ConsumerDraft, member_id: str, instance_id: str | None, *, is_classic: bool) -> None:
+    """Admits a member. If a member has the same instance id, the new member replaces it and inherits its assignments.
 
-    Raises UNRELEASED_INSTANCE_ID if the other member is still active and neither uses the classic protocol. Raises GROUP_MAX_SIZE_REACHED
-    if the group is full.
+    Raises UNRELEASED_INSTANCE_ID if that member has not left and neither uses the classic protocol.
     """
     group = draft.group
     owner = group.static_member(instance_id)
-    if owner is None or owner == member_id:
-        if member_id not in group.members and len(group.members) >= max_size:
-            raise ApiError(ErrorCode.GROUP_MAX_SIZE_REACHED, f"The consumer group has reached its maximum capacity of {max_size} members.")
+    if owner is None:
         return
     before, current_assignment, target = group.members[owner], group.current_assignment(owner), group.target(owner)
     if not is_classic and before.classic is None and current_assignment.epoch != STATIC_LEAVE_EPOCH:
         raise ApiError(
             ErrorCode.UNRELEASED_INSTANCE_ID,
-            f"Static member {member_id} with instance id {instance_id} cannot join the group because the instance id is owned by {owner}.",
+            f"Static member {member_id} with instance id {instance_id} cannot join the group"
+            f" because the instance id is owned by {owner} member.",
         )
     draft.put(
         *removal_of_member(owner),
@@ -78,14 +75,14 @@ def update_member(
     """
     group = draft.group
     settings = table.consumer_settings(group.group_id)
-    before = group.members.get(member_id)
-    if before != member:
+    before = group.members.get(member_id, Member())
+    if before != member or member_id not in group.members:
         draft.put(MemberChange(member_id, member))
-    resubscribes = before is None or (before.topics, before.regex) != (member.topics, member.regex)
-    regex_changed = bool(member.regex) and resolve_regex(draft, member.regex, table.topics, client, instant)
-    refresh_group_epoch(draft, table.topics, changed=resubscribes or regex_changed)
-    may_assign = member.classic is not None or group.pacing.may_assign(settings, members=len(group.members), now_ms=instant.now_ms)
-    if group.epoch > group.target_epoch and may_assign:
+    has_new_topics, has_new_regex = before.topics != member.topics, before.regex != member.regex
+    # An expression that is not resolved yet matches nothing, so it changes the group only when `resolve_regex` finds topics.
+    is_resolved = not member.regex or member.regex in group.regexes
+    refresh_group_epoch(draft, table.topics, changed=has_new_topics or (has_new_regex and is_resolved))
+    if group.epoch > group.target_epoch and group.pacing.may_assign(settings, members=len(group.members), now_ms=instant.now_ms):
         if not is_large(group, table.topics):
             assign(draft, settings, table.topics, instant)
             group.pacing.assigned_ms = instant.now_ms
@@ -99,7 +96,7 @@ def update_member(
         topics={table.topics.id_of(name) for name in group.subscribed_topics_of(member)},
         member_id=member_id,
         owners=group.owners,
-        subscription_changed=resubscribes,
+        subscription_changed=has_new_topics or has_new_regex,
     )
     if table.settings.unsafe_skips(Rule.WAIT_FOR_REVOCATION):
         target_assignment = attrs.evolve(target_assignment, owners={})
@@ -107,6 +104,8 @@ def update_member(
     if (after is not current_assignment and after != current_assignment) or member_id not in group.current_assignments:
         draft.put(CurrentAssignmentChange(member_id, after))
         group.pacing.changed_ms = instant.now_ms
+    if member.regex:
+        resolve_regex(draft, member.regex, table.topics, client, instant)
     return after
 
 

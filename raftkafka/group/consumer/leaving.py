@@ -10,8 +10,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-import attrs
-
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
@@ -20,24 +18,34 @@ from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
 from raftkafka.group.consumer.downgrade import can_downgrade, convert_to_classic, is_large_downgrade, start_downgrade_task
 from raftkafka.group.consumer.target import refresh_group_epoch
 from raftkafka.group.consumer.timer_keys import cancel_timers, revocation_key
-from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, MemberState
+from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, CurrentAssignment
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.heartbeat import expire_member, require_member
+from raftkafka.group.modern.values import JOIN_EPOCH
+
+
+def require_identity(group: ConsumerGroup, member_id: str, instance_id: str | None) -> None:
+    """Raises UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID unless the member is in the group and owns the instance id that it sends."""
+    owner = group.static_member(instance_id)
+    if instance_id is not None and owner is None:
+        raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Instance id {instance_id} is unknown.")
+    if owner is not None and owner != member_id:
+        raise ApiError(
+            ErrorCode.FENCED_INSTANCE_ID, f"Static member {member_id} with instance id {instance_id} was fenced by member {owner}."
+        )
+    require_member(group, member_id)
 
 
 def leave(
     table: GroupTable, group: ConsumerGroup, member_id: str, instance_id: str | None, epoch: int, committed: Committed, instant: Instant
 ) -> None:
     """Handles a member's request to leave. Raises `ApiError` to reject it."""
-    if instance_id is not None:
-        owner = group.static_member(instance_id)
-        if owner is None:
-            raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Instance id {instance_id} is unknown.")
-        if owner != member_id:
-            raise ApiError(ErrorCode.FENCED_INSTANCE_ID, f"Static member {member_id} was fenced by member {owner}.")
-    require_member(group, member_id)
+    require_identity(group, member_id, instance_id)
     if epoch == STATIC_LEAVE_EPOCH:
-        away = attrs.evolve(group.current_assignment(member_id), epoch=STATIC_LEAVE_EPOCH, state=MemberState.STABLE, revoked={})
+        before = group.current_assignment(member_id)
+        # The member that returns starts at the join epoch, and owns the partitions from then on.
+        kept = dict.fromkeys(before.assigned, JOIN_EPOCH)
+        away = CurrentAssignment(epoch=STATIC_LEAVE_EPOCH, previous_epoch=before.previous_epoch, assigned=kept)
         draft = ConsumerDraft(group)
         draft.put(CurrentAssignmentChange(member_id, away))
         table.append(draft.records(), committed, instant)

@@ -44,7 +44,7 @@ def validate_commit(
     if epoch == current_assignment.epoch:
         return
     held = {**current_assignment.assigned, **current_assignment.revoked}
-    if 0 <= epoch < current_assignment.epoch and all(held.get(partition, epoch + 1) <= epoch for partition in partitions):
+    if epoch < current_assignment.epoch and all(held.get(partition, epoch + 1) <= epoch for partition in partitions):
         return
     code = ErrorCode.STALE_MEMBER_EPOCH if member.classic is None else ErrorCode.ILLEGAL_GENERATION
     raise ApiError(code, f"The received epoch {epoch} does not match the expected member epoch {current_assignment.epoch}.")

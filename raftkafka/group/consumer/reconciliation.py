@@ -43,19 +43,10 @@ def reconcile(current_assignment: CurrentAssignment, target_assignment: TargetAs
     is_revoking = current_assignment.state is MemberState.UNREVOKED_PARTITIONS
     if current_assignment.is_at(target_assignment.epoch) or (is_revoking and _may_still_own(target_assignment, current_assignment.revoked)):
         return _revoke_unsubscribed(current_assignment, target_assignment) if target_assignment.subscription_changed else current_assignment
-    # The member has completed the revocation of its epoch. If it must revoke more partitions, it does so at the next epoch.
-    return _move_toward_target(
-        current_assignment,
-        target_assignment,
-        min(current_assignment.epoch + 1, target_assignment.epoch) if is_revoking else current_assignment.epoch,
-    )
-
-
-def _move_toward_target(current_assignment: CurrentAssignment, target_assignment: TargetAssignment, epoch: int) -> CurrentAssignment:
     target = _of_subscribed_topics(target_assignment.target, target_assignment.topics)
     kept, revoked = _split(current_assignment.assigned, target)
     if _may_still_own(target_assignment, revoked):
-        return _moved(current_assignment, epoch=epoch, state=MemberState.UNREVOKED_PARTITIONS, assigned=kept, revoked=revoked)
+        return _revoking(current_assignment, kept, revoked)
     missing = sorted(target - kept.keys())
     free = [
         partition
@@ -63,13 +54,8 @@ def _move_toward_target(current_assignment: CurrentAssignment, target_assignment
         if target_assignment.owners.get(partition, target_assignment.member_id) == target_assignment.member_id
     ]
     state = MemberState.STABLE if len(free) == len(missing) else MemberState.UNRELEASED_PARTITIONS
-    return _moved(
-        current_assignment,
-        epoch=target_assignment.epoch,
-        state=state,
-        assigned={**kept, **dict.fromkeys(free, target_assignment.epoch)},
-        revoked={},
-    )
+    assigned = {**kept, **dict.fromkeys(free, target_assignment.epoch)}
+    return CurrentAssignment(epoch=target_assignment.epoch, previous_epoch=current_assignment.epoch, state=state, assigned=assigned)
 
 
 def _revoke_unsubscribed(current_assignment: CurrentAssignment, target_assignment: TargetAssignment) -> CurrentAssignment:
@@ -81,8 +67,8 @@ def _revoke_unsubscribed(current_assignment: CurrentAssignment, target_assignmen
         return current_assignment
     revoked = {**current_assignment.revoked, **unwanted}
     if _may_still_own(target_assignment, revoked):
-        return attrs.evolve(current_assignment, state=MemberState.UNREVOKED_PARTITIONS, assigned=kept, revoked=revoked)
-    return attrs.evolve(current_assignment, assigned=kept)
+        return _revoking(current_assignment, kept, revoked)
+    return attrs.evolve(current_assignment, previous_epoch=current_assignment.epoch, assigned=kept)
 
 
 def _of_subscribed_topics(partitions: Set[PartitionKey], topics: Set[TopicId | None]) -> Set[PartitionKey]:
@@ -105,13 +91,6 @@ def _may_still_own(target_assignment: TargetAssignment, revoked: Collection[Part
     return bool(revoked) and (target_assignment.owned is None or any(partition in target_assignment.owned for partition in revoked))
 
 
-def _moved(
-    current_assignment: CurrentAssignment,
-    *,
-    epoch: int,
-    state: MemberState,
-    assigned: dict[PartitionKey, int],
-    revoked: dict[PartitionKey, int],
-) -> CurrentAssignment:
-    previous = current_assignment.previous_epoch if epoch == current_assignment.epoch else current_assignment.epoch
-    return CurrentAssignment(epoch=epoch, previous_epoch=previous, state=state, assigned=assigned, revoked=revoked)
+def _revoking(current_assignment: CurrentAssignment, kept: dict[PartitionKey, int], revoked: dict[PartitionKey, int]) -> CurrentAssignment:
+    epoch = current_assignment.epoch
+    return CurrentAssignment(epoch=epoch, previous_epoch=epoch, state=MemberState.UNREVOKED_PARTITIONS, assigned=kept, revoked=revoked)

@@ -1,8 +1,8 @@
 """Tracks the topics that a consumer group subscribes to, and computes its target assignment.
 
 Sources: KIP-848; Apache Kafka's TargetAssignmentBuilder, ConsumerGroup.computePreferredServerAssignor and TopicRegexResolver.
-Differences from Kafka: a regular expression is resolved immediately, during the heartbeat of a member that uses it, and again after a topic
-is created or deleted or an ACL changes. The metadata hash is computed differently.
+Differences from Kafka: a regular expression is resolved at the end of the heartbeat of a member that uses it, not in the background, and
+again as soon as a topic is created or deleted or an ACL changes. The metadata hash is computed differently.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.changes import EpochChange, TargetEpochChange
 from raftkafka.group.modern.pacing import Resolution
-from raftkafka.group.modern.target import US_PER_TARGET, assign_in_background, assign_now, update_group_epoch
+from raftkafka.group.modern.target import US_PER_TARGET, assign_in_background, assign_now, metadata_hash, update_group_epoch
 from raftkafka.group.modern.values import Assigning
 from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.metadata.acls import AclResource, Operation
@@ -33,8 +33,8 @@ US_PER_SUBSCRIPTION = 3
 """The estimated CPU time, in microseconds, to prepare one member for the assignor."""
 
 
-def resolve_regex(draft: ConsumerDraft, regex: str, topics: TopicResolver, client: Client | None, instant: Instant) -> bool:
-    """Resolves a member's regular expression to topics, and returns whether the result has changed.
+def resolve_regex(draft: ConsumerDraft, regex: str, topics: TopicResolver, client: Client | None, instant: Instant) -> None:
+    """Resolves a member's regular expression, and bumps the group epoch if its topics have changed. Later heartbeats assign them.
 
     Only topics that the client may DESCRIBE match. Members with the same expression share the result, so they should have the same
     permissions.
@@ -50,9 +50,13 @@ def resolve_regex(draft: ConsumerDraft, regex: str, topics: TopicResolver, clien
     written = group.regexes.get(regex)
     if written is not None and (written.topics is resolution.topics or written.topics == resolution.topics):
         resolution.topics = written.topics
-        return False
+        return
     draft.put(RegexChange(regex, ResolvedRegex(topics=resolution.topics, resolved_ms=instant.wall_ms)))
-    return True
+    _remove_unused_regexes(draft)
+    seen = metadata_hash(group.topics, topics)
+    if written is not None or resolution.topics or seen != group.metadata_hash:
+        draft.put(EpochChange(group.epoch + 1, seen))
+        group.pacing.changed_ms = instant.now_ms
 
 
 def refresh_group_epoch(draft: ConsumerDraft, topics: TopicResolver, *, changed: bool) -> None:

@@ -17,11 +17,6 @@ def rejoin_key(group_id: str, member_id: str) -> TimerKey:
     return ("rejoin", group_id, member_id)
 
 
-def pending_member_key(group_id: str, member_id: str) -> TimerKey:
-    """Returns the timer key for a classic member that has received its member id and must join with it."""
-    return ("newcomer", group_id, member_id)
-
-
 def member_sync_key(group_id: str, member_id: str) -> TimerKey:
     """Returns the timer key for a classic member that has joined and must send SyncGroup."""
     return ("member-sync", group_id, member_id)

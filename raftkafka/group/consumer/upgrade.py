@@ -19,6 +19,8 @@ from raftkafka.group.consumer.upgrade_plan import Upgrade, not_a_consumer_group
 from raftkafka.group.consumer_protocol import CONSUMER_PROTOCOL_TYPE
 from raftkafka.group.group_table import GroupTable, heartbeat_key, join_key, sync_key
 from raftkafka.group.modern.changes import EpochChange, TargetEpochChange
+from raftkafka.group.modern.target import metadata_hash
+from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH
 from raftkafka.group.records import group_record
 from raftkafka.protocol.messages.join_group import JoinGroupResponse
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
@@ -59,18 +61,19 @@ def _upgraded(table: GroupTable, classic_group: ClassicGroup) -> ConsumerDraft:
         )
     upgrade.remove_duplicate_owners()
     draft = ConsumerDraft(upgrade.group, first=upgrade.records)
-    draft.put(EpochChange(classic_group.generation), TargetEpochChange(classic_group.generation))
+    epoch = max(classic_group.generation, INITIAL_GROUP_EPOCH)  # the group may not have completed its first rebalance
+    draft.put(EpochChange(epoch, metadata_hash(upgrade.group.topics, table.topics)), TargetEpochChange(classic_group.generation))
     return draft
 
 
 def _rejection(table: GroupTable, classic_group: ClassicGroup) -> str:
     settings = table.consumer_settings(classic_group.group_id)
     if not settings.migration_policy.allows_upgrade:
-        return "group.consumer.migration.policy does not allow an upgrade"
+        return "online upgrade is disabled"
     if classic_group.protocol_type != CONSUMER_PROTOCOL_TYPE:
-        return f"its protocol type is {classic_group.protocol_type}, and only `consumer` can be upgraded"
+        return "the group does not use the consumer embedded protocol"
     if len(classic_group.members) > settings.max_size:
-        return "it has more members than group.consumer.max.size"
+        return "the group size exceeds the consumer group maximum size"
     return ""
 
 

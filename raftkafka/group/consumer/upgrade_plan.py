@@ -27,7 +27,9 @@ US_PER_MEMBER = 130
 
 
 def not_a_consumer_group(classic_group: ClassicGroup, reason: str) -> ApiError:
-    return ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {classic_group.group_id} is not a consumer group: {reason}.")
+    return ApiError(
+        ErrorCode.GROUP_ID_NOT_FOUND, f"Cannot upgrade classic group {classic_group.group_id} to consumer group because {reason}."
+    )
 
 
 class Upgrade:

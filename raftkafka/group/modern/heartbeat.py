@@ -22,11 +22,8 @@ R = TypeVar("R")
 
 
 def error_response(response_type: Callable[..., R], error: ApiError) -> R:
-    """Returns an error response. UNKNOWN_SERVER_ERROR is fatal to a consumer, so it becomes a retriable coordinator error."""
-    code = client_error(error)
-    if code is ErrorCode.UNKNOWN_SERVER_ERROR:
-        code = ErrorCode.COORDINATOR_NOT_AVAILABLE
-    return response_type(error_code=code, error_message=error.message or None)
+    """Returns the response for a rejected request."""
+    return response_type(error_code=client_error(error), error_message=error.message or None)
 
 
 def respond_on_commit(response: R, done: Callable[[R], None]) -> Committed:
@@ -45,6 +42,21 @@ def require_member(group: ModernGroup, member_id: str) -> None:
     """Raises UNKNOWN_MEMBER_ID unless the member is in the group."""
     if member_id not in group.members:
         raise ApiError(ErrorCode.UNKNOWN_MEMBER_ID, f"Member {member_id} is not a member of group {group.group_id}.")
+
+
+def require_room(group: ModernGroup, member_id: str, group_type: str, max_size: int) -> None:
+    """Raises GROUP_MAX_SIZE_REACHED if the group is full and the member is not in it."""
+    if member_id not in group.members and len(group.members) >= max_size:
+        raise ApiError(ErrorCode.GROUP_MAX_SIZE_REACHED, f"The {group_type} group has reached its maximum capacity of {max_size} members.")
+
+
+def fenced_epoch(group_type: str, sent: int, current: int, detail: str = "") -> ApiError:
+    """Returns the error for a member that has sent an epoch that the coordinator does not accept."""
+    return ApiError(
+        ErrorCode.FENCED_MEMBER_EPOCH,
+        f"The {group_type} group member has a {'greater' if sent > current else 'smaller'} member epoch ({sent}) than the one known by"
+        f" the group coordinator ({current}){detail}. The member must abandon all its partitions and rejoin.",
+    )
 
 
 def next_interval_ms(table: GroupTable, group: ModernGroup, settings: Intervals, instant: Instant) -> int:

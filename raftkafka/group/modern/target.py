@@ -39,13 +39,12 @@ def update_group_epoch(draft: Draft[G, Any], topics: TopicResolver, *, changed: 
 
 
 def metadata_hash(wanted: Iterable[str], topics: TopicResolver) -> int:
-    """Returns a signed 64-bit hash that changes when a subscribed topic is created, deleted, recreated or gains partitions."""
-    digest = xxhash.xxh3_64()
-    for name in sorted(wanted):
-        topic_id = topics.id_of(name)
-        if topic_id is not None:
-            digest.update(topic_id + topics.partition_count(name).to_bytes(4))
-    value = digest.intdigest()
+    """Returns a signed 64-bit hash that changes when a subscribed topic is created, deleted, recreated or gains partitions.
+
+    It is 0 if none of the topics exists, as for a new group.
+    """
+    existing = [topic_id + topics.partition_count(name).to_bytes(4) for name in sorted(wanted) if (topic_id := topics.id_of(name))]
+    value = xxhash.xxh3_64_intdigest(b"".join(existing)) if existing else 0
     return value - (1 << 64) if value >> 63 else value
 
 

@@ -17,4 +17,4 @@ LEAVE_EPOCH = -1
 JOIN_EPOCH = 0
 """The member epoch that a member sends to join the group."""
 INITIAL_GROUP_EPOCH = 1
-"""The epoch of a new group and of its empty target assignment, as in Apache Kafka. The first member raises it to 2."""
+"""The epoch of a new group and of its empty target assignment, as in Apache Kafka. The first subscription raises it to 2."""

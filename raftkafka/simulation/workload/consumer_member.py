@@ -26,7 +26,9 @@ from raftkafka.simulation.workload.settings import WorkloadSettings
 REBALANCE_TIMEOUT_MS = 4_000
 POLL_TIMEOUT_MS = 100
 JOIN, LEAVE = 0, -1
-FENCING_ERRORS = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.FENCED_INSTANCE_ID})
+FATAL_ERRORS = frozenset({ErrorCode.FENCED_INSTANCE_ID, ErrorCode.GROUP_ID_NOT_FOUND})
+"""Error codes after which a real consumer must be restarted."""
+FENCING_ERRORS = frozenset({ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH, *FATAL_ERRORS})
 """Error codes that mean that the member is no longer in the group and has lost its partitions."""
 
 
@@ -136,7 +138,7 @@ class ConsumerMember:
         elif code in FENCING_ERRORS:
             self._reader.keep_only(())
             self._membership.generation = JOIN
-            if code is ErrorCode.FENCED_INSTANCE_ID:
+            if code in FATAL_ERRORS:
                 self._reset()
         self._sends_all_fields = True
 

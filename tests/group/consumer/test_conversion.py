@@ -62,22 +62,27 @@ def test_group_upgrades_and_downgrades_online(cooperative: bool) -> None:
     assert all(member.partitions for member in old)
 
 
-def test_downgrade_waits_until_all_members_reach_the_group_epoch() -> None:
-    """The last consumer protocol member leaves while the classic members lag. They must not lose their partitions."""
+def test_downgrade_fences_members_that_have_not_reached_the_group_epoch() -> None:
     world = World()
-    old = [Classic(world) for _ in range(2)]
-    classic_group(world, *old)
-    first, second = Member(world, "N"), Member(world, "M")
-    first.join()
-    world.advance(10)
-    second.join()
-    first.leave()
-    second.leave()
-    for _ in range(8):
-        for member in old:
-            assert member.beat() in (ErrorCode.NONE, None), "the generation must remain valid"
+    old = Classic(world)
+    classic_group(world, old)
+    new = Member(world, "N")
+    new.join()
+    new.leave()
     assert described(world).error_code == ErrorCode.GROUP_ID_NOT_FOUND
-    assert sorted(old[0].partitions + old[1].partitions) == [0, 1, 2, 3]
+    assert old.beat() == ErrorCode.ILLEGAL_GENERATION
+    assert new.beat() == ErrorCode.GROUP_ID_NOT_FOUND
+    assert (old.join(), old.partitions) == (ErrorCode.NONE, [0, 1, 2, 3])
+
+
+def test_static_member_that_replaces_the_last_consumer_member_downgrades_the_group() -> None:
+    world = World()
+    Member(world, "N", instance="one").join()
+    old = Classic(world, instance="one")
+    assert (old.join(), old.partitions) == (ErrorCode.NONE, [0, 1, 2, 3])
+    assert described(world).error_code == ErrorCode.GROUP_ID_NOT_FOUND
+    world.fail_over()
+    assert world.heartbeat(old.member_id, old.generation, instance="one") == ErrorCode.NONE
 
 
 def test_upgrade_tells_pending_joins_to_rejoin() -> None:
@@ -100,6 +105,7 @@ def test_only_a_custom_assignor_with_user_data_prevents_an_upgrade(assignor: str
     world.advance(0)
     given = {member_id: assignment(0, user_data=b"mine")}
     world.sync(member_id, joined.value.generation_id, given, protocol=assignor)
+    world.fail_over()
     assert Member(world, "N").join() == (ErrorCode.GROUP_ID_NOT_FOUND if stays else ErrorCode.NONE)
     assert world.heartbeat(member_id, joined.value.generation_id) == (ErrorCode.NONE if stays else ErrorCode.REBALANCE_IN_PROGRESS)
 
@@ -156,12 +162,9 @@ def test_mixed_group_survives_a_coordinator_failover() -> None:
     assert sorted([*old.partitions, *(partition for _, partition in new.partitions)]) == [0, 1, 2, 3]
 
 
-def test_expired_classic_member_must_rejoin_with_a_new_id() -> None:
+def test_expired_classic_member_is_admitted_without_its_old_partitions() -> None:
     world = World()
     Member(world, "N").join()
     dead = Classic(world, cooperative=True)
     dead.member_id, dead.partitions = "taken-for-dead", [1]
-    assert dead.join() == ErrorCode.UNKNOWN_MEMBER_ID
-    dead.member_id = ""
-    assert dead.join() == ErrorCode.NONE, "a new member may join even if it still reports the old partitions"
-    assert dead.partitions == []
+    assert (dead.join(), dead.member_id, dead.partitions) == (ErrorCode.NONE, "taken-for-dead", [])

@@ -17,7 +17,6 @@ from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.leave_group import MemberIdentity
 from raftkafka.protocol.messages.list_groups import ListGroupsRequest
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
-from raftkafka.protocol.primitives import MAX_STRING_BYTES
 from raftkafka.security.authorizer import Authorizer, Client
 from tests.coordinator.fake_log import FakeLog
 from tests.group.consumer.members import Member, described, named, orders, reconcile_all
@@ -195,11 +194,6 @@ def test_a_stored_group_that_started_at_epoch_0_keeps_its_epochs(world: World, m
     assert (a.epoch, a.has, b.epoch, b.has) == (2, orders(0, 1), 2, orders(2, 3))
 
 
-def test_a_classic_member_with_the_longest_instance_id_gets_a_member_id_that_fits(world: World) -> None:
-    Member(world, "A").join()
-    assert len(world.join(instance="i" * MAX_STRING_BYTES).value.member_id) == MAX_STRING_BYTES
-
-
 # --- rejected requests
 
 
@@ -235,13 +229,15 @@ def test_invalid_requests_get_specific_errors(world: World, fields: dict[str, An
     assert world.coordinator.table("g").state.groups == {}
 
 
-def test_full_group_admits_only_a_returning_static_member() -> None:
+def test_full_group_rejects_every_unknown_member_id() -> None:
     world = World(consumer=ConsumerGroupSettings(max_size=1))
     first = Member(world, "A", instance="one")
     first.join()
     assert Member(world, "B").join() == ErrorCode.GROUP_MAX_SIZE_REACHED
+    assert Member(world, "B").beat(member_epoch=2) == ErrorCode.GROUP_MAX_SIZE_REACHED
     first.leave(-2)
-    assert Member(world, "C", instance="one").join() == ErrorCode.NONE
+    assert Member(world, "C", instance="one").join() == ErrorCode.GROUP_MAX_SIZE_REACHED
+    assert first.join() == ErrorCode.NONE
 
 
 # --- static members
@@ -254,7 +250,8 @@ def test_a_static_member_restarts_without_a_new_epoch(world: World) -> None:
     b.join()
     reconcile_all(a, b)
     epoch, had = described(world).group_epoch, a.has
-    assert Member(world, "X", instance="one").join() == ErrorCode.UNRELEASED_INSTANCE_ID
+    for name in "XA":
+        assert Member(world, name, instance="one").join() == ErrorCode.UNRELEASED_INSTANCE_ID
     a.leave(-2)
     b.beat()
     assert b.has == orders(2, 3)
@@ -279,13 +276,23 @@ def test_an_administrator_removes_a_static_member(world: World) -> None:
 # --- topics
 
 
+@pytest.mark.parametrize("regex", ["nothing-.*", ""])
+def test_subscription_to_nothing_leaves_a_new_group_at_its_initial_epoch(world: World, regex: str) -> None:
+    a = Member(world, "A", regex=regex)
+    assert (a.join(), a.epoch) == (ErrorCode.NONE, 1)
+    world.fail_over()
+    assert (a.beat(), a.epoch, described(world).group_epoch) == (ErrorCode.NONE, 1, 1)
+
+
 def test_regex_subscription_follows_topic_creation_and_deletion(world: World) -> None:
     a = Member(world, "A", regex="ord.*")
     a.join()
-    assert a.has == orders(0, 1, 2, 3)
-    world.advance(10)
-    world.topics.change("ordinary", 1)
+    assert (a.epoch, a.has) == (1, []), "the expression is resolved after the first response"
     a.beat()
+    assert (a.epoch, a.has) == (2, orders(0, 1, 2, 3))
+    world.fail_over()
+    world.topics.change("ordinary", 1)
+    reconcile_all(a, rounds=2)
     assert sorted(a.has) == ["orders-0", "orders-1", "orders-2", "orders-3", "ordinary-0"]
     world.topics.change("orders", 0)
     world.advance(10)

@@ -514,7 +514,6 @@ def _group_settings(config: BrokerConfig) -> GroupSettings:
         offsets_retention_ms=config.offsets_retention_minutes * 60_000,
         offsets_retention_check_interval_ms=config.offsets_retention_check_interval_ms,
         offset_commit_timeout_ms=config.offsets_commit_timeout_ms,
-        like_kafka=config.like_kafka,
         disabled_rules=config.disabled_rules,
     )
 

@@ -111,8 +111,6 @@ class GroupSettings:
     """offsets.retention.check.interval.ms"""
     offset_commit_timeout_ms: int = 5_000
     """offsets.commit.timeout.ms: how long a request waits for its records to be committed."""
-    like_kafka: bool = False
-    """like.kafka: whether expired members of a migrating group and the partitions of share groups are treated as in Apache Kafka."""
     disabled_rules: Rules = NO_RULES
     """The safety rules that are switched off for demonstration. See `base.rules`."""
 

@@ -232,7 +232,7 @@ def test_offsets_are_described_altered_and_deleted(node: OneNode, topic_id: byte
     deleted = node.request(delete, DeleteShareGroupOffsetsResponse, version=0)
     assert [topic.error_code for topic in deleted.responses] == [ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
     assert offsets_of(node, "workers").topics == []
-    assert offsets_of(node, "nobody").error_code == ErrorCode.GROUP_ID_NOT_FOUND
+    assert (offsets_of(node, "nobody").error_code, offsets_of(node, "nobody").topics) == (ErrorCode.NONE, [])
     made = AlterShareGroupOffsetsRequest(group_id="new", topics=topics[:1])
     assert node.request(made, AlterShareGroupOffsetsResponse, version=0).error_code == ErrorCode.NONE
     assert offsets_of(node, "new").topics[0].partitions[0].start_offset == 3

@@ -1,10 +1,8 @@
-"""The `simple` assignor of share groups. Each partition gets two members if possible, and each member gets at least one partition.
+"""The `simple` assignor of share groups. Each partition gets one member, and members that are left over share partitions with others.
 
-When a member crashes, its acquired records are released immediately, but only another member of the same partition can take them. With one
-member per partition, they would wait for its session to expire. Partitions are assigned round-robin. The assignor is not sticky, because
-members of a share group have no state to hand over.
+Partitions are assigned round-robin. Unlike Apache Kafka's, the assignor is not sticky, because members have no state to hand over.
 
-Source: KIP-932. Apache Kafka differs: it gives a partition a second member only if there are more members than partitions.
+Source: KIP-932.
 """
 
 from __future__ import annotations
@@ -14,16 +12,13 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from raftkafka.base.ids import PartitionKey, TopicId, partition_keys
 from raftkafka.group.modern.values import Assigning
 
-MEMBERS_PER_PARTITION = 2
 AT_ONCE = 200
 """The number of partitions that one step assigns."""
 US_PER_PARTITION = 2
 """The estimated CPU time, in microseconds, to assign one partition."""
 
 
-def assign_simple(
-    wanted: Mapping[str, Collection[TopicId]], counts: Mapping[TopicId, int], *, members_per_partition: int = MEMBERS_PER_PARTITION
-) -> Assigning:
+def assign_simple(wanted: Mapping[str, Collection[TopicId]], counts: Mapping[TopicId, int]) -> Assigning:
     """Computes each member's partitions from its subscribed topics. `counts` gives the partition count of each topic."""
     assigned: dict[str, set[PartitionKey]] = {member_id: set() for member_id in sorted(wanted)}
     turn = 0
@@ -33,8 +28,7 @@ def assign_simple(
         for start in range(0, counts[topic_id] if members else 0, AT_ONCE):
             partitions = range(start, min(start + AT_ONCE, counts[topic_id]))
             for partition in partition_keys(topic_id, partitions):
-                for reader in range(min(members_per_partition, len(members))):
-                    assigned[members[(turn + reader) % len(members)]].add(partition)
+                assigned[members[turn % len(members)]].add(partition)
                 turn += 1
             yield US_PER_PARTITION * len(partitions)
     for position, (member_id, read) in enumerate(assigned.items()):

@@ -20,7 +20,7 @@ def describe(table: GroupTable, group_id: str) -> Generator[int, None, Described
     """Describes the group as of the first step. A group of another type gets GROUP_ID_NOT_FOUND."""
     group = table.shares.get(group_id)
     if group is None:
-        reason = f"Group {group_id} is not a share group." if group_id in table.state.groups else f"Group {group_id} not found."
+        reason = table.not_found(group_id, "share").message
         return DescribedGroup(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND, error_message=reason)
     return (yield from describe_group(DescribedGroup, group, ASSIGNOR, partial(_member, topics=table.topics)))
 

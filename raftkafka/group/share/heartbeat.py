@@ -1,7 +1,7 @@
 """ShareGroupHeartbeat: the request with which a member of a share group joins, keeps its session alive and leaves.
 
 A member gets its target assignment with its next heartbeat, because no other member has to revoke partitions first. The response contains
-the assignment if it has changed, if the request contains a subscription, or if the member has missed a response.
+the assignment if it has changed, or if the request contains a subscription, as it does after a lost response.
 
 Sources: KIP-932; Apache Kafka's GroupMetadataManager, which runs its checks in the same order.
 """
@@ -24,9 +24,11 @@ from raftkafka.group.modern.heartbeat import (
     adopt_pacing,
     error_response,
     expire_member,
+    fenced_epoch,
     next_interval_ms,
     require_member,
     require_not_blank,
+    require_room,
     respond_on_commit,
     write_draft,
 )
@@ -34,7 +36,14 @@ from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH
 from raftkafka.group.share.changes import ShareAssignmentChange
 from raftkafka.group.share.partition_states import initialize_missing
 from raftkafka.group.share.share_group import ShareDraft, ShareGroup, removal_of_member
-from raftkafka.group.share.target import assign, is_large, refresh_group_epoch, report_assigned, start_assignment_task
+from raftkafka.group.share.target import (
+    assign,
+    has_unassigned_partitions,
+    is_large,
+    refresh_group_epoch,
+    report_assigned,
+    start_assignment_task,
+)
 from raftkafka.group.share.values import Member, ShareAssignment
 from raftkafka.protocol.messages.share_group_heartbeat import (
     Assignment,
@@ -45,6 +54,8 @@ from raftkafka.protocol.messages.share_group_heartbeat import (
 
 HeartbeatDone = Callable[[ShareGroupHeartbeatResponse], None]
 
+MAX_MEMBER_ID_LENGTH = 36
+
 
 def rejected(error: ApiError) -> ShareGroupHeartbeatResponse:
     """Returns the response for a rejected request."""
@@ -53,9 +64,11 @@ def rejected(error: ApiError) -> ShareGroupHeartbeatResponse:
 
 def validate(request: ShareGroupHeartbeatRequest) -> None:
     """Raises `ApiError` if the request is invalid regardless of the state of the group."""
-    require_not_blank(GroupId=request.group_id, MemberId=request.member_id, RackId=request.rack_id)
+    if not 0 < len(request.member_id) <= MAX_MEMBER_ID_LENGTH:
+        raise ApiError(ErrorCode.INVALID_REQUEST, "Invalid member id in the request.")
+    require_not_blank(MemberId=request.member_id, GroupId=request.group_id, RackId=request.rack_id)
     if request.member_epoch < LEAVE_EPOCH:
-        raise ApiError(ErrorCode.INVALID_REQUEST, f"MemberEpoch is invalid: {request.member_epoch}.")
+        raise ApiError(ErrorCode.INVALID_REQUEST, "MemberEpoch is invalid.")
     if request.member_epoch == JOIN_EPOCH and not request.subscribed_topic_names:
         raise ApiError(ErrorCode.INVALID_REQUEST, "SubscribedTopicNames must be set in first request.")
 
@@ -65,39 +78,43 @@ def heartbeat(
 ) -> None:
     """Handles ShareGroupHeartbeat, and calls `done` when its records are committed. Raises `ApiError` to reject the request."""
     member_id, joins = request.member_id, request.member_epoch == JOIN_EPOCH
-    group = _group(table, request.group_id, joins=joins)
+    group = table.shares.get(request.group_id)
+    if group is None and (not joins or request.group_id in table.state.groups):
+        raise table.not_found(request.group_id, "share", subject="Group" if request.member_epoch == LEAVE_EPOCH else "Share group")
+    group = group or ShareGroup(request.group_id)
     settings = table.share_settings(group.group_id)
     if request.member_epoch == LEAVE_EPOCH:
         require_member(group, member_id)
         left = ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=LEAVE_EPOCH)
         remove(table, group, member_id, "left", respond_on_commit(left, done), instant)
         return
+    require_room(group, member_id, "share", settings.max_size)
     if not joins:
         _check_epoch(group, member_id, request.member_epoch)
-    elif member_id not in group.members and len(group.members) >= settings.max_size:
-        raise ApiError(
-            ErrorCode.GROUP_MAX_SIZE_REACHED, f"The share group has reached its maximum capacity of {settings.max_size} members."
-        )
     draft, target_epoch = ShareDraft(group), group.target_epoch
     before = group.members.get(member_id)
     member = _updated_member(before or Member(), request, context)
     if member != before:
         draft.put(MemberChange(member_id, member))
-    refresh_group_epoch(draft, table.topics, changed=before is None or before.topics != member.topics)
+    resubscribes = before is None or before.topics != member.topics
+    refresh_group_epoch(draft, table.topics, changed=resubscribes or has_unassigned_partitions(group))
     pacing, size = draft.group.pacing, len(draft.group.members)
     is_due = draft.group.epoch > draft.group.target_epoch and pacing.may_assign(settings, members=size, now_ms=instant.now_ms)
     if is_due and not is_large(draft.group):
         assign(table, draft, instant)
         pacing.assigned_ms = pacing.changed_ms = instant.now_ms
     known = draft.group.current_assignment(member_id)
-    target = draft.group.targets.get(member_id, frozenset())
     current_assignment = known
-    if known.epoch != draft.group.target_epoch or (known.partitions is not target and known.partitions != target):
-        current_assignment = ShareAssignment(epoch=draft.group.target_epoch, previous_epoch=known.epoch, partitions=target)
+    if known.epoch != draft.group.target_epoch or resubscribes:
+        # The target assignment may be older than the subscription.
+        wanted = {table.topics.id_of(name) for name in member.topics}
+        target = frozenset(partition for partition in draft.group.targets.get(member_id, ()) if partition.topic_id in wanted)
+        previous_epoch = known.previous_epoch if known.epoch == draft.group.target_epoch else known.epoch
+        current_assignment = ShareAssignment(epoch=draft.group.target_epoch, previous_epoch=previous_epoch, partitions=target)
         draft.put(ShareAssignmentChange(member_id, current_assignment))
     response = ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=current_assignment.epoch)
     is_new = current_assignment is not known and current_assignment.partitions != known.partitions
-    if request.subscribed_topic_names is not None or is_new or request.member_epoch != known.epoch:
+    if request.subscribed_topic_names is not None or is_new:
         topics = by_topic(current_assignment.partitions).items()
         response.assignment = Assignment(
             topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=each) for topic_id, each in topics]
@@ -111,27 +128,15 @@ def heartbeat(
         start_assignment_task(table, current)
 
 
-def _group(table: GroupTable, group_id: str, *, joins: bool) -> ShareGroup:
-    group = table.shares.get(group_id)
-    if group is not None:
-        return group
-    if group_id in table.state.groups:
-        raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} is not a share group.")
-    if not joins:
-        raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Share group {group_id} not found.")
-    return ShareGroup(group_id)
-
-
 def _check_epoch(group: ShareGroup, member_id: str, epoch: int) -> None:
     """Raises `ApiError` unless the member is in the group and sends its current epoch, or its previous one after a lost response."""
     require_member(group, member_id)
     current_assignment = group.current_assignment(member_id)
+    if epoch > current_assignment.epoch:
+        raise fenced_epoch("share", epoch, current_assignment.epoch)
     if epoch not in (current_assignment.epoch, current_assignment.previous_epoch):
-        raise ApiError(
-            ErrorCode.FENCED_MEMBER_EPOCH,
-            f"The share group member has another member epoch ({epoch}) than the one known by the group coordinator"
-            f" ({current_assignment.epoch}). The member must abandon all its partitions and rejoin.",
-        )
+        detail = f", and it does not match the previous member epoch ({current_assignment.previous_epoch})"
+        raise fenced_epoch("share", epoch, current_assignment.epoch, detail)
 
 
 def _updated_member(member: Member, request: ShareGroupHeartbeatRequest, context: RequestContext) -> Member:

@@ -36,6 +36,7 @@ from raftkafka.protocol.messages.describe_share_group_offsets import (
 )
 
 UNKNOWN_LAG = -1
+_UNKNOWN_PARTITION_MESSAGE = "This server does not host this topic-partition."
 
 
 def describe(
@@ -43,21 +44,22 @@ def describe(
     request: DescribeShareGroupOffsetsRequestGroup,
     done: Callable[[DescribeShareGroupOffsetsResponseGroup], None],
 ) -> None:
-    """Responds with the start offset and the lag of the requested partitions. If none are named, it covers all that have state."""
+    """Responds with the start offset and the lag of the requested partitions. If none are named, it covers all that have state.
+
+    Like OffsetFetch, this API reports an unknown group or topic as one without offsets, and not as an error.
+    """
     group_id = request.group_id
     group = table.shares.get(group_id)
-    if group is None:
-        raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {group_id} not found.")
     response = DescribeShareGroupOffsetsResponseGroup(group_id=group_id)
     keys: list[PartitionKey] = []
-    if request.topics is None:
-        keys = sorted(group.states.known)
+    if request.topics is None and group is not None:
+        initialized = {topic_id: topic for topic_id, topic in group.states.initialized.items() if table.topics.name_of(topic_id)}
+        keys = sorted(PartitionKey(topic_id, number) for topic_id, topic in initialized.items() for number in topic.partitions)
     for topic in request.topics or ():
         topic_id = table.topics.id_of(topic.topic_name)
         if topic_id is not None:
             keys += [PartitionKey(topic_id, number) for number in topic.partitions]
             continue
-        # Like OffsetFetch, this API reports an unknown topic as one without offsets, and not as an error.
         unknown = [
             DescribeShareGroupOffsetsResponsePartition(partition_index=number, start_offset=NO_START_OFFSET) for number in topic.partitions
         ]
@@ -108,7 +110,7 @@ def alter(
     """Sets the group's start offsets, and creates the group if necessary. An `ApiError` applies to the whole request."""
     group = table.shares.get(request.group_id)
     if group is None and request.group_id in table.state.groups:
-        raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {request.group_id} is not a share group.")
+        raise table.not_found(request.group_id, "share")
     group = group or ShareGroup(request.group_id)
     _require_empty(group)
     response, start_offsets = AlterShareGroupOffsetsResponse(), dict[PartitionKey, int]()
@@ -120,7 +122,7 @@ def alter(
             result = AlterShareGroupOffsetsResponsePartition(partition_index=partition.partition_index)
             item.partitions.append(result)
             if topic_id is None or not 0 <= partition.partition_index < count:
-                result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+                result.error_code, result.error_message = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, _UNKNOWN_PARTITION_MESSAGE
             elif partition.start_offset < NO_START_OFFSET:
                 result.error_code, result.error_message = (
                     ErrorCode.INVALID_REQUEST,
@@ -128,6 +130,7 @@ def alter(
                 )
             else:
                 start_offsets[PartitionKey(topic_id, partition.partition_index)] = partition.start_offset
+    response.responses.sort(key=lambda item: item.topic_id != NO_TOPIC_ID)  # Kafka lists unknown topics first
 
     def initialized(error: ApiError | None) -> None:
         if error is None:
@@ -147,14 +150,20 @@ def delete(
     """Deletes the group's start offsets for these topics. An `ApiError` applies to the whole request."""
     group = table.shares.get(request.group_id)
     if group is None:
-        raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND, f"Group {request.group_id} not found.")
+        raise table.not_found(request.group_id, "share")
     _require_empty(group)
-    response = DeleteShareGroupOffsetsResponse()
+    response, topic_ids = DeleteShareGroupOffsetsResponse(), set[TopicId]()
     for topic in request.topics:
         topic_id = table.topics.id_of(topic.topic_name)
-        code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if topic_id is None else ErrorCode.NONE
-        result = DeleteShareGroupOffsetsResponseTopic(topic_name=topic.topic_name, topic_id=topic_id or NO_TOPIC_ID, error_code=code)
+        result = DeleteShareGroupOffsetsResponseTopic(topic_name=topic.topic_name)
         response.responses.append(result)
+        if topic_id is not None and topic_id in group.states.topic_ids:
+            result.topic_id = topic_id
+            topic_ids.add(topic_id)
+        else:
+            result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+            result.error_message = _UNKNOWN_PARTITION_MESSAGE if topic_id is None else "There is no offset information to delete."
+    response.responses.sort(key=lambda result: result.error_code != ErrorCode.NONE)  # Kafka lists errors last
 
     def deleted(error: ApiError | None, _: Instant) -> None:
         if error is None:
@@ -162,10 +171,9 @@ def delete(
         else:
             done(DeleteShareGroupOffsetsResponse(error_code=client_error(error), error_message=error.message or None))
 
-    topic_ids = {topic_id for topic in request.topics if (topic_id := table.topics.id_of(topic.topic_name)) is not None}
     partition_states.delete(table, group, topic_ids, deleted, instant)
 
 
 def _require_empty(group: ShareGroup) -> None:
     if group.members:
-        raise ApiError(ErrorCode.NON_EMPTY_GROUP, f"The group {group.group_id} has members.")
+        raise ApiError(ErrorCode.NON_EMPTY_GROUP, "The group is not empty.")

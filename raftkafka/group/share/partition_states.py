@@ -109,7 +109,7 @@ def _record_initialized(table: GroupTable, group_id: str, results: Results, done
         initialized=_with(group.states.initialized, _by_topic(begun, table.topics)),
     )
     draft = ShareDraft(group)
-    draft.put(StatesChange(states), EpochChange(group.epoch + 1, group.metadata_hash))
+    draft.put(StatesChange(states))
     group.pacing.changed_ms = instant.now_ms
     table.append(draft.records(), lambda error, _: done(error or rejection), instant)
 
@@ -191,7 +191,7 @@ def delete_group(table: GroupTable, group_id: str, done: Callable[[ErrorCode], N
         done(ErrorCode.NON_EMPTY_GROUP)
         return
     try:
-        delete(table, group, {*group.states.initializing, *group.states.initialized, *group.states.deleting}, states_deleted, instant)
+        delete(table, group, group.states.topic_ids, states_deleted, instant)
     except ApiError as error:
         on_deleted(error, instant)
 

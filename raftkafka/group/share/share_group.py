@@ -32,7 +32,7 @@ class ShareGroupState(enum.Enum):
 
 @attrs.define
 class ShareGroup:
-    """The replicated state of a share group. Only `pacing` and `is_initializing` are not replicated."""
+    """The replicated state of a share group. The fields that are not compared are not replicated."""
 
     group_id: str
     epoch: int = INITIAL_GROUP_EPOCH
@@ -46,6 +46,8 @@ class ShareGroup:
     pacing: Pacing = attrs.field(factory=Pacing, eq=False, repr=False)
     is_initializing: bool = attrs.field(default=False, eq=False, repr=False)
     """Whether an initialization request to the share coordinator is in flight."""
+    assigned_states: PartitionStates | None = attrs.field(default=None, eq=False, repr=False)
+    """The last `states` that the target assignment was found to cover. It saves a check in most heartbeats."""
 
     _topics: Counter[str] | None = attrs.field(default=None, init=False, eq=False, repr=False)
 

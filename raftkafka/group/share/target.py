@@ -5,6 +5,7 @@ Sources: KIP-932; Apache Kafka's GroupMetadataManager. The metadata hash is comp
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import partial
 from itertools import count
 
@@ -16,8 +17,8 @@ from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.target import US_PER_TARGET, assign_in_background, assign_now, update_group_epoch
-from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, Assigning
-from raftkafka.group.share.assignor import MEMBERS_PER_PARTITION, US_PER_PARTITION, assign_simple
+from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, NO_PARTITIONS, Assigning
+from raftkafka.group.share.assignor import US_PER_PARTITION, assign_simple
 from raftkafka.group.share.changes import StatesChange
 from raftkafka.group.share.share_group import ShareDraft, ShareGroup
 
@@ -25,6 +26,18 @@ from raftkafka.group.share.share_group import ShareDraft, ShareGroup
 def refresh_group_epoch(draft: ShareDraft, topics: TopicResolver, *, changed: bool) -> None:
     """Bumps the group epoch if the group has `changed`, or if the metadata of its subscribed topics has changed."""
     update_group_epoch(draft, topics, changed=changed, prune=partial(_forget_deleted_topics, draft, topics))
+
+
+def has_unassigned_partitions(group: ShareGroup) -> bool:
+    """Returns whether subscribed partitions have been initialized since the current target assignment was computed."""
+    if group.epoch > group.target_epoch or group.assigned_states is group.states:
+        return False
+    assigned = Counter(partition.topic_id for partition in NO_PARTITIONS.union(*group.targets.values()))
+    subscribed = {topic_id for topic_id, topic in group.states.initialized.items() if topic.name in group.topics}
+    if any(assigned[topic_id] < count for topic_id, count in readable_counts(group).items() if topic_id in subscribed):
+        return True
+    group.assigned_states = group.states
+    return False
 
 
 def _forget_deleted_topics(draft: ShareDraft, topics: TopicResolver) -> None:
@@ -49,7 +62,7 @@ def _targets(table: GroupTable, group: ShareGroup) -> Assigning:
     topics, counts = table.topics, readable_counts(group)
     ids = {name: topic_id for name in group.topics if (topic_id := topics.id_of(name)) in counts and topic_id is not None}
     wanted = {member_id: [ids[name] for name in member.topics if name in ids] for member_id, member in group.members.items()}
-    return assign_simple(wanted, counts, members_per_partition=1 if table.settings.like_kafka else MEMBERS_PER_PARTITION)
+    return assign_simple(wanted, counts)
 
 
 def is_large(group: ShareGroup) -> bool:

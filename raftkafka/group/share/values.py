@@ -48,6 +48,11 @@ class PartitionStates:
     """The names of the topics whose state is being deleted."""
 
     @property
+    def topic_ids(self) -> set[TopicId]:
+        """All topics that may have state in the share coordinator."""
+        return {*self.initializing, *self.initialized, *self.deleting}
+
+    @property
     def known(self) -> frozenset[PartitionKey]:
         """All partitions that may have state in the share coordinator."""
         topics = (*self.initializing.items(), *self.initialized.items())

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.scheduler import run_to_completion
-from raftkafka.group.share.assignor import MEMBERS_PER_PARTITION, assign_simple
+from raftkafka.group.share.assignor import assign_simple
 
 TOPICS = [TopicId(bytes([number] * 16)) for number in (1, 2, 3)]
 
@@ -18,11 +18,11 @@ def test_members_with_equal_subscriptions_get_balanced_assignments(member_count:
     assigned = run_to_completion(assign_simple({f"m{number:02}": list(counts) for number in range(member_count)}, counts))
     loads = [len(partitions) for partitions in assigned.values()]
     assert min(loads) >= 1
-    assert max(loads) - min(loads) <= MEMBERS_PER_PARTITION
+    assert max(loads) - min(loads) <= 1
     for topic_id, size in counts.items():
         for number in range(size):
             readers = sum(PartitionKey(topic_id, number) in partitions for partitions in assigned.values())
-            assert readers >= min(MEMBERS_PER_PARTITION, member_count)
+            assert readers == 1 or (readers > 1 and member_count > sum(sizes))
 
 
 @given(st.dictionaries(st.text("ab", min_size=1, max_size=5), st.sets(st.sampled_from(TOPICS), min_size=1), min_size=1))

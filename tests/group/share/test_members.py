@@ -102,14 +102,14 @@ def test_partitions_are_assigned_once_their_state_is_initialized(world: ShareWor
     assert world.requests == []
 
 
-def test_every_partition_has_two_members(world: ShareWorld) -> None:
+def test_partitions_are_assigned_round_robin_also_after_a_failover(world: ShareWorld) -> None:
     members = joined(world, "a", "b", "c")
-    assert sorted(number for member in members for number in member.reads) == [0, 0, 1, 1, 2, 2, 3, 3]
+    assert [member.reads for member in members] == [[0, 3], [1], [2]]
     assert members[0].beat(epoch=-1) == ErrorCode.NONE
-    world.advance(1_000)
+    world.fail_over()
     for member in members[1:]:
         member.beat()
-        assert member.reads == [0, 1, 2, 3]
+    assert [member.reads for member in members[1:]] == [[0, 2], [1, 3]]
 
 
 def test_new_coordinator_repeats_an_unfinished_initialization(world: ShareWorld) -> None:
@@ -195,4 +195,4 @@ def test_large_group_is_assigned_in_short_steps() -> None:
             world.advance(1_000)
             for member in members:
                 assert member.beat() == ErrorCode.NONE
-    assert sorted(number for member in members for number in member.reads) == sorted([*range(1_000)] * 2)
+    assert sorted(number for member in members for number in member.reads) == list(range(1_000))

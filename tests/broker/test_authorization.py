@@ -17,6 +17,7 @@ from raftkafka.client.connection import api_of
 from raftkafka.metadata.acls import AclResource, Operation, Permission
 from raftkafka.protocol.framing import encode_request, write_message
 from raftkafka.protocol.messages import alter_share_group_offsets, delete_share_group_offsets, txn_offset_commit
+from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -221,9 +222,26 @@ def test_regex_subscription_matches_only_authorized_topics() -> None:
         subscribed_topic_regex="[a-z]+",
         topic_partitions=[],
     )
-    joined = node.request(request, ConsumerGroupHeartbeatResponse, version=1, connection=connect(node, "bob"))
+    bob = connect(node, "bob")
+    request.member_epoch = node.request(request, ConsumerGroupHeartbeatResponse, version=1, connection=bob).member_epoch
+    joined = node.request(request, ConsumerGroupHeartbeatResponse, version=1, connection=bob)
     assert joined.assignment is not None, joined
     assert [each.topic_id for each in joined.assignment.topic_partitions] == [known]
+
+
+@pytest.mark.parametrize(("topic", "code", "state"), [(TOPIC, DENIED, ""), ("missing", 0, "Stable")])
+def test_group_description_is_hidden_only_by_assigned_topics(topic: str, code: int, state: str) -> None:
+    node = secured_node()
+    allow(node, "bob", Operation.DESCRIBE, "readers", AclResource.GROUP)
+    node.request(FindCoordinatorRequest(key="readers"), FindCoordinatorResponse, version=3)  # creates the offsets topic
+    node.run(1_000)
+    join = ConsumerGroupHeartbeatRequest(
+        group_id="readers", member_id="m", rebalance_timeout_ms=9_000, subscribed_topic_names=[topic], topic_partitions=[]
+    )
+    node.request(join, ConsumerGroupHeartbeatResponse, version=1)
+    request = ConsumerGroupDescribeRequest(group_ids=["readers"])
+    (group,) = node.request(request, ConsumerGroupDescribeResponse, version=1, connection=connect(node, "bob")).groups
+    assert (group.error_code, group.group_state) == (code, state)
 
 
 def test_metadata_does_not_reveal_unauthorized_topics() -> None:
@@ -345,6 +363,13 @@ def test_share_offset_changes_report_the_unauthorized_topic() -> None:
     request = delete.DeleteShareGroupOffsetsRequest(group_id="g", topics=[delete.DeleteShareGroupOffsetsRequestTopic(topic_name=TOPIC)])
     deleted = node.request(request, APIS[92].response, version=0, connection=bob)
     assert [(each.topic_name, each.error_code) for each in deleted.responses] == [(TOPIC, DENIED)]
+    node.create_topic("his")
+    allow(node, "bob", Operation.READ, "his")
+    node.request(FindCoordinatorRequest(key="g"), FindCoordinatorResponse, version=3)  # creates the offsets topic
+    node.run(1_000)
+    both = [topic, alter.AlterShareGroupOffsetsRequestTopic(topic_name="his", partitions=topic.partitions)]
+    altered = node.request(alter.AlterShareGroupOffsetsRequest(group_id="g", topics=both), APIS[91].response, version=0, connection=bob)
+    assert {each.topic_name: each.partitions[0].error_code for each in altered.responses} == {TOPIC: DENIED, "his": 0}
 
 
 def test_client_cannot_close_an_inter_broker_link_by_using_its_client_id() -> None:

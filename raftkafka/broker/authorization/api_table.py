@@ -42,14 +42,6 @@ def _subscribed(incoming: AuthorizationRequest) -> AuthorizationResult:
     return AuthorizationResult(incoming.request)
 
 
-def _readable(incoming: AuthorizationRequest) -> AuthorizationResult:
-    """Rejects a change to a share group's offsets if the client lacks READ on any of the topics."""
-    names = [incoming.topic_name(topic) for topic in incoming.request.topics]
-    if not all(name is None or incoming.client.may(READ, TOPIC, name) for name in names):
-        raise authorization_error(TOPIC)
-    return AuthorizationResult(incoming.request)
-
-
 def _balance_without_execution(incoming: AuthorizationRequest) -> AuthorizationResult:
     if incoming.request.execute:
         raise authorization_error(AclResource.CLUSTER)
@@ -129,8 +121,8 @@ CHECKS: Mapping[int, AclCheck] = {
     ApiKey.ADD_RAFT_VOTER: require_on_cluster(ALTER),
     ApiKey.REMOVE_RAFT_VOTER: require_on_cluster(ALTER),
     ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS: special_checks.share_group_offsets,
-    ApiKey.ALTER_SHARE_GROUP_OFFSETS: all_of(require(GROUP, READ, "group_id"), _readable),
-    ApiKey.DELETE_SHARE_GROUP_OFFSETS: all_of(require(GROUP, DELETE, "group_id"), _readable),
+    ApiKey.ALTER_SHARE_GROUP_OFFSETS: all_of(require(GROUP, READ, "group_id"), require_each(TOPIC, READ, "topics")),
+    ApiKey.DELETE_SHARE_GROUP_OFFSETS: all_of(require(GROUP, DELETE, "group_id"), require_each(TOPIC, READ, "topics")),
     ApiKey.BALANCE_CLUSTER: any_of(require_on_cluster(ALTER), _balance_without_execution),
     ApiKey.DESCRIBE_FAILURES: require_on_cluster(DESCRIBE),
 }

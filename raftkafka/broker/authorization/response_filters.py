@@ -52,19 +52,20 @@ def filter_transaction_topics(client: Client, response: Any) -> None:
 
 
 def filter_described_groups(client: Client, response: Any) -> None:
-    """Hides a group in a ConsumerGroupDescribe or ShareGroupDescribe response unless the client may DESCRIBE all of its topics."""
-    for group in response.groups:
+    """Hides a group in a ConsumerGroupDescribe or ShareGroupDescribe response unless the client may DESCRIBE its assigned topics."""
+    for index, group in enumerate(response.groups):
         topics = {
             part.topic_name
             for member in group.members
             for assignment in (member.assignment, getattr(member, "target_assignment", member.assignment))
             for part in assignment.topic_partitions
         }
-        topics.update(name for member in group.members for name in member.subscribed_topic_names)
         if not all(client.may(Operation.DESCRIBE, AclResource.TOPIC, name) for name in topics):
-            group.error_code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
-            group.error_message = "The group has described topic(s) that the client is not authorized to describe."
-            group.members = []
+            response.groups[index] = type(group)(
+                group_id=group.group_id,
+                error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED,
+                error_message="The group has described topic(s) that the client is not authorized to describe.",
+            )
 
 
 def fill_authorized_operations(client: Client, response: Any) -> None:

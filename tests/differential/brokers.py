@@ -26,11 +26,16 @@ CONFIGS = {
     "share.coordinator.state.topic.num.partitions": 1,
     "share.coordinator.state.topic.replication.factor": 1,
     "share.coordinator.state.topic.min.isr": 1,
-}
-_KAFKA_CONFIGS = {
-    # Kafka otherwise computes a group's assignment at most once per second, or on another thread, so responses would depend on timing.
+    # No response of a group coordinator may depend on timing: no session expires, and every heartbeat may compute an assignment.
+    "group.consumer.session.timeout.ms": 900_000,
+    "group.consumer.max.session.timeout.ms": 900_000,
+    "group.share.session.timeout.ms": 900_000,
+    "group.share.max.session.timeout.ms": 900_000,
     "group.consumer.assignment.interval.ms": 0,
     "group.share.assignment.interval.ms": 0,
+}
+_KAFKA_CONFIGS = {
+    # Kafka otherwise computes a group's assignment on another thread, so responses would depend on timing.
     "group.consumer.assignor.offload.enable": "false",
     "group.share.assignor.offload.enable": "false",
     "log.cleaner.enable": "false",

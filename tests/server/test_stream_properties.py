@@ -176,7 +176,7 @@ class Session:
         """Runs the server until it waits for a client or for the node."""
         for _ in range(MAX_ROUNDS):
             if not self.round():
-                await run_tasks(100 if len(self.node.calls) >= len(self.clients) else 0.001)
+                await run_tasks(0.001 if self.node.calls.count("opened") < len(self.clients) else 100)  # no handshake times out
                 if not self.round():
                     return
         raise AssertionError("the server is busy without making progress")

@@ -426,6 +426,7 @@ def _controller(
     rng: random.Random,
     failures: Failures,
 ) -> QuorumController:
+    check_interval_ms = config.leader_imbalance_check_interval_seconds * 1000
     return QuorumController(
         node_id=config.node_id,
         cluster_id=meta.cluster_id,
@@ -438,8 +439,8 @@ def _controller(
             unclean_leader_election_enable=config.unclean_leader_election_enable,
             delete_topic_enable=config.delete_topic_enable,
             auto_leader_rebalance_enable=config.auto_leader_rebalance_enable,
-            leader_imbalance_check_interval_ms=config.leader_imbalance_check_interval_seconds * 1000,
-            coordinator_check_interval_ms=int(config.static.get("leader.imbalance.check.interval.seconds", 300)) * 1000,
+            leader_imbalance_check_interval_ms=check_interval_ms,
+            coordinator_check_interval_ms=check_interval_ms if "leader.imbalance.check.interval.seconds" in config.static else 300_000,
             balance=_balance_settings(config),
             static=config.static,
             initial_records=tuple(users),

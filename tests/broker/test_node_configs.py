@@ -53,3 +53,10 @@ def test_topic_is_auto_created_only_if_broker_and_client_allow_it() -> None:
     assert partitions(willing, "asked", allowed=False) == 0
     assert partitions(willing, "asked") == 3
     assert partitions(OneNode(auto_create_topics_enable="false"), "asked") == 0
+
+
+def test_coordinators_keep_the_check_interval_of_apache_kafka_unless_it_is_set() -> None:
+    def interval_ms(**properties: str) -> int:
+        return OneNode(is_up=False, **properties).node.components.controller._settings.coordinator_check_interval_ms
+
+    assert (interval_ms(), interval_ms(leader_imbalance_check_interval_seconds="10")) == (300_000, 10_000)

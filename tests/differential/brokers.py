@@ -33,6 +33,9 @@ CONFIGS = {
     "group.share.max.session.timeout.ms": 900_000,
     "group.consumer.assignment.interval.ms": 0,
     "group.share.assignment.interval.ms": 0,
+    # The sequences reach these limits.
+    "group.consumer.max.size": 3,
+    "group.share.max.size": 2,
 }
 _KAFKA_CONFIGS = {
     # Kafka otherwise computes a group's assignment on another thread, so responses would depend on timing.

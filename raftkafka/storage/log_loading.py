@@ -39,13 +39,14 @@ DELETE_US = 300
 LOGS_PER_STEP = 250
 CHECK_US = 2
 REPORT_EVERY_US = 1_000_000
+MOVES_PER_FAILURE = 1_000_000
 
 
 class Generation(NamedTuple):
     """The version of a log: the broker epoch in which it was created, and the number of times it has moved since.
 
-    The later of two logs compares greater, because a log in a failed directory cannot move and its replacement is created by a later
-    process.
+    The later of two logs compares greater, because a log in a failed directory cannot move. Its replacement is created by a later process,
+    or after a reassignment by the same one, which then starts to count at `MOVES_PER_FAILURE` for each failed directory.
     """
 
     broker_epoch: int = -1

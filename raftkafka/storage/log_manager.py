@@ -45,6 +45,7 @@ from raftkafka.storage.log_closing import closing_logs
 from raftkafka.storage.log_directory import LogDirectory
 from raftkafka.storage.log_flushes import Flush, LogFlushes
 from raftkafka.storage.log_loading import (
+    MOVES_PER_FAILURE,
     Found,
     FoundLog,
     Generation,
@@ -535,7 +536,8 @@ class LogManager:
         self._disk.make_dir(path)
         write_new_file(self._disk, f"{path}/{PARTITION_METADATA_FILE}", encode_partition_metadata(key.topic_id))
         if self.placement.several:
-            write_generation(self._disk, path, Generation(self.broker_epoch))
+            failed_count = sum(each.offline_reason is not None for each in self.placement.directories)
+            write_generation(self._disk, path, Generation(self.broker_epoch, failed_count * MOVES_PER_FAILURE))
         directory.forget(place)
         if directory.may_claim_more(place, -1):  # The checkpoint still has the offsets of an earlier log with this name.
             self._checkpoints.replace_now(directory)

@@ -297,3 +297,22 @@ def test_new_topic_does_not_inherit_offsets_from_a_checkpoint_that_is_being_repl
     log = manager.get(new_key)
     assert log is not None
     assert (log.log_start_offset, log.log_end_offset, manager.checkpointed_high_watermark(new_key)) == (0, 1, 0)
+
+
+@pytest.mark.parametrize("has_moved", [False, True])
+def test_replica_that_is_removed_from_a_failed_directory_and_added_again_keeps_its_new_log(has_moved: bool) -> None:
+    """The same process has created both logs, and it could not delete the old one."""
+    world = World(0)
+    world.append()
+    if has_moved:
+        world.manager.move(PLACE, "b")
+        finish_move(world)
+    world.disk.failing = (world.where,)
+    with pytest.raises(ApiError):
+        world.append()
+    world.manager.delete(KEY, world.now_ms)
+    world.manager.create(KEY, "events", CONFIG, world.now_ms).append_as_leader(bytearray(produced(b"new")), leader_epoch=1, wall_ms=0)
+    world.disk.failing = ()
+    world.disk.kill()
+    world.start()
+    assert world.found() == [b"new"]

@@ -20,6 +20,7 @@ from raftkafka.protocol.messages import share_acknowledge, share_fetch
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.delete_records import DeletedRecords
 from raftkafka.replication.markers import MarkerEntry
+from raftkafka.replication.partition import Partition
 from raftkafka.replication.values import FetchReply, ProduceEntry, ProducerTransaction
 from raftkafka.share.share_partition import AcknowledgeType
 from raftkafka.share.state_records import decode_state, read_key
@@ -67,6 +68,9 @@ class Clients:
 
     def _timeout_ms(self) -> int:
         return self._rng.choice((50, TIMEOUT_MS, TIMEOUT_MS, TIMEOUT_MS))
+
+    def _any_offset(self, partition: Partition) -> int:
+        return self._rng.choice((partition.high_watermark, self._rng.randint(partition.log.log_start_offset, partition.log.log_end_offset)))
 
     def _sent(self, request: Request, kind: Waiter, key: PartitionKey) -> None:
         if not request.has_response:
@@ -180,9 +184,7 @@ class Clients:
 
     def delete_records(self, broker: Broker, key: PartitionKey) -> None:
         history, partition = self._world.histories[key], broker.node.partition(key)
-        offset = self._rng.choice(
-            (partition.high_watermark, self._rng.randint(partition.log.log_start_offset, partition.log.log_end_offset))
-        )
+        offset = self._any_offset(partition)
         last_deleted = history.entry(broker.node_id, offset - 1)
 
         def check(results: list[DeletedRecords]) -> None:
@@ -206,7 +208,7 @@ class Clients:
     def consume(self, broker: Broker, key: PartitionKey) -> None:
         """Fetches from a leader or a follower. A large `min_bytes` keeps the fetch waiting through many changes."""
         history, partition = self._world.histories[key], broker.node.partition(key)
-        offset = self._rng.choice((partition.high_watermark, self._rng.randint(partition.log.log_start_offset, partition.high_watermark)))
+        offset = self._any_offset(partition)
 
         def check(reply: FetchReply) -> None:
             (result,) = reply.results

@@ -194,7 +194,7 @@ class Broker:
         callbacks = [on_results]
 
         def finish(results: Mapping[PartitionKey, ShareStateResult]) -> None:
-            if callbacks:
+            if callbacks and self in world.running():
                 callbacks.pop()(results, world.instant)
                 world.process_pending(self.node)
 

@@ -122,6 +122,7 @@ class LogManager:
             removal=self._removal,
             ports=Ports(
                 log_of=self.get,
+                has_log_at=lambda path: any(log.directory == path for log in self),
                 high_watermark=lambda log: self.checkpointed_high_watermark(log.key),
                 replaced=self._log_replaced,
                 directory_failed=self._directory_failed,

@@ -41,6 +41,7 @@ class Ports:
     """The callbacks into the log manager: log lookups, and notifications of a completed move or a failed directory."""
 
     log_of: Callable[[PartitionKey], PartitionLog | None]
+    has_log_at: Callable[[str], bool]
     high_watermark: Callable[[PartitionLog], int]
     replaced: Callable[[LogDirectory, PartitionLog], None]
     directory_failed: Callable[[LogDirectory, str], None]
@@ -159,7 +160,7 @@ class LogRelocation:
         """Copies one chunk and removes superseded logs. Returns whether the checkpoints should be written."""
         replaced, self._replaced = self._replaced, []
         for old in replaced:
-            if old.directory.offline_reason is not None:
+            if old.directory.offline_reason is not None or self._ports.has_log_at(old.path):  # A new log may have taken the name.
                 continue
             if old.has_moved:
                 self._removal.schedule(old.directory, old.path, old.name, due_ms=now_ms + delete_delay_ms)

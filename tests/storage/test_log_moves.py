@@ -316,3 +316,19 @@ def test_replica_that_is_removed_from_a_failed_directory_and_added_again_keeps_i
     world.disk.kill()
     world.start()
     assert world.found() == [b"new"]
+
+
+def test_end_of_a_move_does_not_delete_a_new_log_in_the_old_place() -> None:
+    """The topic is deleted and created again while the swap is being synced."""
+    world = World(0)
+    world.append()
+    world.manager.move(PLACE, "b")
+    while world.where == "a":
+        world.process_pending()
+        world.now_ms += 1
+        world.manager.tick(world.now_ms, world.now_ms)
+    world.manager.delete(KEY, world.now_ms)
+    log = world.manager.create(PartitionKey(TopicId(b"n" * 16), KEY.partition), "events", CONFIG, world.now_ms)
+    finish_move(world)
+    assert log.directory == "a/events-0"
+    assert world.directories() == ["a"]

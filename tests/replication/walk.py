@@ -55,7 +55,7 @@ class Walk:
         faults: dict[Callable[[], None], int] = {
             self.kill: 1,
             self.fence: 1,
-            self.replace_leader: 4,
+            self.replace_leader: 6,
             self.work_on_disk: 4,
             self.partition_network: 2,
             self.delay_metadata: 1,
@@ -136,7 +136,7 @@ class Walk:
     def delete_committed(self, topic: str) -> None:
         broker, key = self.world.brokers.get(self.registration(topic).leader), self.keys[topic]
         if broker in self.world.running() and broker.leads(key):
-            self.clients.delete_records(broker, key)
+            self.clients.delete_records(broker, key, broker.node.partition(key).high_watermark)
 
     def verify(self) -> None:
         """Lets the transaction coordinator respond."""
@@ -214,7 +214,7 @@ class Walk:
         if rng.random() < 0.5:
             steps.append(partial(self.replicate_from, old))
         steps += [partial(self.isolate, old), partial(self.take_out, old), self.run_briefly]
-        for _ in range(rng.randint(0, 2)):
+        for _ in range(rng.randint(0, 3)):
             steps += [lambda: self.send_to_leader(topic, share=0.6, node_id=self.registration(topic).leader), self.run_briefly]
         if rng.random() < 0.7:
             steps += [self.run_briefly, partial(self.delete_committed, topic)]

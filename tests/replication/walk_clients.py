@@ -182,9 +182,9 @@ class Clients:
 
     # Administrators and consumers.
 
-    def delete_records(self, broker: Broker, key: PartitionKey) -> None:
-        history, partition = self._world.histories[key], broker.node.partition(key)
-        offset = self._any_offset(partition)
+    def delete_records(self, broker: Broker, key: PartitionKey, before_offset: int | None = None) -> None:
+        history = self._world.histories[key]
+        offset = self._any_offset(broker.node.partition(key)) if before_offset is None else before_offset
         last_deleted = history.entry(broker.node_id, offset - 1)
 
         def check(results: list[DeletedRecords]) -> None:

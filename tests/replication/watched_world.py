@@ -387,8 +387,9 @@ class WatchedWorld(World):
         self.pairs: Counter[Pair] = Counter()
         self.successes: Counter[Waiter] = Counter()
         """The number of checked success responses to requests that had to wait."""
+        log_settings = attrs.evolve(LOG_SETTINGS, disabled_rules=settings.disabled_rules)
         super().__init__(
-            min_insync_replicas=MIN_ISR, settings=settings, log_config=log_config, log_dirs=DIRECTORIES, log_settings=LOG_SETTINGS
+            min_insync_replicas=MIN_ISR, settings=settings, log_config=log_config, log_dirs=DIRECTORIES, log_settings=log_settings
         )
         self.slow_replies = True
 

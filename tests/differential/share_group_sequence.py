@@ -14,10 +14,13 @@ from raftkafka.protocol.messages import alter_share_group_offsets as alter
 from raftkafka.protocol.messages import delete_share_group_offsets as delete
 from raftkafka.protocol.messages import describe_share_group_offsets as describe
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
+from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from raftkafka.protocol.messages.share_group_describe import ShareGroupDescribeRequest
 from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.differential.group_sequence import PACED
-from tests.differential.pair import Pair
+from tests.differential.pair import STARTING, Pair, on_errors
+
+SHARE_KEY_TYPE = 2
 
 
 class ShareGroupSequence:
@@ -29,6 +32,9 @@ class ShareGroupSequence:
         self.topics = [pair.name("jobs"), pair.name("mails")]
         for name in self.topics:
             pair.create_topic(name, 1)
+        # The first request for a share coordinator creates its topic. An initialization that waited for that could time out.
+        find = FindCoordinatorRequest(coordinator_keys=[f"{self.group_id}:{'A' * 21}Q:0"], key_type=SHARE_KEY_TYPE)
+        pair.wait(find, 6, retry=on_errors(*STARTING))
         self.epochs = dict.fromkeys("abc", 0)
 
     def step(self) -> None:

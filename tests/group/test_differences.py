@@ -90,6 +90,20 @@ def test_oldest_member_succeeds_a_crashed_leader_and_a_removed_member_gets_its_s
     assert syncing.value.error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
+def test_static_replacement_stays_if_its_commit_times_out() -> None:
+    log = FakeLog()
+    world = World(log=log)
+    first = world.join(instance="one")
+    world.advance(0)
+    member_id, generation = first.value.member_id, first.value.generation_id
+    world.sync(member_id, generation, {member_id: b""}, instance="one")
+    log.commits_at_once = False
+    second = world.join(instance="one")
+    world.advance(5_001)
+    assert second.value.error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
+    assert world.heartbeat(member_id, generation, instance="one") == ErrorCode.FENCED_INSTANCE_ID
+
+
 def test_description_shows_a_member_that_a_failover_then_loses() -> None:
     log = FakeLog(commits_at_once=False)
     world = World(log=log)

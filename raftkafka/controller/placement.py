@@ -5,7 +5,7 @@ The algorithm
    different racks as far as possible.
 2. The broker at position `p` of the ring leads partition `p`. The leader counts of the live brokers therefore differ by at most one.
 3. Choose the followers by walking the ring from the leader: first brokers in racks that the partition does not use yet, then the others.
-   Fenced brokers are used only if the replication factor requires them.
+   Brokers that are fenced or shutting down are used only if the replication factor requires them.
 4. Reshuffle the ring after each full turn, so that a leader does not always get the same followers.
 
 Invariants (tests): a replica list has no duplicates, starts with a live broker and spans as many racks as possible. Each live broker leads

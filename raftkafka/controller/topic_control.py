@@ -196,9 +196,8 @@ def _checked_configs(configs: Iterable[CreatableTopicConfig]) -> dict[str, str]:
 
 
 def _placed(image: MetadataImage, partition_count: int, replication_factor: int, rng: random.Random) -> list[NodeIds]:
-    """Places the replicas. As in Apache Kafka, a fenced broker can get replicas, and a broker that is still shutting down cannot."""
-    usable = [broker for broker in image.brokers.values() if broker.takes_replicas and (broker.is_active or broker.fenced)]
-    brokers = [UsableBroker(node_id=broker.node_id, rack=broker.rack, is_live=broker.is_active) for broker in usable]
+    """Places the replicas. Brokers that are down or shutting down can get replicas too, and catch up when they return."""
+    brokers = [UsableBroker(node_id=b.node_id, rack=b.rack, is_live=b.is_active) for b in image.brokers.values() if b.takes_replicas]
     return place(brokers, partition_count=partition_count, replication_factor=replication_factor, rng=rng)
 
 

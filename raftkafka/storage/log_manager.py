@@ -326,9 +326,6 @@ class LogManager:
         if log is None:
             self.placement.want(place, target)
             raise ApiError(ErrorCode.REPLICA_NOT_AVAILABLE, f"this broker has no replica of {place} yet")
-        is_new_move = self.placement.of(log.key) is not target and not any(move.log is log and move.target is target for move in self.moves)
-        if is_new_move and any(directory.offline_reason is not None for directory in self.placement.directories):
-            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"{place} cannot move while a log directory is offline; repair that one first")
         self.moves.move(log, target)
 
     def space(self, directory: LogDirectory) -> tuple[int, int]:

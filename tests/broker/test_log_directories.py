@@ -186,17 +186,14 @@ def test_invalid_moves_are_rejected(node: Node) -> None:
     assert node.move(partition, "b") == ErrorCode.KAFKA_STORAGE_ERROR
 
 
-def test_no_move_starts_while_a_third_directory_is_offline(node: Node) -> None:
-    moving, staying = node.partitions_in("a")
-    node.own.components.logs.moves.limit(1)
-    for partition in (moving, staying, moving):
-        node.produce(partition, bytes(600_000))
-    assert node.move(moving, "b") == ErrorCode.NONE
+def test_log_moves_while_a_third_directory_is_offline(node: Node) -> None:
+    moving, _ = node.partitions_in("a")
+    node.produce(moving)
     node.disk.failing = ("c",)
     node.produce(node.partitions_in("c")[0])
-    assert node.move(staying, "b") == ErrorCode.KAFKA_STORAGE_ERROR
-    assert node.move(moving, "b") == ErrorCode.NONE, "this move has already started"
-    assert node.move(moving, "a") == ErrorCode.NONE, "and it can be cancelled"
+    assert node.move(moving, "b") == ErrorCode.NONE
+    node.run(1_000)
+    assert moving in node.partitions_in("b")
 
 
 def test_cordoned_directory_takes_no_new_partitions(node: Node) -> None:

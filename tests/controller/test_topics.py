@@ -260,17 +260,18 @@ def test_thousand_partitions_are_one_entry_and_quick(world: World) -> None:
     assert elapsed < 0.25  # The goal is 50 ms. The limit allows for a busy host.
 
 
-def test_new_partitions_get_replicas_on_a_stopped_broker_but_not_while_it_shuts_down(world: World) -> None:
+@pytest.mark.parametrize("gone", [False, True], ids=["shutting down", "stopped"])
+def test_new_partitions_get_replicas_on_a_stopped_broker(world: World, gone: bool) -> None:
     """As in Apache Kafka, a fenced broker can get replicas. It starts outside the ISR and catches up when it returns."""
     (old,) = create(world, topic("old", factor=3))
     assert old.error_code == 0
     replies = world.start(world.heartbeat_request(3, want_shutdown=True))
     world.commit()
-    assert not world.image.brokers[NodeId(3)].fenced
-    assert create(world, topic("new", factor=3))[0].error_code == ErrorCode.INVALID_REPLICATION_FACTOR
-    world.apply_everywhere(but=[3])
-    world.commit()
-    assert replies[0].should_shutdown and world.image.brokers[NodeId(3)].fenced
+    if gone:
+        world.apply_everywhere(but=[3])
+        world.commit()
+        assert replies[0].should_shutdown
+    assert world.image.brokers[NodeId(3)].fenced == gone
     (new,) = create(world, topic("new", partitions=6, factor=3))
     assert (new.error_code, new.error_message) == (0, None)
     more = world.call(CreatePartitionsRequest(topics=[CreatePartitionsTopic(name="old", count=4, assignments=None)]))

@@ -253,7 +253,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         Area.REPLICATION,
         "A replaced leader rejects its pending produce requests when it restarts its log at the new leader's log start offset.",
         "Its high watermark jumps past the pending offsets, so it acknowledges records that no other replica ever had.",
-        "specific to raftkafka; Apache Kafka rejects these requests when the leader changes (D1)",
+        "specific to raftkafka; Apache Kafka rejects these requests when the leader changes (D1a)",
     ),
     Rule.SERVE_BELOW_HIGH_WATERMARK: RuleText(
         Area.REPLICATION,

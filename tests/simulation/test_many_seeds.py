@@ -24,7 +24,7 @@ def test_random_seeds_pass_in_all_profiles() -> None:
 
 
 def test_all_profiles_pass_with_mixed_clients() -> None:
-    check("--seed", "1", "--count", "47", "--profile", "all+mixed")
+    check("--seed", "1", "--count", "64", "--profile", "all+mixed")
 
 
 def check(*arguments: str) -> None:

@@ -6,6 +6,8 @@ same transaction. Some transactions are deliberately aborted.
 Invariants
 - A transaction is ok if the coordinator confirmed the commit. It is fail if no commit was requested, if a later abort succeeded, or if a
   successor aborted it (`is_fenced`). Any other outcome is info, and marks the session as `broken`.
+- A send that is not acknowledged marks the session as `broken` too. After the abort, librdkafka could reuse its sequence number, and the
+  broker would then drop a record of the next transaction as a duplicate.
 - After an aborted copy, the consumer rewinds and consumes the same records again.
 
 Source: KIP-98, KIP-447 (the group metadata is sent with the offsets, so that a replaced member cannot commit).
@@ -64,8 +66,10 @@ class TransactionalSession:
                 **own,
                 "transactional.id": transactional_id,
                 "transaction.timeout.ms": tuning.transaction_timeout_s * 1000,
+                # librdkafka looks for the successor of a group coordinator that has left the cluster only when one of its connections opens
+                # or closes. Without this setting, `send_offsets_to_transaction` can block forever, whatever the other timeouts are.
+                "connections.max.idle.ms": 2000,
                 **tuning.producer,
-                **tuning.transactional_producer,
             },
             logger=SILENT,
         )
@@ -147,11 +151,14 @@ class TransactionalSession:
         def delivered(place: int, error: Any, message: Message) -> None:
             offsets[place] = None if error is not None else message.offset()
 
-        for place, (key, value) in enumerate(sends):
-            response = functools.partial(delivered, place)
-            self._producer.produce(topic_of(key, self._topic), value=str(value), partition=partition_of(key), on_delivery=response)
-        with unwrap_fatal_error():
-            self._producer.flush(self._tuning.call_timeout_s)
+        try:
+            for place, (key, value) in enumerate(sends):
+                response = functools.partial(delivered, place)
+                self._producer.produce(topic_of(key, self._topic), value=str(value), partition=partition_of(key), on_delivery=response)
+            with unwrap_fatal_error():
+                self._producer.flush(self._tuning.call_timeout_s)
+        finally:
+            self.broken |= any(offsets.get(place) is None for place in range(len(sends)))
         return [["send", key, [offsets.get(place), value]] for place, (key, value) in enumerate(sends)]
 
     def _end(self, *, aborts: bool) -> tuple[OpType, str | None]:

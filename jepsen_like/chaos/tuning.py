@@ -13,7 +13,6 @@ class Tuning:
 
     common: Mapping[str, object]
     producer: Mapping[str, object] = attrs.field(factory=dict)
-    transactional_producer: Mapping[str, object] = attrs.field(factory=dict)
     consumer: Mapping[str, object] = attrs.field(factory=dict)
     classic_member: Mapping[str, object] = attrs.field(factory=dict)
     """Only for the classic group protocol. With the consumer protocol, the brokers set the session timeout."""
@@ -40,8 +39,6 @@ SHORT_TIMEOUTS = Tuning(
         "topic.metadata.refresh.interval.ms": 1000,
     },
     producer={"linger.ms": 0, "request.timeout.ms": 1500, "retry.backoff.ms": 50},
-    # librdkafka looks for the successor of a group coordinator that has left the cluster only when one of its connections opens or closes.
-    transactional_producer={"connections.max.idle.ms": 2000},
     consumer={"fetch.wait.max.ms": 50, "fetch.error.backoff.ms": 50},
     classic_member={"session.timeout.ms": 6000},
     transaction_timeout_s=10,

@@ -1,9 +1,11 @@
-"""A transactional session of the workload records a fatal producer error as a failed transaction, so that the run continues."""
+"""A transactional session of the workload neither ends the run nor hangs after a fault, and avoids the known bugs of librdkafka."""
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import threading
+from collections.abc import Iterator
 from unittest import mock
 
 import pytest
@@ -11,11 +13,33 @@ import pytest
 from jepsen_like.chaos.recording import OperationLog
 from jepsen_like.chaos.session import CLOSING_THREAD, key_of
 from jepsen_like.chaos.transactions import TransactionalSession
+from jepsen_like.chaos.tuning import DEFAULT_TIMEOUTS
 from jepsen_like.history import OpType
 from raftkafka.testing import Cluster
 from tests.cluster.real_cluster import eventually
 
 pytestmark = pytest.mark.cluster
+
+
+@contextlib.contextmanager
+def open_session(cluster: Cluster, recording: OperationLog) -> Iterator[TransactionalSession]:
+    session = TransactionalSession(
+        process=1,
+        transactional_id="shared",
+        client=cluster.confluent_config(),
+        topic="records",
+        recording=recording,
+        tuning=DEFAULT_TIMEOUTS,
+    )
+    try:
+        assert session.open()
+        yield session
+    finally:
+        session.crash()
+
+
+def wait_until_closed() -> None:
+    eventually(lambda: all(each.name != CLOSING_THREAD for each in threading.enumerate()), what="the clients are closed")
 
 
 def test_transaction_fails_if_the_producer_is_fenced_while_it_flushes() -> None:
@@ -33,6 +57,48 @@ def test_transaction_fails_if_the_producer_is_fenced_while_it_flushes() -> None:
         finally:
             fenced.crash()
             successor.crash()
-            eventually(lambda: all(each.name != CLOSING_THREAD for each in threading.enumerate()), what="the clients are closed")
+            wait_until_closed()
     assert fenced.broken
     assert [call.args[0] for call in recording.complete.call_args_list] == [OpType.FAIL]
+
+
+def test_producer_is_not_reused_after_an_abort_with_an_unacknowledged_record() -> None:
+    recording = mock.Mock(OperationLog)
+    with Cluster(nodes=1) as cluster:
+        cluster.create_topic("records", partitions=1)
+        with open_session(cluster, recording) as session:
+            session.write([(key_of(0), 1)], aborts=True)
+            assert not session.broken
+            with cluster.inject_error("Produce", "TOPIC_AUTHORIZATION_FAILED", times=1):
+                session.write([(key_of(0), 2)], aborts=False)
+            assert session.broken
+        wait_until_closed()
+    assert [call.args[0] for call in recording.complete.call_args_list] == [OpType.FAIL, OpType.FAIL]
+
+
+@pytest.mark.long
+def test_steady_copier_continues_after_the_group_coordinator_has_stopped() -> None:
+    recording = mock.Mock(OperationLog)
+
+    def copy_one(session: TransactionalSession) -> None:
+        recording.reset_mock()
+        session.write([(key_of(0), 1)], aborts=False)
+        while not any(call.args[0] is OpType.OK and "offsets" in str(call.args[3]) for call in recording.complete.call_args_list):
+            assert not session.broken
+            session.copy([], aborts=False)
+
+    with Cluster(settings={"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}) as cluster:
+        cluster.create_topic("records", partitions=1)
+        with open_session(cluster, recording) as session:
+            copy_one(session)
+            coordinator = cluster.leader_of("__consumer_offsets")
+            # The next write then makes the producer learn that this broker has left, before it sends offsets again.
+            cluster.elect_leader(coordinator, "records")
+            cluster.elect_leader(coordinator % 3 + 1, "__transaction_state")
+            copy_one(session)
+            cluster.stop(coordinator)
+            copier = threading.Thread(target=copy_one, args=(session,), daemon=True)  # because librdkafka can block it forever
+            copier.start()
+            eventually(lambda: not copier.is_alive(), timeout_s=60, what="a committed copy")
+            assert not session.broken
+        wait_until_closed()

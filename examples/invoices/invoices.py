@@ -18,13 +18,24 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 
 TAX_PERCENT = 19
 MOVING = {KafkaError.COORDINATOR_LOAD_IN_PROGRESS, KafkaError.COORDINATOR_NOT_AVAILABLE, KafkaError.NOT_COORDINATOR}
-"""The errors that a commit gets while the group coordinator moves to another broker."""
+"""The errors that a consumer gets while the group coordinator moves to another broker."""
 
 
 def invoice(order: dict[str, Any]) -> dict[str, Any]:
     """Returns the invoice for an order. Amounts are in cents."""
     net = sum(line["price"] * line["count"] for line in order["lines"])
     return {"order": order["id"], "net": net, "tax": round(net * TAX_PERCENT / 100)}
+
+
+def consume(consumer: Consumer, timeout_s: float) -> list[Message]:
+    """Returns the next records.
+
+    If the coordinator moves while a consumer requests its committed offsets, librdkafka retries only after a new assignment.
+    """
+    messages = consumer.consume(100, timeout=timeout_s)
+    if any((error := message.error()) is not None and error.code() in MOVING for message in messages):
+        consumer.assign(consumer.position(consumer.assignment()))
+    return [message for message in messages if message.error() is None]
 
 
 def run(bootstrap: str, orders: str, invoices: str, *, group: str = "invoices", stop: threading.Event | None = None) -> None:
@@ -42,7 +53,7 @@ def run(bootstrap: str, orders: str, invoices: str, *, group: str = "invoices", 
     consumer.subscribe([orders])
     try:
         while not stop.is_set():
-            messages = [message for message in consumer.consume(100, timeout=0.2) if message.error() is None]
+            messages = consume(consumer, timeout_s=0.2)
             for message in messages:
                 made = invoice(json.loads(message.value() or b""))
                 producer.produce(invoices, key=str(made["order"]), value=json.dumps(made), on_delivery=delivered)

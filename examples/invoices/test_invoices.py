@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from confluent_kafka import Consumer, Producer
-from invoices import invoice, run
+from invoices import consume, invoice, run
 
 Orders = Callable[[range], None]
 Invoices = Callable[[int], list[int]]
@@ -55,11 +55,10 @@ def invoiced(kafka, topics: tuple[str, str]) -> Iterator[Invoices]:
         found: list[int] = []
         deadline = time.monotonic() + 20
         while time.monotonic() < deadline:
-            message = consumer.poll(0.3)
-            if message is None and len(found) >= count:
+            messages = consume(consumer, timeout_s=0.3)
+            if not messages and len(found) >= count:
                 break
-            if message is not None and message.error() is None:
-                found.append(json.loads(message.value())["order"])
+            found += [json.loads(message.value())["order"] for message in messages]
         return sorted(found)
 
     yield read

@@ -9,7 +9,7 @@ import os
 import signal
 import threading
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 TOPIC = "orders"
 BATCH_SIZE = 100
@@ -54,6 +54,9 @@ def bill_orders():
                 print("billed order", json.loads(message.value())["order"])
                 # Fix 3: the commit names the offset after the last billed order.
                 offsets[message.partition()] = message.offset() + 1
+            elif message.error().code() in (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_NOT_AVAILABLE):
+                # librdkafka does not request the committed offsets again by itself; see docs/reference/librdkafka.md.
+                consumer.assign(consumer.position(consumer.assignment()))
         if offsets:
             consumer.commit(offsets=[TopicPartition(TOPIC, partition, offset) for partition, offset in offsets.items()])
     consumer.close()

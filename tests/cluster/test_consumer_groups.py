@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient
 
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
+from raftkafka.tools.clients import retry_offset_fetch
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.java import apache_kafka
 
@@ -71,8 +72,10 @@ class Readers:
     def _poll(self) -> None:
         for consumer in self.consumers:
             for message in consumer.consume(100, timeout=0.005):
-                assert message.error() is None, message.error()
-                self.read[int(message.value() or b"")] += 1
+                if (error := message.error()) is None:
+                    self.read[int(message.value() or b"")] += 1
+                else:
+                    assert retry_offset_fetch(consumer, error), error
 
     def wait_for(self, *shares: int) -> None:
         """Waits until the consumers' assignments have these sizes, in any order."""

@@ -19,6 +19,7 @@ from raftkafka.cluster.processes import send_signal
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult
 from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
+from raftkafka.tools.clients import records_of
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.java.tool_server import run_tool
 
@@ -126,7 +127,7 @@ def read_all(bootstrap: str, count: int) -> list[bytes]:
     values: list[bytes] = []
 
     def poll() -> bool:
-        values.extend(message.value() for message in consumer.consume(1000, 0.2) if message.error() is None)
+        values.extend(message.value() for message in records_of(consumer, consumer.consume(1000, 0.2)))
         return len(values) >= count
 
     eventually(poll, what=f"{count} records")

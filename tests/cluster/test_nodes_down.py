@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewPartitions
 
+from raftkafka.tools.clients import records_of
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.workload import end_offset
 
@@ -29,7 +30,7 @@ def test_topics_partitions_and_the_first_group_are_created_while_a_node_is_stopp
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g", "auto.offset.reset": "earliest"})
     try:
         consumer.subscribe(["new"])
-        message = eventually(lambda: consumer.poll(0.5), what="the first group is served")
+        (message,) = eventually(lambda: records_of(consumer, consumer.consume(1, 0.5)), what="the first group is served")
         assert message.value() == b"first"
         consumer.commit(asynchronous=False)
     finally:

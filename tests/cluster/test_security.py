@@ -49,6 +49,7 @@ from raftkafka.protocol.messages.alter_user_scram_credentials import AlterUserSc
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.security.scram import MECHANISM_CODES, salted_password
+from raftkafka.tools.clients import records_of
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.secured_system import allow
 from tests.java.tool_server import run_tool
@@ -382,7 +383,7 @@ def test_security_is_enabled_without_downtime(own_cluster: Callable[..., RealClu
             while read < sent:
                 message = consumer.poll(10)
                 assert message is not None, f"{read} of {sent} came"
-                read += not message.error()
+                read += len(records_of(consumer, [message]))
         finally:
             consumer.close()
 

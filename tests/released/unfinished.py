@@ -12,6 +12,7 @@ from confluent_kafka import Consumer, Message, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient
 
 from raftkafka.protocol.messages.end_txn import EndTxnRequest
+from raftkafka.tools.clients import records_of
 from tests.cluster.real_cluster import eventually
 from tests.released.requests import TRANSACTION, coordinator_request, describe_transaction
 from tests.released.version2 import committed_offsets, read_values
@@ -50,7 +51,7 @@ def resume_consumer_group(bootstrap: str) -> None:
     try:
         consumer.subscribe(["feed"])
         expected = [(0, offset) for offset in range(20, 50)] + [(1, offset) for offset in range(45, 50)]
-        assert _received(lambda: consumer.consume(100, _QUIET_S), at_least=len(expected)) == expected
+        assert _received(lambda: records_of(consumer, consumer.consume(100, _QUIET_S)), at_least=len(expected)) == expected
     finally:
         consumer.close()
 

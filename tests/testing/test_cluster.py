@@ -18,6 +18,7 @@ from raftkafka.cluster.process_table import command_line_of
 from raftkafka.operating_system import can_fork_brokers
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
+from raftkafka.tools.clients import records_of
 
 pytestmark = pytest.mark.cluster
 
@@ -54,9 +55,7 @@ def read(bootstrap: str, topic: str, group: str, count: int) -> list[str]:
     values: list[str] = []
     deadline = time.monotonic() + 20
     while len(values) < count and time.monotonic() < deadline:
-        message = consumer.poll(0.2)
-        if message is not None and message.error() is None:
-            values.append((message.value() or b"").decode())
+        values += [(message.value() or b"").decode() for message in records_of(consumer, consumer.consume(1, 0.2))]
     consumer.close()
     return values
 

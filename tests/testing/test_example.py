@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.testing.plugin import Kafka
-from tests.testing.test_cluster import read, send
+from tests.testing.test_cluster import eventually, read, send
 
 pytestmark = pytest.mark.cluster
 
@@ -40,3 +40,19 @@ def test_example_survives_rejected_commits_while_the_coordinator_moves(kafka: Ka
     assert len(read(kafka.bootstrap, invoices, kafka.group(), 2)) == 2
     stop.set()
     application.join()
+
+
+def test_the_example_starts_while_its_coordinator_moves(kafka: Kafka, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(EXAMPLE)
+    run = importlib.import_module("invoices").run
+    orders, invoices, stop = kafka.topic("orders"), kafka.topic("invoices"), threading.Event()
+    application = threading.Thread(target=run, args=(kafka.bootstrap, orders, invoices), kwargs={"group": kafka.group(), "stop": stop})
+    send(kafka.bootstrap, orders, json.dumps({"id": 1, "lines": []}))
+    with kafka.cluster.inject_error("OffsetFetch", "NOT_COORDINATOR", times=1) as moved:
+        application.start()
+        try:
+            eventually(lambda: moved.count == 1, timeout_s=60)
+            assert len(read(kafka.bootstrap, invoices, kafka.group(), 1)) == 1
+        finally:
+            stop.set()
+            application.join()

@@ -10,7 +10,7 @@ RUN python -m venv /opt/kafka/venv \
     && /opt/kafka/venv/bin/python -m raftkafka.tools.scripts /opt/kafka/bin /opt/kafka/venv/bin/raftkafka
 
 FROM python:3.14-slim
-RUN useradd --uid 1000 --create-home appuser && install -d -o appuser -g appuser /var/lib/kafka/data
+RUN useradd --uid 1000 --create-home appuser && install -d -o appuser -g appuser /var/lib/kafka/data /bitnami /bitnami/kafka /bitnami/kafka/data
 COPY --from=build /opt/kafka /opt/kafka
 COPY --chmod=755 docker /opt/kafka/docker
 ENV PATH=/opt/kafka/bin:/opt/kafka/venv/bin:$PATH

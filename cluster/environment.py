@@ -12,10 +12,12 @@ import re
 _PREFIX = "KAFKA_"
 _TOPOLOGY = re.compile(
     r"KAFKA_(NODE_ID|BROKER_ID|PROCESS_ROLES|LOG_DIRS?|METADATA_LOG_DIR|(ADVERTISED_)?(LISTENERS|HOST_NAME|PORT)|HTTP_LISTENER|ZOOKEEPER_.*"
+    r"|CFG_.*"
     r"|LISTENER_SECURITY_PROTOCOL_MAP|INTER_BROKER_LISTENER_NAME|SECURITY_INTER_BROKER_PROTOCOL"
     r"|CONTROLLER_(LISTENER_NAMES|QUORUM_VOTERS|QUORUM_BOOTSTRAP_SERVERS))"
 )
-"""The variables that describe a node's identity, directories, listeners or quorum. They can only be meant for another cluster."""
+"""The variables that describe a node's identity, directories, listeners or quorum. They can only be meant for another cluster, like those
+with the prefix of Bitnami's image."""
 
 _DIAGNOSTICS = frozenset({"PYTHONWARNINGS", "PYTHONDEVMODE", "PYTHONTRACEMALLOC", "PYTHONINSPECT", "RAFTKAFKA_LOG_FORMAT"})
 """These would make a broker fail on a warning, run slowly, or write a log that the starting program cannot read."""

@@ -122,7 +122,7 @@ def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettin
             "oauthbearer.sasl.jaas.config: the unsecuredValidator options are for unsigned tokens, which are never accepted. "
             "Use sasl.oauthbearer.expected.audience and sasl.oauthbearer.sub.claim.name instead."
         )
-    if "OAUTHBEARER" in lines:
+    if "OAUTHBEARER" in lines and "OAUTHBEARER" in mechanisms:
         _check_oauth_options(lines["OAUTHBEARER"].options)
     url = (keys.get("sasl.oauthbearer.jwks.endpoint.url") or "").strip()
     if serves and "OAUTHBEARER" in mechanisms and not url.startswith(("file:", "http://", "https://")):

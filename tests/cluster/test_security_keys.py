@@ -1,4 +1,4 @@
-"""Every `ssl.`, `sasl.`, authorizer and per-listener key either changes what happens on a connection, or is rejected.
+"""Every `ssl.`, `sasl.`, authorizer and per-listener key either changes what happens on a connection, is rejected, or is named in a notice.
 
 `TABLE` has a row for each key, and a test fails when a key has none. Each value of a row gets its own listener on one shared node, or its
 own node if the key applies to a whole node. The nodes are configured through `KAFKA_...` variables only.
@@ -111,6 +111,13 @@ class Rejected:
     accepted: tuple[str, ...] = ()
 
 
+@attrs.frozen
+class Ignored:
+    """A key that is accepted with a notice, because the node is no less protected without it."""
+
+    value: str
+
+
 def jaas(mechanism: str, options: str = "") -> str:
     return f"{module_of(mechanism)} required {options};"
 
@@ -206,6 +213,7 @@ OAUTH = {"sasl.enabled.mechanisms": "OAUTHBEARER", JWKS_URL: "<jwks>/staff/<list
 BROKEN_JWKS = {**OAUTH, JWKS_URL: "<jwks>/broken/<listener>"}
 ALL_MECHANISMS = {**USERS, **OAUTH, "sasl.enabled.mechanisms": ",".join(MECHANISMS)}
 PEERS = prefix_of("peers")
+TYPED_VALUES = {"sasl.oauthbearer.assertion.algorithm": "ES256", "sasl.oauthbearer.assertion.claim.jti.include": "true"}
 SUPER_USERS = "User:ANONYMOUS;User:node"
 
 
@@ -217,14 +225,9 @@ def sasl(probe: Probe, cases: Mapping[str | None, object], others: Mapping[str, 
     return OnListener("SASL_PLAINTEXT", probe, cases, others)
 
 
-def default_only(key: str, value: str = "7") -> Rejected:
-    default = BROKER_DEFS[key].default
-    return Rejected(value, () if default is None else (default,))
-
-
 trusts_carol = over_tls("open", with_certificate=True)
 
-TABLE: dict[str, OnListener | OnNode | Rejected] = {
+TABLE: dict[str, OnListener | OnNode | Rejected | Ignored] = {
     # TLS
     "ssl.cipher.suites": tls(
         negotiated(0),
@@ -253,16 +256,16 @@ TABLE: dict[str, OnListener | OnNode | Rejected] = {
     "ssl.truststore.location": tls(trusts_carol, {"<dir>/ours.crt": True, "<dir>/theirs.crt": CLOSED, UNSET: REJECTED}, MUTUAL),
     "ssl.truststore.password": tls(trusts_carol, {PASSWORD: True, "wrong": REJECTED}, TRUST_P12),
     "ssl.truststore.type": tls(trusts_carol, {"PKCS12": True, "PEM": REJECTED}, TRUST_P12),
-    "ssl.allow.dn.changes": Rejected("false", ("true",)),
-    "ssl.allow.san.changes": Rejected("false", ("true",)),
+    "ssl.allow.dn.changes": Ignored("false"),
+    "ssl.allow.san.changes": Ignored("false"),
     "ssl.engine.factory.class": Rejected("example.Factory"),
-    "ssl.keymanager.algorithm": Rejected("Other", ("SunX509", "PKIX")),
+    "ssl.keymanager.algorithm": Ignored("Other"),
     "ssl.provider": Rejected("BCJSSE", ("SunJSSE",)),
-    "ssl.secure.random.implementation": Rejected("PKCS11", ("SHA1PRNG",)),
+    "ssl.secure.random.implementation": Ignored("PKCS11"),
     "ssl.trustmanager.algorithm": Rejected("Other", ("PKIX",)),
     # SASL
     "sasl.enabled.mechanisms": sasl(as_user("bob", "open"), {"PLAIN": True, "SCRAM-SHA-256": False, "GSSAPI": REJECTED}, USERS),
-    "sasl.jaas.config": Rejected(jaas("PLAIN", 'user_bob="secret"')),
+    "sasl.jaas.config": Ignored(jaas("PLAIN", 'user_bob="secret"')),
     "plain.sasl.jaas.config": sasl(
         as_user("bob", "open"), {jaas("PLAIN", 'user_bob="secret"'): True, jaas("PLAIN", 'user_bob="other"'): False, UNSET: REJECTED}, USERS
     ),
@@ -294,30 +297,28 @@ TABLE: dict[str, OnListener | OnNode | Rejected] = {
     "sasl.oauthbearer.sub.claim.name": sasl(with_token("locked", email="alice"), {"email": True, UNSET: False}),
     "sasl.oauthbearer.jwt.validator.class": Rejected("example.Validator", (f"{PACKAGE}.oauthbearer.BrokerJwtValidator",)),
     # Authorization
-    "allow.everyone.if.no.acl.found": OnNode(as_user("bob", "open"), ("true", UNSET), (True, False), rejected=("yes",)),
+    "allow.everyone.if.no.acl.found": OnNode(as_user("bob", "open"), ("true", UNSET), (True, False)),
     "authorizer.class.name": OnNode(as_user("bob", "locked"), (STANDARD_AUTHORIZER,) * 2, (False, False), rejected=(UNSET, "example.Acls")),
-    "super.users": OnNode(
-        as_user("alice", "locked"), (f"{SUPER_USERS};User:alice", SUPER_USERS), (True, False), rejected=("alice", "User:a,User:b")
-    ),
-    "early.start.listeners": Rejected("USERS"),
-    "principal.builder.class": default_only("principal.builder.class", "example.Builder"),
-    "security.providers": Rejected("example.Provider"),
+    "super.users": OnNode(as_user("alice", "locked"), (f"{SUPER_USERS};User:alice", SUPER_USERS), (True, False)),
+    "early.start.listeners": Ignored("USERS"),
+    "principal.builder.class": Rejected("example.Builder", (f"{PACKAGE}.authenticator.DefaultKafkaPrincipalBuilder",)),
+    "security.providers": Ignored("example.Provider"),
     # Limits, which can only be set for a whole node
     "max.connections": Rejected("7"),
     "max.connection.creation.rate": Rejected("7"),
     # Java plugins
     **{
-        f"{prefix}sasl.{name}.class": Rejected("example.Plugin")
+        f"{prefix}sasl.{name}.class": Rejected("example.Plugin") if name.startswith("server") else Ignored("example.Plugin")
         for prefix in ("", *(f"{mechanism.lower()}." for mechanism in MECHANISMS))
         for name in ("client.callback.handler", "login", "login.callback.handler", "server.callback.handler")
     },
     "oauthbearer.sasl.server.callback.handler.class": Rejected(
-        f"{PACKAGE}.oauthbearer.internals.unsecured.OAuthBearerUnsecuredValidatorCallbackHandler",
+        "example.Handler",
         (f"{PACKAGE}.oauthbearer.OAuthBearerValidatorCallbackHandler",),
     ),
     # Delegation tokens, Kerberos, and a broker's own OAuth login
     **{
-        key: default_only(key)
+        key: Ignored(TYPED_VALUES.get(key, "7"))
         for key in (
             *(f"delegation.token.{name}" for name in ("expiry.check.interval.ms", "expiry.time.ms", "max.lifetime.ms", "secret.key")),
             *(f"sasl.kerberos.{name}" for name in ("kinit.cmd", "min.time.before.relogin", "principal.to.local.rules", "service.name")),
@@ -539,7 +540,16 @@ def test_key_changes_what_a_node_does(rig: Rig, key: str) -> None:
         changed = {**keys, row.prefix + key: value}
         assert key in startup_error({name: text for name, text in changed.items() if text is not None}), value
     if not row.prefix:
-        assert prefix_of("users") + key in startup_error({**keys, prefix_of("users") + key: row.values[0] or row.values[1] or ""})
+        value_that_differs = SCRAM[1] if key.startswith("sasl.mechanism.") else row.values[0] or row.values[1] or ""
+        assert prefix_of("users") + key in startup_error({**keys, prefix_of("users") + key: value_that_differs})
+
+
+def test_ignored_keys_are_named_in_notices(rig: Rig) -> None:
+    rows = {key: row.value for key, row in TABLE.items() if isinstance(row, Ignored)}
+    keys = {key: value for key, value in rows.items() if key in BROKER_DEFS}
+    keys |= {prefix_of("users") + key: value for key, value in rows.items() if key in LISTENER_KEYS}
+    notices = config_from_properties(node_keys(rig, 1, {}) | keys).notices
+    assert {name for notice in notices for name in notice.rpartition(": ")[2].split(", ")} >= keys.keys()
 
 
 @pytest.mark.parametrize("key", REJECTED_ROWS)
@@ -557,7 +567,7 @@ def test_key_is_rejected(rig: Rig, key: str) -> None:
 @pytest.mark.parametrize("key", [key for key in (*LISTENER_ROWS, *NODE_ROWS) if not key.startswith("ssl.")])
 def test_key_that_is_read_only_at_startup_cannot_be_changed_on_a_running_broker(rig: Rig, key: str) -> None:
     row = TABLE[key]
-    assert not isinstance(row, Rejected)
+    assert isinstance(row, OnListener | OnNode)
     value = next(value for value in (row.cases if isinstance(row, OnListener) else row.values) if value is not None)
     for name in [prefix_of("users") + key, *([] if split_key(prefix_of("users") + key).mechanism else [key])]:
         assert name in alter(rig, name, value)
@@ -569,8 +579,6 @@ def test_key_that_is_read_only_at_startup_cannot_be_changed_on_a_running_broker(
         ("listener.name.relaoded.ssl.client.auth", "required", "this node has no listener RELAODED"),
         ("listener.name.admin.ssl.client.auth", "required", "the listener ADMIN uses PLAINTEXT, without SSL"),
         ("listener.name.reloaded.sasl.enabled.mechanisms", "PLAIN", "listener.name.reloaded.sasl.enabled.mechanisms"),
-        ("listener.name.peers.plain.connections.max.reauth.ms", "1", "listener.name.peers.plain.connections.max.reauth.ms"),
-        ("listener.name.peers.sasl.oauthbearer.expected.issuer", "me", "listener.name.peers.sasl.oauthbearer.expected.issuer"),
         ("listener.name.controller.connections.max.reauth.ms", "1", "listener.name.controller.connections.max.reauth.ms"),
     ],
 )

@@ -35,9 +35,8 @@ def test_entry_origin_is_its_first_line() -> None:
     assert [entry.origin for entry in entries] == ["server.properties:3", "server.properties:5"]
 
 
-def test_line_without_key_is_rejected_with_its_number() -> None:
-    with pytest.raises(PropertiesError, match="f:2: there is no key"):
-        read("a=1\n=2")
+def test_line_without_key_is_ignored() -> None:
+    assert read("a=1\n=2\n:3") == {"a": "1"}
 
 
 def test_invalid_unicode_escape_is_rejected() -> None:

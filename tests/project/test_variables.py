@@ -10,8 +10,11 @@ from raftkafka.broker.config import environment
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.config.environment import read_variables, variable_of
 from raftkafka.broker.config.loader import ConfigError, config_from_properties, load_config
+from raftkafka.broker.config.security_checks import is_security_setting
 from raftkafka.client.security import ClientSecurity, SecurityError
+from raftkafka.cluster.environment import development_environment
 from raftkafka.metadata.config_defs import BROKER_DEFS
+from raftkafka.security.authorizer import STANDARD_AUTHORIZER
 from raftkafka.security.jaas import module_of
 from raftkafka.security.listener_keys import AUTHORIZER_KEYS, LISTENER_KEYS, keys_of_listener, prefix_of
 from raftkafka.security.sasl import sasl_settings
@@ -19,6 +22,7 @@ from raftkafka.security.sasl import sasl_settings
 SECRET = "s3cret"
 PLAIN, SCRAM = module_of("PLAIN"), module_of("SCRAM-SHA-256")
 STORES = {"ssl.keystore.type": "PEM", "ssl.keystore.location": "/node.pem"}
+SECURED = STORES | {"sasl.enabled.mechanisms": "SCRAM-SHA-256"}
 
 
 def node(**protocols: str) -> dict[str, str]:
@@ -73,9 +77,8 @@ def test_separators_in_a_per_listener_variable_may_be_written_in_any_way(tmp_pat
         ("KAFKA_SSL_SOMETHING_ELSE", "unknown key"),
         ("KAFKA_SLL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH."),
         ("KAFKA_TLS_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH."),
-        ("KAFKA_CFG_SSL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH."),
-        ("KAFKA_CFG_SSL_CIPHER_SUITES", "Rename it to KAFKA_SSL_CIPHER_SUITES."),
-        ("KAFKA_CFG_LISTENERS", "Rename it to KAFKA_LISTENERS."),
+        ("KAFKA_TLS_OUT_SIDE_CLIENT_AUTH", "unknown key"),
+        ("KAFKA_CFG_SSL_CLIENT_AUT", "KAFKA_SSL_CLIENT_AUTH."),
         ("KAKFA_SSL_CLIENT_AUTH", "KAFKA_SSL_CLIENT_AUTH?"),
         ("KAFKA_SASL_ENABLED_MECHANISM", "KAFKA_SASL_ENABLED_MECHANISMS."),
         ("KAFKA_SASL_JASS_CONFIG", "KAFKA_SASL_JAAS_CONFIG."),
@@ -89,22 +92,84 @@ def test_separators_in_a_per_listener_variable_may_be_written_in_any_way(tmp_pat
     ],
 )
 def test_mistyped_security_variable_is_rejected_without_its_value(tmp_path: Path, variable: str, says: str) -> None:
-    error = error_of(tmp_path, node(OUT_SIDE="SSL") | STORES, **{variable: SECRET})
+    error = error_of(tmp_path, node(OUT_SIDE="SASL_SSL") | STORES, **{variable: SECRET})
     assert error.startswith(f"${variable}: ")
     assert says in error
 
 
 @pytest.mark.slow
-def test_variables_of_applications_and_kubernetes_do_not_stop_a_secured_node(tmp_path: Path) -> None:
+@pytest.mark.parametrize("protocol", ["PLAINTEXT", "SSL", "SASL_SSL"])
+def test_variables_of_applications_and_kubernetes_do_not_stop_a_node(tmp_path: Path, protocol: str) -> None:
     names = (
         *("HOME", "BOOTSTRAP_SERVERS", "TOPIC", "USERNAME", "PASSWORD", "CLIENT_ID", "SSL", "SSL_ENABLED", "LISTENER_CONCURRENCY"),
         *("SECURITY_PROTOCOL", "SASL_MECHANISM", "SASL_USERNAME", "SASL_PASSWORD", "SSL_CAFILE", "SSL_KEY_LOCATION"),
         *("PRODUCER_SSL_KEYSTORE_PASSWORD", "KEYSTORE_PASSWORD", "SSL_SERVICE_HOST", "SSL_SERVICE_PORT_TLS", "SASL_PORT_9094_TCP_ADDR"),
+        *("SSL_TRUSTSTORE_PATH", "SSL_KEYSTORE_PASS", "SSL_CLIENT_CERT", "SSL_CLIENT_KEY", "SSL_CA_CERT_PEM", "SSL_MODE", "TLS_ENABLED"),
+        *("SSL_CHECK_HOSTNAME", "SSL_SKIP_VERIFY", "SASL_MECHANISMS", "SASL_PROTOCOL", "SASL_AWS_REGION", "SASL_KERBEROS_KEYTAB"),
+        *(
+            "SASL_OAUTHBEARER_CLIENT_SECRET",
+            "SASL_OAUTHBEARER_METHOD",
+            "SASL_OAUTH_TOKEN_PROVIDER",
+            "PRINCIPAL_NAME",
+            "SUPER_USER_PASSWORD",
+        ),
     )
     variables = {f"KAFKA_{name}": SECRET for name in names} | {"KAFKA_PORT": "tcp://10.0.0.1:9092", "KAFKA_SSL_PORT": "tcp://10.0.0.1:9093"}
-    config = load(tmp_path, node(OUT="SSL") | STORES, **variables)
-    assert config.security_keys == STORES
+    config = load(tmp_path, node(OUT=protocol) | SECURED, **variables)
+    assert config.security_keys == SECURED
     assert SECRET not in "".join(config.notices)
+    assert "$KAFKA_SSL_TRUSTSTORE_PATH" in "".join(config.notices)
+
+
+@pytest.mark.parametrize(
+    "name",
+    ["SSL_SOMETHING_ELSE", "SSL_KEYSTORE_FILENAME", "SSL_KEY_CREDENTIALS", "SSL_CLIENT_AUTH", "TLS_CLIENT_AUTH", "SASL_JASS_CONFIG"],
+)
+def test_variable_for_tls_or_sasl_is_ignored_with_a_notice_on_a_plaintext_node(tmp_path: Path, name: str) -> None:
+    (notice,) = load(tmp_path, node(), **{f"KAFKA_{name}": SECRET}).notices
+    assert notice.startswith(f"$KAFKA_{name} ") and SECRET not in notice
+
+
+def test_bitnami_variables_apply_and_lose_to_those_without_the_prefix(tmp_path: Path) -> None:
+    variables = {variable_of(key).replace("KAFKA_", "KAFKA_CFG_"): value for key, value in (node(OUT="SSL") | STORES).items()}
+    variables |= {"KAFKA_CFG_SSL_CLIENT_AUTH": "none", "KAFKA_CFG_BROKER_RACK": "a", "KAFKA_BROKER_RACK": "b"}
+    config = load(tmp_path, {}, **variables)
+    assert config.static == node(OUT="SSL") | STORES | {"ssl.client.auth": "none", "broker.rack": "b"}
+    assert "$KAFKA_CFG_BROKER_RACK" in config.notices[0]
+
+
+@pytest.mark.parametrize(
+    "name", ["CFG_MAX_REQUEST_SIZE", "CLIENT_USERS", "CLIENT_PASSWORDS_FILE", "INTER_BROKER_PASSWORD", "TLS_TYPE", "ENABLE_KRAFT"]
+)
+def test_bitnami_variable_that_is_not_applied_is_named_in_a_notice(tmp_path: Path, name: str) -> None:
+    (notice,) = load(tmp_path, node(OUT="SASL_SSL") | SECURED, **{f"KAFKA_{name}": SECRET}).notices
+    assert notice.startswith(f"$KAFKA_{name} ") and SECRET not in notice
+
+
+def test_local_cluster_does_not_inherit_the_variables_of_a_bitnami_container(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KAFKA_CFG_NODE_ID", "7")
+    assert "KAFKA_CFG_NODE_ID" not in development_environment()
+
+
+@pytest.mark.parametrize(
+    ("winner", "loser", "value"),
+    [
+        ("log.dirs", "log.dir", "/volume"),
+        ("log.retention.ms", "log.retention.hours", "5"),
+        ("controller.quorum.voters", "controller.quorum.bootstrap.servers", "127.0.0.1:1"),
+    ],
+)
+def test_variable_that_loses_to_another_key_is_named_in_a_notice(tmp_path: Path, winner: str, loser: str, value: str) -> None:
+    (notice,) = load(tmp_path, {winner: "1000"} | node(), **{variable_of(loser): value}).notices
+    assert notice.startswith(f"${variable_of(loser)}: {loser} is ignored, because {winner} is set at {tmp_path}")
+
+
+@pytest.mark.parametrize("line", ["=====", f": {SECRET}", f"  = {SECRET}"])
+def test_line_without_a_key_is_ignored_with_a_notice(tmp_path: Path, line: str) -> None:
+    path = tmp_path / "server.properties"
+    path.write_text(line + "".join(f"\n{key}={value}" for key, value in node().items()))
+    (notice,) = load_config(path).notices
+    assert notice.startswith(f"{path}:1: this line has no key") and SECRET not in notice
 
 
 @pytest.mark.slow
@@ -224,6 +289,48 @@ def test_java_options_matter_only_to_a_node_that_would_depend_on_them(tmp_path: 
 )
 def test_restriction_that_nothing_would_enforce_is_rejected(tmp_path: Path, keys: dict[str, str], says: str) -> None:
     assert says in error_of(tmp_path, node() | keys)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["PLAINTEXT", "SASL_SSL"])
+@pytest.mark.parametrize("prefix", ["", prefix_of("OUT"), prefix_of("REMOVED")])
+def test_every_security_key_is_accepted_with_kafkas_default(protocol: str, prefix: str) -> None:
+    names = [key for key in BROKER_DEFS if (key in LISTENER_KEYS if prefix else is_security_setting(key)) and key not in SECURED]
+    defaults = {prefix + name: BROKER_DEFS[name].default or "" for name in names}
+    notices = " ".join(config_from_properties(node(OUT=protocol) | SECURED | defaults).notices)
+    assert f"{prefix}ssl.allow.dn.changes" in notices
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "rejected_on"),
+    [
+        ("sasl.jaas.config", f"{PLAIN} required;", ()),
+        ("listener.name.removed.plain.sasl.jaas.config", f"{PLAIN} required;", ()),
+        ("listener.name.out.plain.sasl.server.callback.handler.class", "example.Ldap", ()),
+        ("listener.name.out.ssl.client.auth", "required", ("PLAINTEXT",)),
+        ("listener.name.out.ssl.keystore.location", "/node.pem", ("PLAINTEXT",)),
+        ("listener.name.out.sasl.enabled.mechanisms", "SCRAM-SHA-512", ("PLAINTEXT",)),
+        ("listener.name.renamed.ssl.client.auth", "required", ("SASL_SSL",)),
+        ("listener.name.outt.ssl.truststore.location", "/trust.pem", ("PLAINTEXT", "SASL_SSL")),
+        ("listener.name.out.scram-sha-256.sasl.server.callback.handler.class", "example.Ldap", ("SASL_SSL",)),
+        ("principal.builder.class", "example.Builder", ("SASL_SSL",)),
+        ("ssl.engine.factory.class", "example.Factory", ("SASL_SSL",)),
+    ],
+)
+def test_setting_is_rejected_only_where_it_promises_protection(key: str, value: str, rejected_on: tuple[str, ...]) -> None:
+    for protocol in ("PLAINTEXT", "SASL_SSL"):
+        keys = node(OUT=protocol) | SECURED | {key: value}
+        if protocol in rejected_on:
+            with pytest.raises(ConfigError, match=key):
+                config_from_properties(keys)
+        elif protocol == "PLAINTEXT" or not rejected_on:
+            assert key in " ".join(config_from_properties(keys).notices)
+
+
+@pytest.mark.parametrize(("key", "value"), [("super.users", "alice"), ("super.users", "User:a,User:b"), (AUTHORIZER_KEYS[2], "yes")])
+def test_grant_that_the_authorizer_does_not_understand_is_named_in_a_notice(key: str, value: str) -> None:
+    (notice,) = config_from_properties(node() | {"authorizer.class.name": STANDARD_AUTHORIZER, key: value}).notices
+    assert notice.startswith(key)
 
 
 def test_java_implementation_choices_from_the_manuals_are_accepted() -> None:

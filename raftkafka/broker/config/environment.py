@@ -1,10 +1,11 @@
 """Turns `KAFKA_...` variables into property entries, which are then checked exactly like the lines of `server.properties`.
 
 Other programs use the same prefix: Kubernetes for a service called kafka, Kafka's scripts for JVM options, and applications for their
-client settings. So an unknown variable is passed on, to be rejected, only if it looks like a broker key or a security setting.
+client settings. So an unknown variable is passed on, to be rejected, only if it is almost a broker key, or may be meant to
+protect a TLS or SASL listener that the node has.
 
 Invariant: no message from here contains the value of an unknown variable, which may be a password.
-Sources: the variables that the apache/kafka Docker image documents (docker/examples/README.md).
+Sources: the variables that the apache/kafka Docker image documents (docker/examples/README.md), and those of Bitnami's image.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ import attrs
 
 from raftkafka.base.rules import BROKEN_RULES_KEY
 from raftkafka.base.text_files import UnreadableText, read_text_file
-from raftkafka.broker.config.properties import PropertyEntry, environment_entries
+from raftkafka.broker.config.properties import BITNAMI_PREFIX, PropertyEntry, environment_entries
 from raftkafka.broker.config.property_checks import is_removed_key
 from raftkafka.metadata.config_checks import broker_value_error
 from raftkafka.metadata.config_defs import BROKER_DEFS, LISTENER_PREFIX, InvalidValue, nearest_names, parse_value
@@ -44,15 +45,18 @@ _SHARED_NAMES = frozenset(
 )
 """Current or removed broker keys that applications also use as variables, with other values."""
 _CLIENT_SECURITY = re.compile(
-    r"security\.protocol|(ssl|sasl)\.(enabled?|user|username|password)"
-    r"|sasl\.(mechanisms?|(plain|scram)\.(user|username|password)|aws\..*|kerberos\.(keytab|principal))"
-    r"|sasl\.oauthbearer\.(client\.id|client\.secret|config|extensions|method)"
-    r"|ssl\.(ca|cafile|cacert|cert|certfile|certificate|key|keyfile|client\.cert|client\.key)(\.cert)?(\.(file|location|path|pem))?"
-    r"|ssl\.(check\.hostname|insecure|reject\.unauthorized|skip\.verify|verify)"
+    r"(ssl|sasl)\.(.*\.)?(enabled?|disabled?|user|username|pass|passwd|password|pwd|passphrase|secret|token|id|mechanisms?|aws|iam|region"
+    r"|keytab|principal|config|extensions|method|handler|module|scopes?|url|uri|ca|cafile|cacert|certs?|certfile|certificate|crt|key"
+    r"|keyfile|keystore|truststore|store|file|location|path|pem|base64|hostname|servername|insecure|unauthorized|verify|verification"
+    r"|mode|type|context|jaas|kerberos|ssl)(\..*)?"
 )
-"""The security settings of client libraries. Brokers do not have them."""
+"""Words that the security settings of client libraries and applications contain."""
+_BITNAMI_SCRIPTS = re.compile(
+    r"(tls|kraft)\..*|((client|controller|inter\.broker|certificate)\.(users?|passwords?)|client\.listener\.name|cluster\.id|enable\.kraft"
+    r"|initial\.controllers|mounted\.conf\.dir|skip\.kraft\.storage\.init)(\.file)?"
+)
+"""The variables that the scripts of Bitnami's image read. `docker/start` removes those that it applies."""
 
-_SECURITY_PREFIXES = ("ssl.", "sasl.", "authorizer.", "super.user", "allow.everyone", "principal.", LISTENER_PREFIX)
 _RESTRICTING_KEYS = (
     *AUTHORIZER_KEYS,
     "connections.max.reauth.ms",
@@ -64,7 +68,7 @@ _RESTRICTING_KEYS = (
     "ssl.principal.mapping.rules",
 )
 """Keys that only brokers have, and without which a broker still starts but lets more clients in."""
-_BITNAMI_PREFIX = "cfg."
+_SECURITY_WORD = re.compile(r"\b(ssl|sasl|security|authorizer|principal|super\.users?|allow\.everyone|client\.auth)\b")
 _RESTRICTING_LIKENESS = 0.84
 _MISTYPED_LIKENESS = 0.93
 _LISTENER_NAME = re.compile(r"(?:^|,)\s*([^\s,:]+)")
@@ -84,19 +88,19 @@ def read_variables(environ: Mapping[str, str], *, others: Sequence[PropertyEntry
     found = Variables(problems=_mistyped_prefixes(environ))
     entries = environment_entries(environ)
     listeners = _listener_names([*others, *entries])
+    protocols = _protocols([*others, *entries])
     secret_files = []
     for entry in entries:
-        if _belongs_to_another_program(entry):
-            if entry.key in BROKER_DEFS or is_removed_key(entry.key) or entry.key.startswith(("ssl.", "sasl.", "security.")):
-                found.notices.append(f"{entry.origin} is not a setting of this broker, and is ignored.")
-        elif entry.key.startswith(_BITNAMI_PREFIX) and _affects_security(key := entry.key.removeprefix(_BITNAMI_PREFIX)):
-            found.problems.append(f"{entry.origin}: the KAFKA_CFG_ prefix of Bitnami's image is not read. Rename it to {variable_of(key)}.")
+        if _belongs_to_another_program(entry) or _is_for_a_disabled_feature(entry, protocols):
+            found.notices += _ignored_notices(entry)
         elif entry.key in _STORE_VARIABLES or entry.key in _PASSWORD_FILE_VARIABLES:
             secret_files.append(entry)
         elif _is_meant_for_the_broker(entry.key):
             # The image writes variables into a properties file, where \n is a line break.
             value = entry.value.replace("\\n", "\n") if entry.key.endswith(_PEM_KEYS) else entry.value
             found.entries.append(PropertyEntry(_with_separators_restored(entry.key, listeners), value, entry.origin))
+        else:
+            found.notices += _ignored_notices(entry)
     for entry in secret_files:  # last, because they win over KAFKA_SSL_KEYSTORE_LOCATION and the like in the image too
         if entry.value:
             _add_secret_file(entry, found)
@@ -109,8 +113,36 @@ def variable_of(key: str) -> str:
     return "KAFKA_" + key.upper().replace("_", "__").replace("-", "___").replace(".", "_")
 
 
+def _ignored_notices(entry: PropertyEntry) -> list[str]:
+    """Returns a notice if the user may expect this ignored variable to have an effect."""
+    key = entry.key
+    if entry.origin.startswith(f"${BITNAMI_PREFIX}") or key in BROKER_DEFS or is_removed_key(key) or _SECURITY_WORD.search(key):
+        return [f"{entry.origin} is not a setting of this broker, and is ignored."]
+    return [f"{entry.origin} belongs to the scripts of another image, and is ignored."] if _BITNAMI_SCRIPTS.fullmatch(key) else []
+
+
+def _protocols(entries: Sequence[PropertyEntry]) -> str:
+    """Returns the security protocols of the listeners that a node opens or connects to, joined by commas."""
+    values = {entry.key: entry.value.upper() for entry in entries}
+    used = f"{values.get('listeners') or values.get('advertised.listeners', '')},{values.get('controller.listener.names', '')}"
+    pairs = values.get("listener.security.protocol.map", "")
+    if "${" in used + pairs:  # a config provider will supply them
+        return "SASL_SSL"
+    protocol_of = dict(re.findall(r"([^\s,:]+)\s*:\s*([^\s,]+)", pairs))
+    return ",".join(protocol_of.get(name, name) for name in _LISTENER_NAME.findall(used))
+
+
+def _is_for_a_disabled_feature(entry: PropertyEntry, protocols: str) -> bool:
+    """Whether a variable configures TLS or SASL, which the node does not use. A demand for client certificates is checked anyway."""
+    feature = re.search(r"\b(ssl|tls|sasl)\b|^client\.auth", entry.key)
+    if feature is None or entry.key.startswith((LISTENER_PREFIX, "controller.listener.")):
+        return False
+    is_demand = entry.key.startswith("ssl.client.au") and entry.value == "required"
+    return not is_demand and ("SASL" if feature[0] == "sasl" else "SSL") not in protocols
+
+
 def _belongs_to_another_program(entry: PropertyEntry) -> bool:
-    if _SERVICE_LINK.search(entry.origin) or _CLIENT_SECURITY.fullmatch(entry.key):
+    if _SERVICE_LINK.search(entry.origin) or entry.key == "sasl.protocol":  # one letter from ssl.protocol, but not a typing error
         return True
     if entry.key.endswith("port") and entry.value.startswith(("tcp://", "udp://")):
         return True
@@ -129,19 +161,16 @@ def _belongs_to_another_program(entry: PropertyEntry) -> bool:
 
 def _is_meant_for_the_broker(key: str) -> bool:
     """Whether a variable is a broker key, or so close to one that ignoring it would hide a mistake."""
-    if key in BROKER_DEFS or key == BROKEN_RULES_KEY or is_removed_key(key) or key.startswith((*_SECURITY_PREFIXES, "config.providers.")):
+    if key in BROKER_DEFS or key == BROKEN_RULES_KEY or is_removed_key(key) or key.startswith("config.providers."):
         return True
-    if key.endswith(_RESTRICTING_KEYS) or (key.startswith("list") and (".ssl." in key or ".sasl." in key)):
+    if key.endswith(_RESTRICTING_KEYS) or re.fullmatch(r"listener\.name\..+\..+|list.*\.(ssl|sasl)\..*|tls\..*client\.auth(\.file)?", key):
         return True
     return bool(
         nearest_names(key, _RESTRICTING_KEYS, likeness=_RESTRICTING_LIKENESS)
         or nearest_names(key, BROKER_DEFS, likeness=_MISTYPED_LIKENESS)
+        or key.startswith(("authorizer.class", "allow.everyone", "sasl.enabled.mechanisms", "ssl.client.auth"))
+        or (key.startswith(("ssl.", "sasl.")) and not _CLIENT_SECURITY.fullmatch(key))
     )
-
-
-def _affects_security(key: str) -> bool:
-    """Whether a key is a security setting, or selects the protocol of a listener."""
-    return key.startswith((*_SECURITY_PREFIXES, "security.")) or key in (*_RESTRICTING_KEYS, "listeners", "inter.broker.listener.name")
 
 
 def _mistyped_prefixes(environ: Mapping[str, str]) -> list[str]:

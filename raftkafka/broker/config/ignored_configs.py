@@ -8,7 +8,10 @@ Sources: the keys of Apache Kafka 4.3.1 (`metadata.config_table`); docs/referenc
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
+from itertools import combinations
+
+from raftkafka.broker.config.properties import PropertyEntry
 
 _NO_THREADS = "the node runs on a single event loop"
 _OPENSSL = "TLS uses Python's OpenSSL"
@@ -138,6 +141,15 @@ _REASONS: tuple[tuple[str, tuple[str, ...]], ...] = (
     ("producer ids expire during the retention check", ("producer.id.expiration.check.interval.ms",)),
 )
 
+_ALTERNATIVES = (
+    ("controller.quorum.voters", "controller.quorum.bootstrap.servers"),
+    ("log.dirs", "log.dir"),
+    ("log.retention.ms", "log.retention.minutes", "log.retention.hours"),
+    ("log.roll.ms", "log.roll.hours"),
+    ("log.roll.jitter.ms", "log.roll.jitter.hours"),
+)
+"""Keys for the same setting. As in Apache Kafka, the first one that is set wins, wherever the others are set."""
+
 
 def ignored_reason(key: str) -> str | None:
     """Returns the reason why a Kafka config has no effect here, or None if no reason is listed."""
@@ -154,6 +166,15 @@ def no_effect_notices(keys: Iterable[str], *, effective: Collection[str]) -> lis
         if key not in effective:
             grouped.setdefault(ignored_reason(key) or "this broker does not use it", []).append(key)
     return [f"accepted but ignored, because {reason}: {', '.join(names)}" for reason, names in grouped.items()]
+
+
+def shadowed_notices(entries: Mapping[str, PropertyEntry]) -> list[str]:
+    """Returns a notice for each entry that loses to another key for the same setting."""
+    return [
+        f"{loser.origin}: {loser.key} is ignored, because {winner.key} is set at {winner.origin}."
+        for keys in _ALTERNATIVES
+        for winner, loser in combinations([entries[key] for key in keys if key in entries and entries[key].value], 2)
+    ]
 
 
 def _matches(pattern: str, key: str) -> bool:

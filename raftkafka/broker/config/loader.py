@@ -2,7 +2,7 @@
 
 Invariants
 - All problems of a configuration are reported together. Each says where the key was set and what to do.
-- An unknown key is rejected, and so is a security key that cannot be enforced. A known key without an effect gets a notice.
+- An unknown key is rejected, and so is a protection that cannot be enforced. A known key without an effect gets a notice.
 
 Sources: Apache Kafka 4.3.1's keys and checks (`metadata.config_defs`); KIP-631 and KIP-595 for roles and voters.
 """
@@ -22,7 +22,7 @@ from raftkafka.base.rules import BROKEN_RULES_KEY, NO_RULES, Rules, UnknownRule,
 from raftkafka.base.text_files import UnreadableText
 from raftkafka.broker.config.broker_config import ATTRIBUTE_OF_KEY, EFFECTIVE_KEYS, BrokerConfig
 from raftkafka.broker.config.environment import read_variables, variable_of
-from raftkafka.broker.config.ignored_configs import no_effect_notices
+from raftkafka.broker.config.ignored_configs import no_effect_notices, shadowed_notices
 from raftkafka.broker.config.java_options import JAVA_OPTIONS, JavaOptionError, entries_of_java_options
 from raftkafka.broker.config.like_kafka import KAFKA_DEFAULTS, LIKE_KAFKA_KEY
 from raftkafka.broker.config.listeners import (
@@ -47,7 +47,7 @@ from raftkafka.metadata.config_checks import broker_value_error
 from raftkafka.metadata.config_defs import BROKER_DEFS, InvalidValue, nearest_names, parse_value
 from raftkafka.metadata.control_messages import ListenerEndpoint
 from raftkafka.security.authorizer import AUTHORIZER_KEY
-from raftkafka.security.listener_keys import CLIENT_AUTH, is_security_key, keys_of_listener, prefix_of, tls_keys_of_listener
+from raftkafka.security.listener_keys import CLIENT_AUTH, keys_of_listener, prefix_of, tls_keys_of_listener
 from raftkafka.security.sasl import SaslError, sasl_settings
 from raftkafka.security.stores import old_format_error
 from raftkafka.security.tls import TlsError, require_complete, tls_settings
@@ -68,9 +68,10 @@ class ConfigError(Exception):
 def load_config(path: Path | str, *, overrides: Sequence[str] = (), environ: Mapping[str, str] | None = None) -> BrokerConfig:
     """Loads a properties file. `KAFKA_...` variables in `environ` override the file, and `overrides` ("key=value") override both."""
     path = Path(path)
+    notices: list[str] = []
     try:
         text = read_properties_text(path)
-        entries = parse_properties(text, source=str(path))
+        entries = parse_properties(text, source=str(path), notices=notices)
         chosen = [parse_override(item) for item in overrides]
     except FileNotFoundError:
         from raftkafka.base.advice import examples
@@ -90,7 +91,7 @@ def load_config(path: Path | str, *, overrides: Sequence[str] = (), environ: Map
         raise ConfigError(variables.problems)
     try:
         merged = resolve_entries([*entries, *variables.entries, *chosen], environ or None)
-        return config_from_entries(merged, notices=variables.notices, java_options=environ.get(JAVA_OPTIONS, ""))
+        return config_from_entries(merged, notices=[*notices, *variables.notices], java_options=environ.get(JAVA_OPTIONS, ""))
     except ProviderError as error:
         raise ConfigError([str(error)]) from None
     except ConfigError as error:
@@ -172,7 +173,7 @@ class _Reader:
         log_dirs = self._log_dirs()
         static = {key: entry.value for key, entry in self._entries.items() if key in BROKER_DEFS}
         notices += no_effect_notices((key for key in self._entries if key in BROKER_DEFS), effective=EFFECTIVE_KEYS)
-        notices += unused_notices(security)
+        notices += shadowed_notices(self._entries) + unused_notices(security)
         if broken:
             notices.append(f"SAFETY RULES ARE DISABLED, records may be lost: {names_of(broken)}")
         notices += [
@@ -375,10 +376,10 @@ class _Reader:
     ) -> NodeSecurity:
         """Collects the security settings, including those of a JAAS file, and rejects any that this node would not enforce."""
         protocols = {name: self._protocols[name] for name in (*(each.name for each in listeners), *controller_names)}
-        shares_map = not inter_broker and "listener.security.protocol.map" in self._entries
+        shares_map = "listener.security.protocol.map" in self._entries
         node = NodeSecurity(
             protocols=protocols,
-            keys={key: entry.value for key, entry in self._entries.items() if is_security_key(key)},
+            keys={key: entry.value for key, entry in self._entries.items() if is_security_setting(key)},
             controller_listeners=tuple(controller_names),
             inter_broker_listener=inter_broker,
             foreign_listeners=tuple(name for name in self._protocols if shares_map and name not in protocols),

@@ -14,6 +14,8 @@ from raftkafka.base.java_properties import PropertiesError as PropertiesError
 from raftkafka.base.java_properties import numbered_properties
 from raftkafka.base.java_text import trim_value
 
+BITNAMI_PREFIX = "KAFKA_CFG_"
+
 
 @attrs.frozen
 class PropertyEntry:
@@ -24,19 +26,15 @@ class PropertyEntry:
     origin: str
 
 
-def parse_properties(text: str, *, source: str) -> list[PropertyEntry]:
-    """Returns the entries of a properties file in order, including duplicates. `source` names the file in error messages."""
+def parse_properties(text: str, *, source: str, notices: list[str] | None = None) -> list[PropertyEntry]:
+    """Returns the entries of a properties file in order, including duplicates. `source` names the file in errors and in `notices`."""
     entries = []
     for number, key, value in numbered_properties(text, source=source):
         origin = f"{source}:{number}"
-        key, value = key.strip(), trim_value(key, value)
-        if not key and not value:
-            continue
-        if not key:
-            raise PropertiesError(
-                f"{origin}: there is no key before the = sign. Write key=value, or begin the line with # to comment it out."
-            )
-        entries.append(PropertyEntry(key, value, origin))
+        if key.strip():
+            entries.append(PropertyEntry(key.strip(), trim_value(key, value), origin))
+        elif notices is not None:
+            notices.append(f"{origin}: this line has no key, and is ignored. Begin it with # if it is a comment.")
     return entries
 
 
@@ -49,17 +47,17 @@ def parse_override(text: str) -> PropertyEntry:
 
 
 def environment_key(variable: str) -> str:
-    """Returns the property key of a `KAFKA_...` variable. For example, KAFKA_LOG_DIRS becomes log.dirs."""
-    name = variable.removeprefix("KAFKA_").lower()
+    """Returns the property key of a `KAFKA_...` variable. For example, KAFKA_LOG_DIRS and KAFKA_CFG_LOG_DIRS become log.dirs."""
+    name = variable.removeprefix(BITNAMI_PREFIX).removeprefix("KAFKA_").lower()
     marks = {"___": "-", "__": "_", "_": "."}
     return re.sub("_{1,3}", lambda match: marks[match[0]], name)
 
 
 def environment_entries(environ: Mapping[str, str]) -> list[PropertyEntry]:
-    """Returns an entry for every `KAFKA_...` variable, sorted by name. The caller decides which of them are broker configs."""
+    """Returns an entry for every `KAFKA_...` variable, with Bitnami's first so that they lose. Not all of them are broker configs."""
     return [
         PropertyEntry(environment_key(variable), value.strip(), f"${variable}")
-        for variable, value in sorted(environ.items())
+        for variable, value in sorted(environ.items(), key=lambda item: (not item[0].startswith(BITNAMI_PREFIX), item[0]))
         if variable.startswith("KAFKA_")
     ]
 

@@ -1,14 +1,14 @@
 """Parses a Markdown page of commands with their expected output. A `console` block is a terminal session.
 
-    $ kafka-console-producer.sh --bootstrap-server my-kafka:9092 --topic hello.kafka
+    $ kafka-console-producer.sh --bootstrap-server 127.0.0.1:9092 --topic hello.kafka
     >hello                     input at the producer's prompt, which ends with the block or with ^C
-    $ kafka-console-consumer.sh --bootstrap-server my-kafka:9092 --topic hello.kafka --from-beginning
+    $ kafka-console-consumer.sh --bootstrap-server 127.0.0.1:9092 --topic hello.kafka --from-beginning
     hello
     ^C                         interrupts the command after it has printed the lines above
     Processed a total of 1 messages
 
 In expected output, `...` matches any lines, and `<something>` matches any text without spaces. Standard output comes before standard error.
-A `json NAME` or `properties NAME` block defines a file.
+An `sh` block has commands without prompts or output.
 """
 
 from __future__ import annotations
@@ -20,18 +20,17 @@ from pathlib import Path
 
 import attrs
 
-HOST = "my-kafka:9092"
+HOST = "127.0.0.1:9092"
 INTERRUPT = "^C"
 ANY_LINES = "..."
-_FENCE = re.compile(r"^```(\w+) ?(\S*)$")
+_FENCE = re.compile(r"^```(\w+)$")
 _PLACEHOLDER = re.compile(r"<[a-z ]+>")
 
 
 @attrs.frozen(kw_only=True)
-class PageFile:
-    """A file that later commands read."""
+class PageScript:
+    """Shell commands that prepare the directory or write a file."""
 
-    name: str
     text: str
 
 
@@ -63,19 +62,19 @@ class PageCommand:
         return "".join(f"{line}\n" for line in self.typed)
 
 
-def read_page(path: Path) -> Iterator[PageCommand | PageFile]:
-    """Yields the files and commands of a page in order."""
-    kind = name = ""
+def read_page(path: Path) -> Iterator[PageCommand | PageScript]:
+    """Yields the scripts and commands of a page in order."""
+    kind = ""
     block: list[tuple[int, str]] = []
     for number, line in enumerate(path.read_text(encoding="utf-8").splitlines(), start=1):
         fence = _FENCE.match(line)
         if not kind and fence is not None:
-            kind, name, block = fence[1], fence[2], []
+            kind, block = fence[1], []
         elif kind and line == "```":
             if kind == "console":
                 yield from _commands(block)
-            elif name:
-                yield PageFile(name=name, text="".join(f"{text}\n" for _, text in block))
+            else:
+                yield PageScript(text="".join(f"{text}\n" for _, text in block))
             kind = ""
         elif kind:
             block.append((number, line))

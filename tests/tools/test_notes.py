@@ -1,40 +1,43 @@
-"""Runs every command of the command walkthrough in the docs on a new node, once with our tools and once with Apache Kafka's.
+"""Runs every command of the command walkthrough in the docs on a new node: pasted into a shell, and with Apache Kafka's tools.
 
 To update the page, run `python -m tests.tools.test_notes`. It prints the page and marks where the output of Apache Kafka's tools differs.
 """
 
 from __future__ import annotations
 
+import contextlib
 import re
+import shlex
 import signal
 import subprocess
-import sys
 import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import attrs
+import psutil
 import pytest
 from confluent_kafka import ConsumerGroupState
 from confluent_kafka.admin import AdminClient
 
+from raftkafka.base.program import program
 from raftkafka.cluster import apache_kafka
 from raftkafka.cluster.ports import unused_ports
+from raftkafka.tools.server_stop import running_nodes
 from tests.cluster.real_cluster import eventually
 from tests.java.apache_kafka import kafka_home
 from tests.java.tool_server import run_tool
-from tests.tools.compare import run_ours, significant_lines
-from tests.tools.notes_page import HOST, PageCommand, PageFile, matches, read_page
+from tests.tools.compare import significant_lines
+from tests.tools.notes_page import HOST, PageCommand, PageScript, matches, read_page
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java, pytest.mark.slow]
+pytestmark = [pytest.mark.cluster, pytest.mark.long, pytest.mark.slow]
 
 PAGE = Path(__file__).parents[2] / "docs" / "get-started" / "notes.md"
 CLIENT_PORT, CONTROLLER_PORT = ":9092", ":19092"
 TIMEOUT_S = 60
-NODE_TOOLS = ("kafka-storage", "kafka-server-start")
-"""The tools that format and start the node. These are always ours, because Apache Kafka's would start an Apache Kafka node."""
-OUR_TOOL = (sys.executable, "-m", "raftkafka.cli.main")
+NODE_TOOLS = ("kafka-storage", "kafka-server-start", "kafka-server-stop")
+"""The tools that format, start and stop the node. These are always ours, because Apache Kafka's would start an Apache Kafka node."""
 FILE_OPTION = re.compile(r"-file$|^--files$")
 
 
@@ -45,32 +48,33 @@ class Terminal:
     directory: Path
     apaches: bool
     ports: tuple[int, int]
-    node: subprocess.Popen[bytes] | None = None
 
     @property
     def address(self) -> str:
         return f"127.0.0.1:{self.ports[0]}"
 
-    def write(self, file: PageFile) -> None:
-        text = file.text
-        if file.name.endswith(".properties"):
-            text = text.replace(CONTROLLER_PORT, f":{self.ports[1]}").replace(CLIENT_PORT, f":{self.ports[0]}")
-            text = text.replace("=data\n", f"={self.directory}/data\n")
-        (self.directory / file.name).write_text(text)
+    def paste(self, script: PageScript) -> None:
+        """Runs a script, and stays in the directory where it ends. Writing the tools' scripts stands in for the installation."""
+        text = script.text.replace("make setup", shlex.join(program("generate", "scripts")))
+        text = text.replace(CONTROLLER_PORT, f":{self.ports[1]}").replace(f"{CLIENT_PORT}\n", f":{self.ports[0]}\n")
+        done = self._shell(text.replace(f"{CLIENT_PORT},", f":{self.ports[0]},") + "pwd")
+        assert done.returncode == 0, done.stderr
+        self.directory = Path(done.stdout.splitlines()[-1])
+
+    def _shell(self, text: str, *, stdin: str = "") -> subprocess.CompletedProcess[str]:
+        return subprocess.run(["sh", "-ec", text], cwd=self.directory, input=stdin, capture_output=True, text=True)
 
     def run(self, command: PageCommand) -> list[str]:
         """Runs a command and returns its output lines, with addresses and paths written as on the page."""
         arguments = self._arguments(command)
-        if command.tool == "kafka-server-start":
-            return self._start_node(arguments)
         if command.interrupted:
             stdout, stderr = self._run_and_interrupt(command, arguments)
         elif self.apaches and command.tool not in NODE_TOOLS:
             done = run_tool(command.tool, *arguments, stdin=command.stdin)
             stdout, stderr = done.stdout, done.stderr
         else:
-            done = run_ours(command.tool, *arguments, stdin=command.stdin)
-            stdout, stderr = done.stdout, done.stderr
+            pasted = self._shell(command.text.replace(HOST, self.address), stdin=command.stdin)
+            stdout, stderr = pasted.stdout, pasted.stderr
         assert "Traceback" not in stderr, stderr
         # The page shows the producer's prompts as part of the input, so remove them from the output.
         lines = [line.lstrip(">") for line in stdout.splitlines()] if command.tool == "kafka-console-producer" else stdout.splitlines()
@@ -79,40 +83,22 @@ class Terminal:
     def _arguments(self, command: PageCommand) -> list[str]:
         arguments = [argument.replace(HOST, self.address) for argument in command.arguments]
         for place, argument in enumerate(arguments[:-1]):
-            if FILE_OPTION.search(argument) or argument == "--config":
+            if FILE_OPTION.search(argument):
                 file = self.directory / arguments[place + 1]
                 if file.exists():
                     arguments[place + 1] = str(file)
-        if command.tool == "kafka-server-start":
-            arguments[0] = str(self.directory / arguments[0])
         return arguments
 
     def _as_on_page(self, line: str) -> str:
         return line.replace(self.address, HOST).replace(f"{self.directory}/", "")
-
-    def _start_node(self, arguments: list[str]) -> list[str]:
-        log = self.directory / "node.log"
-        with log.open("wb") as output:
-            self.node = subprocess.Popen([*OUR_TOOL, "kafka-server-start", *arguments], stdout=output, stderr=output)
-        admin = AdminClient({"bootstrap.servers": self.address, "log_level": 0})
-
-        def answers() -> bool:
-            try:
-                return bool(admin.list_topics(timeout=1).brokers)
-            except Exception:
-                return False
-
-        eventually(answers, timeout_s=TIMEOUT_S, what=f"the node responds ({log})")
-        return log.read_text().splitlines()
 
     def _run_and_interrupt(self, command: PageCommand, arguments: list[str]) -> tuple[str, str]:
         """Waits for the output above ^C and for the consumer to join its group, if it has one. Then it sends SIGINT."""
         if self.apaches:
             process = apache_kafka.start_tool(command.tool, *arguments)
         else:
-            process = subprocess.Popen(
-                [*OUR_TOOL, command.tool, *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-            )
+            pasted, pipe = ["sh", "-c", f"exec {command.text.replace(HOST, self.address)}"], subprocess.PIPE
+            process = subprocess.Popen(pasted, cwd=self.directory, stdin=pipe, stdout=pipe, stderr=pipe, text=True)
         lines: list[str] = []
         assert process.stdout is not None
         reader = threading.Thread(target=lines.extend, args=(process.stdout,), daemon=True)
@@ -137,10 +123,18 @@ class Terminal:
         described = admin.describe_consumer_groups([group])[group].result(timeout=10)
         return bool(described.state == ConsumerGroupState.STABLE)
 
+    def nodes(self) -> list[psutil.Process]:
+        """Returns the nodes that run in this terminal's directory."""
+        found = []
+        for node in running_nodes():
+            with contextlib.suppress(psutil.Error):
+                if Path((process := psutil.Process(node.pid)).cwd()) == self.directory.resolve():
+                    found.append(process)
+        return found
+
     def close(self) -> None:
-        if self.node is not None:
-            self.node.kill()
-            self.node.wait()
+        for node in self.nodes():
+            node.kill()
 
 
 def terminal(directory: Path, *, apaches: bool) -> Terminal:
@@ -148,7 +142,7 @@ def terminal(directory: Path, *, apaches: bool) -> Terminal:
     return Terminal(directory=directory, apaches=apaches, ports=(client_port, controller_port))
 
 
-@pytest.fixture(params=["ours", "apaches"])
+@pytest.fixture(params=["ours", pytest.param("apaches", marks=pytest.mark.java)])
 def at_terminal(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Terminal]:
     apaches = request.param == "apaches"
     if apaches:
@@ -160,11 +154,29 @@ def at_terminal(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Term
         opened.close()
 
 
+def steps_without_stop() -> list[PageCommand | PageScript]:
+    """Leaves out the command that stops node 0, because other tests have a node with that id."""
+    return [step for step in read_page(PAGE) if "kafka-server-stop" not in step.text]
+
+
+@pytest.mark.parametrize("at_terminal", ["ours"], indirect=True)
+def test_last_command_stops_the_node(at_terminal: Terminal) -> None:
+    own_id = str(at_terminal.ports[0])
+    steps = [attrs.evolve(step, text=re.sub(r"(broker.id=|voters=|--node-id )0", rf"\g<1>{own_id}", step.text)) for step in read_page(PAGE)]
+    for step in steps:
+        if isinstance(step, PageScript):
+            at_terminal.paste(step)
+        elif step.tool in (*NODE_TOOLS, "kafka-broker-api-versions"):
+            assert len(at_terminal.nodes()) == (step.tool not in NODE_TOOLS[:2])
+            at_terminal.run(step)
+    eventually(lambda: not at_terminal.nodes(), timeout_s=TIMEOUT_S, what="the node exits")
+
+
 @pytest.mark.usefixtures("interruptible")
 def test_every_command_of_the_page_prints_what_the_page_says(at_terminal: Terminal) -> None:
-    for step in read_page(PAGE):
-        if isinstance(step, PageFile):
-            at_terminal.write(step)
+    for step in steps_without_stop():
+        if isinstance(step, PageScript):
+            at_terminal.paste(step)
             continue
         printed = at_terminal.run(step)
         expected = [*step.printed, *(step.printed_after_interrupt or ())]
@@ -178,9 +190,9 @@ def page_with_outputs(directory: Path) -> str:
     opened = terminal(directory, apaches=True)
     added: dict[int, list[str]] = {}
     try:
-        for step in read_page(PAGE):
-            if isinstance(step, PageFile):
-                opened.write(step)
+        for step in steps_without_stop():
+            if isinstance(step, PageScript):
+                opened.paste(step)
                 continue
             printed = opened.run(step)
             expected = [*step.printed, *(step.printed_after_interrupt or ())]

@@ -1,5 +1,5 @@
 # The entry point for everyday tasks. `make help` lists the targets, and README.md has examples.
-# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY FAIL_ON SCENARIO PYTHON.
+# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY FAIL_ON SCENARIO PYTHON TRACE ALL.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
@@ -33,6 +33,9 @@ no_words := 0 false False FALSE no No NO n N off Off OFF
 reject_unless_boolean = $(if $(filter-out $(yes_words) $(no_words),$($1)),$(error $1=$($1)$(if $(call from_environment,$1), in the \
 	environment) is not valid. Use 1, true, yes or on to enable it, and 0, false, no or off to disable it))
 flag = $(call reject_unless_boolean,$1)$(if $(filter $(yes_words),$(call setting,$1)),$2)
+
+# Other programs read TRACE and ALL from the environment, so a value from there that does not mean yes is not an error.
+lenient_flag = $(if $(and $(call from_environment,$1),$(filter-out $(yes_words),$($1))),,$(call flag,$1,$2))
 
 # WATCH is a number of seconds, or a boolean. CONSOLE accepts any value, because some init systems export CONSOLE=/dev/console.
 watch_option = $(if $(filter $(yes_words) $(no_words),$(WATCH)),$(call flag,WATCH,--watch 1),$(call option,WATCH,--watch))
@@ -69,8 +72,8 @@ cluster: $(VENV)/.runtime ## start a cluster and show its status | NODES=3 PORT=
 	@$(CLUSTER) up $(NAMED) $(call option,NODES,--nodes) $(call option,PORT,--port) $(console_option) \
 		$(call option,ADVERTISE,--advertise) $(call flag,SECURE,--secure) $(like_kafka_option) $(set_options)
 
-cluster-status: $(VENV)/.runtime ## show the nodes, the quorum, leaders and ISRs | WATCH=1 (refresh interval in seconds)
-	@$(CLUSTER) status $(NAMED) $(watch_option)
+cluster-status: $(VENV)/.runtime ## show the nodes, the quorum, leaders and ISRs | WATCH=1 (refresh interval in seconds) | ALL=1 (list every partition)
+	@$(CLUSTER) status $(NAMED) $(watch_option) $(call lenient_flag,ALL,--all)
 
 cluster-down: $(VENV)/.runtime ## shut down gracefully and keep the data
 	@$(CLUSTER) down $(NAMED)
@@ -142,8 +145,9 @@ SIM_CHOICE = $(call option,PROFILE,--profile) $(call option,BREAK,--break)
 SIM_SEED = $(call option,SEED,--seed)
 
 .PHONY: sim sim-many sim-coverage sim-shrink soak
-sim: $(VENV)/.runtime ## run one simulation and print its trace | SEED=7 PROFILE=name BREAK=rule,rule PLAN=file | HTML=page.html HISTORY=file
-	@$(RUN) sim $(SIM_SEED) $(SIM_CHOICE) $(call option,PLAN,--plan) $(call option,HISTORY,--history) $(or $(call option,HTML,--html),--trace)
+sim: $(VENV)/.runtime ## run one simulation and print a summary | SEED=7 PROFILE=name BREAK=rule,rule PLAN=file | TRACE=1 (print the whole trace) | HTML=page.html HISTORY=file
+	@$(RUN) sim $(SIM_SEED) $(SIM_CHOICE) $(call option,PLAN,--plan) $(call option,HISTORY,--history) \
+		$(or $(call option,HTML,--html),--summary) $(call lenient_flag,TRACE,--trace)
 
 sim-many: $(VENV)/.runtime ## run many seeds in parallel until one fails | COUNT=500 PROFILE=all BREAK=rule
 	@$(RUN) sim-many $(SIM_SEED) $(SIM_CHOICE) --count $(call setting,COUNT,100)

@@ -138,14 +138,14 @@ def start(*, name: str, node_id: int) -> None:
     print(f"node {node_id} is running (pid {pid}), unfenced after {time.monotonic() - began:.1f} s")
 
 
-def status(*, name: str, as_json: bool, watch_s: float | None = None) -> bool:
+def status(*, name: str, as_json: bool, watch_s: float | None = None, everything: bool = False) -> bool:
     """Prints nodes, quorum, leaders and ISRs, repeatedly with `watch_s`. Returns whether any node responded."""
     from raftkafka.cluster.status import status_of, watch
 
     if watch_s is not None:
-        watch(name, every_s=watch_s, as_json=as_json)
+        watch(name, every_s=watch_s, as_json=as_json, everything=everything)
         return True
-    status = status_of(existing_layout(name))
+    status = status_of(existing_layout(name), everything=everything)
     print(status.line if as_json else status.text)
     return status.answered
 

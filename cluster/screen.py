@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
 from raftkafka.cluster.advertising import advertised_address
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterLayout, NodeLayout, NodeState
+from raftkafka.cluster.log_causes import cause_of, has_listened
 from raftkafka.cluster.node_files import http_address, settings_of
+from raftkafka.cluster.node_health import network_faults, node_health
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.cluster.securing import how_to_connect, is_secured
 from raftkafka.cluster.settings import is_like_kafka
@@ -24,8 +26,9 @@ def nodes_table(
     states: Mapping[int, ProcessState],
     pids: Mapping[int, int | None],
     views: Mapping[int, ClusterView | None],
+    accepting: Collection[int] = (),
 ) -> str:
-    """Returns a row for each node with its roles, state, addresses and pid."""
+    """Returns a row for each node with its roles, state, addresses and pid. `accepting` are nodes without a view that accept clients."""
     view = best_view(views)
     rows = [["NODE", "ROLES", "STATE", "QUORUM", "ADDRESS", "CONTROLLER", "PID"]]
     for node in layout.nodes:
@@ -34,7 +37,7 @@ def nodes_table(
             [
                 str(node.node_id),
                 "+".join(node.roles),
-                _node_state(node, states[node.node_id], views.get(node.node_id), view),
+                _node_state(node, states[node.node_id], views.get(node.node_id), view, node.node_id in accepting),
                 _quorum_role(node, states[node.node_id], view),
                 node.address,
                 node.controller_address if node.is_controller else "-",
@@ -98,19 +101,26 @@ def failures_report(layout: ClusterLayout, views: Mapping[int, ClusterView | Non
     )
 
 
-def _node_state(node: NodeLayout, process: ProcessState, own: ClusterView | None, best: ClusterView | None) -> str:
+def causes_report(layout: ClusterLayout) -> str:
+    """Returns a line for each error that ends the logs of nodes, or an empty string."""
+    nodes_of: dict[str, list[str]] = {}
+    for node in layout.nodes:
+        if cause := cause_of(node):
+            nodes_of.setdefault(cause, []).append(str(node.node_id))
+    return "\n".join(f"{'node' if len(ids) == 1 else 'nodes'} {','.join(ids)}: {cause}" for cause, ids in nodes_of.items())
+
+
+def _node_state(node: NodeLayout, process: ProcessState, own: ClusterView | None, best: ClusterView | None, is_accepting: bool) -> str:
     """Returns the node's state, and whether it is joining or leaving."""
-    state = _process_state(node, process, own, best)
+    state = node_health(
+        process,
+        has_controller=own is not None and best is not None and best.quorum.leader_id >= 0,
+        is_fenced=best is not None and bool(best.fenced.get(node.node_id)),
+        is_cut=bool(network_faults(node)[0]),
+        accepts_connections=own is not None or is_accepting,
+        is_starting=own is None and not has_listened(node),
+    ).word
     return state if node.state is NodeState.MEMBER else f"{state}, {node.state.value}"
-
-
-def _process_state(node: NodeLayout, process: ProcessState, own: ClusterView | None, best: ClusterView | None) -> str:
-    if process is not ProcessState.RUNNING:
-        return str(process.value)
-    fenced = best.fenced.get(node.node_id) if best is not None else None
-    if fenced is None:
-        return "no response" if own is None else "unregistered"
-    return "fenced" if fenced else "unfenced"
 
 
 def _quorum_role(node: NodeLayout, process: ProcessState, view: ClusterView | None) -> str:

@@ -7,17 +7,22 @@ import datetime
 import json
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import attrs
 import trio
 
+from raftkafka.base.errors import PeerError
+from raftkafka.client.connection import RequestFailed, connect
 from raftkafka.cluster.hints import advise
-from raftkafka.cluster.layout import ClusterLayout, existing_layout
+from raftkafka.cluster.layout import HOST, ClusterLayout, NodeLayout, existing_layout
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
-from raftkafka.cluster.screen import failures_report, nodes_table, quorum_line
+from raftkafka.cluster.screen import causes_report, failures_report, nodes_table, quorum_line
+from raftkafka.cluster.securing import security_of
 from raftkafka.cluster.snapshot import ClusterView, all_views, best_view
 from raftkafka.cluster.topics_screen import partitions_report, waiting_report
+
+_HANDSHAKE_S = 1.0
 
 
 @attrs.frozen(kw_only=True)
@@ -29,24 +34,17 @@ class Status:
     line: str
 
 
-def status_of(layout: ClusterLayout) -> Status:
-    """Queries every running node."""
+def status_of(layout: ClusterLayout, *, everything: bool = False) -> Status:
+    """Queries every running node. With `everything`, the text has a row for every partition."""
     running_nodes = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
     views = trio.run(lambda: all_views(running_nodes))
     view = best_view(views)
     paragraphs = [nodes_now(layout, views=views)]
-    if view is None and running_nodes:
-        again = f"`{advise(layout.name, 'cluster-down')}` and then `{advise(layout.name, 'cluster')}`"
-        paragraphs.append(
-            f"No node responds, though {len(running_nodes)} are running. Their logs are in {layout.directory}; {again} restart them."
-        )
-    elif view is None:
-        paragraphs.append(
-            f"No node responds. Start the cluster with `{advise(layout.name, 'cluster')}`; the logs are in {layout.directory}."
-        )
+    if view is None:
+        paragraphs += [causes_report(layout), _advice(layout, running_nodes)]
     else:
         waiting = waiting_report(layout, view.partitions, fenced=view.fenced, running=[node.node_id for node in running_nodes])
-        paragraphs += [quorum_line(view), partitions_report(view.partitions), waiting]
+        paragraphs += [quorum_line(view), partitions_report(view.partitions, everything=everything), waiting]
     paragraphs.append(failures_report(layout, views))
     is_healthy = view is not None and view.all_unfenced([node.node_id for node in layout.nodes]) and all(p.healthy for p in view.partitions)
     return Status(
@@ -56,13 +54,13 @@ def status_of(layout: ClusterLayout) -> Status:
     )
 
 
-def watch(name: str, *, every_s: float, as_json: bool) -> None:
+def watch(name: str, *, every_s: float, as_json: bool, everything: bool = False) -> None:
     """Prints the status repeatedly until Ctrl-C. The layout is reloaded each time, to follow added and removed nodes."""
     try:
         with _screen(as_json) as show:
             while True:
                 began = time.monotonic()
-                show(status_of(existing_layout(name)))
+                show(status_of(existing_layout(name), everything=everything))
                 time.sleep(max(0.0, every_s - (time.monotonic() - began)))
     except* KeyboardInterrupt:  # Trio wraps it in an exception group if it arrives during a query
         pass
@@ -72,7 +70,38 @@ def nodes_now(layout: ClusterLayout, *, views: Mapping[int, ClusterView | None])
     """Returns the table of nodes with the current state of their processes."""
     states = {node.node_id: process_state(node) for node in layout.nodes}
     pids = {node.node_id: pid_of(node) for node in layout.nodes}
-    return nodes_table(layout, states=states, pids=pids, views=views)
+    silent = [node for node in layout.nodes if states[node.node_id] is ProcessState.RUNNING and views.get(node.node_id) is None]
+    return nodes_table(layout, states=states, pids=pids, views=views, accepting=trio.run(_accepting, silent) if silent else ())
+
+
+async def _accepting(nodes: Sequence[NodeLayout]) -> list[int]:
+    """Returns the ids of the nodes that complete a client's handshake. A view needs a controller, but a handshake does not."""
+    found = []
+
+    async def attempt(node: NodeLayout) -> None:
+        security = security_of(node.directory.parent)
+        with contextlib.suppress(RequestFailed, PeerError), trio.move_on_after(_HANDSHAKE_S):
+            async with connect(HOST, node.port, client_id="raftkafka-cluster", timeout_s=_HANDSHAKE_S, security=security):
+                found.append(node.node_id)
+
+    async with trio.open_nursery() as nursery:
+        for node in nodes:
+            nursery.start_soon(attempt, node)
+    return found
+
+
+def _advice(layout: ClusterLayout, running: Sequence[NodeLayout]) -> str:
+    """Says what to do when no node responds."""
+    start, voters = f"`{advise(layout.name, 'cluster')}`", sum(node.is_controller for node in running)
+    if not running:
+        return f"No node responds. Start the cluster with {start}; the logs are in {layout.directory}."
+    if voters <= len(layout.controllers) // 2:
+        return (
+            f"No node responds, because only {voters} of {len(layout.controllers)} controllers {'is' if voters == 1 else 'are'} running, "
+            f"which is no majority.\n{start} starts the nodes that are down; the logs are in {layout.directory}."
+        )
+    again = f"`{advise(layout.name, 'cluster-down')}` and then {start}"
+    return f"No node responds, though {len(running)} are running. Their logs are in {layout.directory}; {again} restart them."
 
 
 @contextlib.contextmanager

@@ -10,34 +10,25 @@ from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.cluster.table import table
 
-MAX_LINES = 40
+MAX_LINES = 12
 """The maximum number of partitions, or topics, that get a row of their own."""
+MAX_UNHEALTHY_LINES = 5
+"""The maximum number of rows for the unhealthy partitions of user topics that are summarized."""
 HEADING = ["TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", ""]
 
 
-def partitions_report(partitions: Sequence[PartitionView]) -> str:
-    """Returns leaders and ISRs by partition, or by topic if there are many, followed by the unhealthy partitions and the totals."""
+def partitions_report(partitions: Sequence[PartitionView], *, everything: bool = False) -> str:
+    """Returns leaders and ISRs by partition, or by topic for internal topics and if there are many partitions, followed by the totals."""
     if not partitions:
         return "There are no topics yet."
     topics: dict[str, list[PartitionView]] = {}
     for partition in sorted(partitions, key=lambda each: (each.topic.startswith("__"), each.topic, each.partition)):
         topics.setdefault(partition.topic, []).append(partition)
     unhealthy = [each for of_topic in topics.values() for each in of_topic if not each.healthy]
-    one_by_one = sum(len(each) for name, each in topics.items() if not name.startswith("__")) <= MAX_LINES
-    rows = [HEADING]
-    for number, (name, of_topic) in enumerate(topics.items()):
-        if one_by_one and not name.startswith("__"):
-            rows += map(_row, of_topic)
-        elif number < MAX_LINES:
-            rows.append(_summary(of_topic))
-    lines = [table(rows)]
-    if len(topics) > MAX_LINES and not one_by_one:
-        lines.append(f"... and {len(topics) - MAX_LINES} more topics")
-    unseen = [each for each in unhealthy if not one_by_one or each.topic.startswith("__")]
-    if unseen:
-        lines += ["", table([HEADING, *map(_row, unseen[:MAX_LINES])])]
-        if len(unseen) > MAX_LINES:
-            lines.append(f"... and {len(unseen) - MAX_LINES} more")
+    if everything:
+        lines = [table([HEADING, *(_row(each) for of_topic in topics.values() for each in of_topic)])]
+    else:
+        lines = _short_report(topics, unhealthy)
     leaders = Counter(each.leader_id for each in partitions if each.leader_id >= 0)
     spread = ", ".join(f"node {node_id} leads {count}" for node_id, count in sorted(leaders.items()))
     lines += ["", f"{_count(len(topics), 'topic')}, {_count(len(partitions), 'partition')}: {spread or 'no leaders'}"]
@@ -75,6 +66,27 @@ def waiting_report(
     return "\n".join(paragraphs)
 
 
+def _short_report(topics: Mapping[str, Sequence[PartitionView]], unhealthy: Sequence[PartitionView]) -> list[str]:
+    """Returns a bounded number of lines. If not all topics and partitions fit, the unhealthy ones are shown first."""
+    internal = [name for name in topics if name.startswith("__")]
+    own = [name for name in topics if name not in internal]
+    if sum(len(topics[name]) for name in own) <= MAX_LINES:
+        rows, worst = [_row(each) for name in own for each in topics[name]], []
+    else:
+        own.sort(key=lambda name: all(each.healthy for each in topics[name]))
+        rows = [_summary(topics[name]) for name in own[:MAX_LINES]]
+        worst = sorted((each for each in unhealthy if not each.topic.startswith("__")), key=lambda each: each.leader_id >= 0)
+    internal, hidden = internal[:MAX_LINES], len(own[MAX_LINES:]) + len(internal[MAX_LINES:])
+    lines = [table([HEADING, *rows, *(_summary(topics[name]) for name in internal)])]
+    if hidden:
+        lines.append(f"... and {_count(hidden, 'more topic')}")
+    if worst:
+        lines += ["", table([HEADING, *map(_row, worst[:MAX_UNHEALTHY_LINES])])]
+    if hidden or len(worst) > MAX_UNHEALTHY_LINES or any(each.topic in internal for each in unhealthy):
+        lines.append("Add ALL=1 (make) or --all to list every partition.")
+    return lines
+
+
 def _recovery_hint(layout: ClusterLayout, node_id: int, running: Collection[int]) -> str:
     node = next((node for node in layout.nodes if node.node_id == node_id), None)
     if node is None:
@@ -97,7 +109,9 @@ def _summary(partitions: Sequence[PartitionView]) -> list[str]:
     replicas = sorted({replica for each in partitions for replica in each.replicas})
     in_sync = [replica for replica in replicas if all(replica in each.isr for each in partitions if replica in each.replicas)]
     numbers = "0" if len(partitions) == 1 else f"0-{len(partitions) - 1}"
-    problem = f"{len(unhealthy)} unhealthy" if unhealthy else ""
+    offline = sum(each.leader_id < 0 for each in unhealthy)
+    counts = {"offline": offline, "under-replicated": len(unhealthy) - offline}
+    problem = ", ".join(f"{count} {state}" for state, count in counts.items() if count)
     return [partitions[0].topic, numbers, _ids(leaders) or "none", _ids(replicas), _ids(in_sync), problem]
 
 

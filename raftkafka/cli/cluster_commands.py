@@ -131,13 +131,14 @@ def up(
     metavar="[SECONDS]",
     help="Refresh the output until Ctrl-C.",
 )
+@click.option("--all", "everything", is_flag=True, help="List every partition, including those of internal topics.")
 @reports_errors
-def status(name: str, as_json: bool, watch_s: float | None) -> None:
+def status(name: str, as_json: bool, watch_s: float | None, everything: bool) -> None:
     """Show the nodes, the quorum, leaders and ISRs.
 
     The exit code is 1 if no node responds.
     """
-    if not cluster.status(name=name, as_json=as_json, watch_s=watch_s):
+    if not cluster.status(name=name, as_json=as_json, watch_s=watch_s, everything=everything):
         sys.exit(1)
 
 

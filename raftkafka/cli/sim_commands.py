@@ -35,6 +35,7 @@ processes_option = click.option(
 @profile_option
 @break_option
 @plan_option
+@click.option("--summary", is_flag=True, help="Print the faults, elections and ISR changes.")
 @click.option("--trace", is_flag=True, help="Print a trace of the important events.")
 @click.option("--verbose", is_flag=True, help="Print a full trace, including fetches, heartbeats and follower appends.")
 @click.option(
@@ -55,6 +56,7 @@ def sim(
     profile_name: str | None,
     broken: str,
     plan_file: str | None,
+    summary: bool,
     trace: bool,
     verbose: bool,
     page: Path | None,
@@ -68,7 +70,8 @@ def sim(
     from raftkafka.cli.simulate import RunOutputs, simulate
 
     given = run_input(seed=seed, profile_name=profile_name, broken=broken, plan_file=plan_file)
-    sys.exit(simulate(given, RunOutputs(trace=trace or verbose, verbose=verbose, page=page, history=history), plan_file=plan_file))
+    wanted = RunOutputs(summary=summary, trace=trace or verbose, verbose=verbose, page=page, history=history)
+    sys.exit(simulate(given, wanted, plan_file=plan_file))
 
 
 @click.command("profiles")

@@ -40,6 +40,11 @@ def print_trace(*, verbose: bool) -> Callable[[World], EventLog]:
     return lambda world: EventLog(world, lambda line: print(shown(line, in_colour=in_colour)), verbose=verbose)
 
 
+def print_lines(lines: Sequence[TraceLine]) -> None:
+    """Prints the heading and these lines."""
+    print("\n".join([HEADING.rstrip(), *(shown(line, in_colour=sys.stdout.isatty()) for line in lines)]))
+
+
 def merged(lines: Sequence[TraceLine]) -> list[TraceLine]:
     """Merges consecutive lines that report the same event at the same time for several logs."""
     kept: list[TraceLine] = []

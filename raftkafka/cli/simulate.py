@@ -17,7 +17,8 @@ from jepsen_like.history import HistoryWriter
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.cli.sim_input import RunInput
-from raftkafka.cli.sim_trace import merged, print_trace, shown
+from raftkafka.cli.sim_summary import Summary
+from raftkafka.cli.sim_trace import merged, print_lines, print_trace, shown
 from raftkafka.simulation.events import US_PER_SECOND
 from raftkafka.simulation.run import Result, run_seed
 from raftkafka.simulation.shrink import Failure
@@ -45,8 +46,9 @@ KEY_EVENTS = (
 
 @attrs.frozen(kw_only=True)
 class RunOutputs:
-    """The optional outputs of a run: the trace on stdout, an HTML page, and a file with the client history."""
+    """The optional outputs of a run: the trace or its summary on stdout, an HTML page, and a file with the client history."""
 
+    summary: bool = False
     trace: bool = False
     verbose: bool = False
     page: Path | None = None
@@ -57,7 +59,10 @@ def simulate(given: RunInput, wanted: RunOutputs | None = None, *, plan_file: st
     """Runs the simulation. Returns 0 if it passed, or 1 if it violated an invariant or raised an exception."""
     wanted = wanted or RunOutputs()
     try:
-        result = run(given, print_trace(verbose=wanted.verbose) if wanted.trace else None)
+        if wanted.summary and not wanted.trace:
+            result = _run_with_summary(given)
+        else:
+            result = run(given, print_trace(verbose=wanted.verbose) if wanted.trace else None)
     except BrokenPipeError:  # The reader closed the pipe, as in `make sim | head`.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return 0
@@ -106,6 +111,19 @@ def print_end_of_trace(given: RunInput) -> None:
     ]
     in_colour = sys.stdout.isatty()
     print("\n".join(shown(line, in_colour=in_colour) for line in merged(relevant)[-SHOWN_LINES:]))
+
+
+def _run_with_summary(given: RunInput) -> Result:
+    summaries: list[Summary] = []
+
+    def watch(world: World) -> Summary:
+        summaries.append(Summary(world))
+        return summaries[0]
+
+    result = run(given, watch)
+    print_lines([line for summary in summaries for line in summary.lines()])
+    print("Add TRACE=1 (make) or --trace to print the whole trace.")
+    return result
 
 
 def _write_history(result: Result, path: Path) -> None:

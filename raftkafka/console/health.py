@@ -9,24 +9,10 @@ from __future__ import annotations
 
 import enum
 
+from raftkafka.cluster.node_health import NodeHealth, node_health
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.console.watcher import NodeSnapshot, Snapshot
-
-
-class NodeState(enum.StrEnum):
-    """The state of a node as the page shows it."""
-
-    UP = "up"
-    DOWN = "down"
-    PAUSED = "paused"
-    STARTING = "starting"
-    ISOLATED = "isolated"
-    """An injected network partition keeps the node from working."""
-    NO_CONTROLLER = "noController"
-    """The node accepts connections, but it cannot reach an active controller."""
-    FENCED = "fenced"
-    SILENT = "silent"
 
 
 class PartitionState(enum.StrEnum):
@@ -40,21 +26,16 @@ class PartitionState(enum.StrEnum):
     HEALTHY = "healthy"
 
 
-def node_state(node: NodeSnapshot, *, has_quorum: bool) -> NodeState:
+def node_state(node: NodeSnapshot, *, has_quorum: bool) -> NodeHealth:
     """Returns the state of a node."""
-    if node.process is ProcessState.STOPPED:
-        return NodeState.DOWN
-    if node.process is ProcessState.PAUSED:
-        return NodeState.PAUSED
-    if node.is_responsive and has_quorum and not node.fenced:
-        return NodeState.UP
-    if node.cut:
-        return NodeState.ISOLATED
-    if node.is_responsive and has_quorum:
-        return NodeState.FENCED
-    if node.is_responsive or node.accepts_connections:
-        return NodeState.NO_CONTROLLER
-    return NodeState.STARTING if node.is_starting else NodeState.SILENT
+    return node_health(
+        node.process,
+        has_controller=node.is_responsive and has_quorum,
+        is_fenced=bool(node.fenced),
+        is_cut=bool(node.cut),
+        accepts_connections=node.is_responsive or node.accepts_connections,
+        is_starting=node.is_starting,
+    )
 
 
 def serving_nodes(snapshot: Snapshot) -> frozenset[int]:

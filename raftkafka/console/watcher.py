@@ -18,7 +18,8 @@ import trio
 
 from raftkafka.base.errors import PeerError
 from raftkafka.client.connection import BrokerConnection, RequestFailed, connect
-from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout, read_state
+from raftkafka.cluster.layout import HOST, NodeLayout
+from raftkafka.cluster.node_health import network_faults
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, best_view, parse_partitions, quorum_over, view_over
 from raftkafka.console.target import CLIENT_ID, Target
@@ -176,7 +177,7 @@ class Watcher:
         return [self._node(node) for node in layout.nodes]
 
     def _node(self, node: NodeLayout) -> NodeSnapshot:
-        cut, late = _network_faults(node)
+        cut, late = network_faults(node)
         return NodeSnapshot(
             node_id=node.node_id, host=HOST, port=node.port, roles=node.roles, process=process_state(node), cut=cut, late=late
         )
@@ -287,13 +288,3 @@ async def _min_isr_of(connection: BrokerConnection, topics: Sequence[str]) -> di
     ]
     response = await connection.request(DescribeConfigsRequest(resources=resources))
     return {result.resource_name: int(each.value) for result in response.results for each in result.configs if each.value}
-
-
-def _network_faults(node: NodeLayout) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    """Returns the nodes from which `make partition` has isolated this node, and the nodes to which it has delayed its traffic."""
-    try:
-        faults = read_state(node.faults_path)
-        cut = {int(each) for key in ("cut_to", "cut_from") for each in faults.get(key, ())}
-        return tuple(sorted(cut)), tuple(sorted(map(int, faults.get("delay_to_ms", ()))))
-    except (OSError, ValueError, TypeError, ClusterError):
-        return (), ()

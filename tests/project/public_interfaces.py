@@ -69,7 +69,9 @@ def interfaces_markdown() -> str:
     """Returns the lists as Markdown."""
     text = re.sub(r"(?m)^#.*$", "", MAKEFILE.read_text())
     targets = re.findall(r"(?m)^([a-z][a-z-]*):.*## ", text)
-    variables = set(re.findall(r"\$\(([A-Z_]+)\)", text)) | set(re.findall(r"\$\(call (?:option|flag|setting),([A-Z_]+)", text))
+    variables = set(re.findall(r"\$\(([A-Z_]+)\)", text)) | set(
+        re.findall(r"\$\(call (?:option|flag|lenient_flag|setting),([A-Z_]+)", text)
+    )
     variables = variables - INTERNAL_MAKE_VARIABLES | set(re.findall(r"\$\(call shell_option,([A-Z_]+)", text))
     lines = [
         "### `make`",

@@ -626,7 +626,7 @@ def test_nodes_table_shows_state_and_role(layout: ClusterLayout) -> None:
     states = {1: ProcessState.RUNNING, 2: ProcessState.PAUSED, 3: ProcessState.STOPPED}
     seen = view(epoch=1, leader=1, fenced={1: False, 2: True, 3: True})
     lines = nodes_table(layout, states=states, pids={1: 11, 2: 12, 3: None}, views={1: seen}).splitlines()
-    assert [line.split()[2:4] for line in lines[1:]] == [["unfenced", "leader"], ["paused", "follower"], ["stopped", "-"]]
+    assert [line.split()[2:4] for line in lines[1:]] == [["up", "leader"], ["paused", "follower"], ["down", "-"]]
 
 
 def test_every_cluster_of_a_user_is_listed(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import pty
 import signal
@@ -13,9 +14,13 @@ from pathlib import Path
 import attrs
 import pytest
 
+import raftkafka
 from raftkafka.base.program import program
+from raftkafka.cluster import log_causes
 from raftkafka.cluster.layout import ClusterLayout, new_layout, save_layout
+from raftkafka.cluster.node_health import NodeHealth
 from raftkafka.cluster.snapshot import PartitionView
+from raftkafka.cluster.status import status_of
 from raftkafka.cluster.topics_screen import MAX_LINES, partitions_report, waiting_report
 
 
@@ -52,12 +57,37 @@ def test_large_report_has_one_line_per_topic_and_per_unhealthy_partition() -> No
         ["b", "0-499"],
     ]
     lines = partitions_report([*many, partition("b", 500, ()), *OFFSETS[:-1], partition("__consumer_offsets", 49, (2, 3))]).splitlines()
-    assert [line.split()[0:2] for line in lines if line.endswith(("  offline", "out of sync)"))] == [
-        ["b", "500"],
-        ["__consumer_offsets", "49"],
-    ]
+    assert [line.split()[0:2] for line in lines if line.endswith(("  offline", "out of sync)"))] == [["b", "500"]]
     topics = [partition(f"t{number:04}", 0, (1, 2, 3)) for number in range(1000)]
     assert len(partitions_report(topics).splitlines()) < MAX_LINES + 10
+
+
+def test_report_of_a_node_that_is_down_fits_on_a_screen_unless_everything_is_requested() -> None:
+    internal = [partition(topic, number, (1, 3)) for topic in ("__consumer_offsets", "__transaction_state") for number in range(50)]
+    own = [partition(f"t{number:03}", 0, (1, 2, 3) if number < 90 else (1, 3)) for number in range(100)]
+    lines = partitions_report([*internal, *own]).splitlines()
+    assert len(lines) < 30
+    assert lines[1].startswith("t090"), "unhealthy topics come first"
+    assert [line.split()[-2:] for line in lines if line.startswith("__")] == [["50", "under-replicated"]] * 2
+    assert partitions_report([*internal, *own], everything=True).count("(broker 2 out of sync)") == 110
+
+
+def test_status_shows_the_last_error_of_the_latest_run_when_no_node_responds(
+    layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    failed = "2026-01-01T00:00:00.0Z error   [node 1] cannot-go-on kind=DiskError\nraftkafka: No space left on device\n"
+    restarted = "2026-01-01T00:00:01.0Z info    [node 3] listening addresses=x\n"
+    for node, text in zip(layout.nodes, (failed, restarted + failed, failed + restarted), strict=True):
+        node.directory.mkdir(parents=True)
+        node.log_path.write_text(text)
+    assert "\n\nnodes 1,2: the last error is: No space left on device\n\nNo node responds" in status_of(layout).text
+    monkeypatch.setattr(log_causes, "FULL_BYTES", 1 << 80)
+    assert "node 3: its disk is full" in status_of(layout).text
+
+
+def test_every_node_state_has_the_word_of_the_console() -> None:
+    texts = json.loads((Path(raftkafka.__file__).parent / "console/pages/texts/en.json").read_text(encoding="utf-8"))
+    assert [state.word for state in NodeHealth] == [texts[f"node.{state}"] for state in NodeHealth]
 
 
 def test_offline_partition_report_names_the_eligible_node_and_unclean_election(layout: ClusterLayout) -> None:

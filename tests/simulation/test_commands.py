@@ -142,6 +142,16 @@ def test_trace_has_no_colors_without_a_terminal() -> None:
 
 
 @pytest.mark.slow
+def test_summary_has_faults_elections_isr_changes_and_the_result() -> None:
+    plan = short_plan()
+    lines = call("sim", "--plan", plan, "--summary").output.splitlines()
+    assert len(lines) < 30
+    expected = ("is elected leader", "begins: 200 ms +100 kill n2", "replaces n2 as leader", "leaves the ISR", "joins the ISR")
+    assert [text for text in expected if not any(text in line for line in lines)] == []
+    assert lines[-1] == call("sim", "--plan", plan).output.strip(), "the summary must not change the run"
+
+
+@pytest.mark.slow
 def test_history_and_html_are_written_to_the_given_paths(tmp_path: Path) -> None:
     history, page = tmp_path / "history.jsonl", tmp_path / "page.html"
     result = call("sim", "--plan", short_plan(), "--history", str(history), "--html", str(page))

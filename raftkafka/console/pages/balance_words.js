@@ -48,6 +48,7 @@ const KOREAN = {
   "these partitions can return to their preferred leaders": "이 파티션들은 선호 리더로 돌아갈 수 있습니다",
   "broker {hot} leads no partitions with traffic": "브로커 {hot}{이/가} 리더인 파티션에는 트래픽이 없습니다",
   "its load comes from follower replicas": "부하는 팔로워 복제본에서 발생합니다",
+  "the busiest partition of broker {hot} is {name}, and coordinators do not move for load": "브로커 {hot}에서 부하가 가장 큰 파티션은 {name}이며, 코디네이터는 부하 때문에 이동하지 않습니다",
   "{name} alone is {share} % of the load of broker {hot}: split it into more partitions": "{name} 하나가 브로커 {hot} 부하의 {share} %를 차지합니다. 더 많은 파티션으로 나누세요",
   "no partition of broker {hot} has another in-sync replica that could be the leader": "브로커 {hot}의 파티션에는 리더가 될 수 있는 다른 동기화된 복제본이 없습니다",
   "the movable partitions of broker {hot} are in cooldown after a recent move": "브로커 {hot}에서 이동할 수 있는 파티션은 최근에 이동해 쿨다운 중입니다",

@@ -27,7 +27,6 @@ def test_words_are_counted_once_while_a_member_and_the_coordinator_die(own_clust
     cluster.create_topic("lines", partitions=1, replicas=3)
     cluster.create_topic("counts", partitions=PARTITIONS, replicas=3)
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all", "enable.idempotence": True})
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     written: list[str] = []
 
     def write() -> None:
@@ -37,6 +36,7 @@ def test_words_are_counted_once_while_a_member_and_the_coordinator_die(own_clust
         assert producer.flush(20) == 0
 
     def members() -> int:
+        admin = AdminClient({"bootstrap.servers": cluster.bootstrap})  # An older client would wait for the coordinator that was killed.
         return len(admin.describe_consumer_groups([GROUP])[GROUP].result(10).members)
 
     homes = [tmp_path / name for name in ("one", "two")]

@@ -219,6 +219,14 @@ def load_layout(name: str, *, home: Path | None = None) -> ClusterLayout | None:
         ) from None
 
 
+def cluster_id_in(directory: Path) -> str:
+    """Returns the id of the cluster in a directory, or an empty string if it has no readable `cluster.json`."""
+    try:
+        return str(read_state(directory / CLUSTER_FILE)["cluster_id"])
+    except (OSError, ValueError, KeyError):
+        return ""
+
+
 def read_state(path: Path) -> dict[str, Any]:
     """Reads a state file. Raises `ClusterError` if a newer version wrote it, and `ValueError` if it is corrupt."""
     try:

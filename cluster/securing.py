@@ -20,12 +20,15 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import attrs
+
 from raftkafka.base.java_properties import read_properties_text
 from raftkafka.broker.config.properties import parse_properties, path_value
+from raftkafka.cluster.hints import advise
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, cluster_id_in
 
 if TYPE_CHECKING:
     from raftkafka.client.security import ClientSecurity
-    from raftkafka.cluster.layout import ClusterLayout, NodeLayout
 
 FOLDER = "security"
 AUTHORITY, TRUSTED, ADMIN, USER = "authority.pem", "ca.pem", "admin.properties", "client.properties"
@@ -101,10 +104,19 @@ http.listener.password={passwords[ADMIN_NAME]}
 
 
 def security_of(directory: Path) -> ClientSecurity:
-    """Returns the credentials that the commands use: the administrator's in a secured cluster, and otherwise none."""
-    from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
+    """Returns the settings of every client that raftkafka opens to the cluster in this directory.
 
-    return ClientSecurity.of(_settings(directory / FOLDER / ADMIN)) if is_secured(directory) else PLAINTEXT_SECURITY
+    They hold the cluster id, because another cluster may listen on the port of a stopped node. In a secured cluster they also hold the
+    administrator's credentials.
+    """
+    from raftkafka.client.security import ClientSecurity, SecurityError
+
+    path = directory / FOLDER / ADMIN
+    try:
+        security = ClientSecurity.of(_settings(path)) if is_secured(directory) else ClientSecurity()
+    except SecurityError as error:
+        raise ClusterError(f"{path}: {error} `{advise(directory.name, 'cluster')}` restores missing files.") from None
+    return attrs.evolve(security, cluster_id=cluster_id_in(directory))
 
 
 def admin_properties_file(directory: Path) -> str:

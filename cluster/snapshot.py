@@ -3,7 +3,7 @@
 `cluster status`, the console, test clusters, chaos runs and the scaling commands (`elastic.describe`) all use these types.
 
 Invariants
-- A node that does not respond in time has the view None. This is not an error.
+- A node that does not respond in time, or whose port another cluster has taken, has the view None. This is not an error.
 - The view with the highest quorum epoch is authoritative, because an isolated node may still report an older epoch.
 """
 
@@ -17,8 +17,9 @@ import trio
 
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
-from raftkafka.client.connection import BrokerConnection, RequestFailed, connect
-from raftkafka.cluster.layout import HOST, ClusterLayout, NodeLayout
+from raftkafka.client.connection import BrokerConnection, RequestFailed, WrongCluster, connect
+from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.processes import pid_of
 from raftkafka.cluster.securing import security_of
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from raftkafka.protocol.messages.describe_failures import DescribeFailuresRequest, DescribeFailuresResponse
@@ -197,6 +198,20 @@ async def wait_until_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout], *
             for node in nodes:
                 nursery.start_soon(wait_for, node)
     return not scope.cancelled_caught
+
+
+async def require_own_addresses(layout: ClusterLayout) -> None:
+    """Raises `ClusterError` if a broker of another cluster listens on a node's port. Call it before a tool gets the bootstrap servers."""
+    security = security_of(layout.directory)
+    for node in layout.nodes:
+        if pid_of(node) is None:
+            try:
+                async with connect(HOST, node.port, client_id="raftkafka-cluster", timeout_s=_RESPONSE_TIMEOUT_S, security=security):
+                    pass
+            except WrongCluster as error:
+                raise ClusterError(f"node {node.node_id} of cluster {layout.name} is not running, and {error}.") from None
+            except (RequestFailed, PeerError):
+                pass
 
 
 async def _brokers_only(node: NodeLayout) -> dict[int, bool] | None:

@@ -103,13 +103,18 @@ def _cluster_of(name: str, *, was_named: bool) -> tuple[str, str]:
 
     If the user named no cluster and the default one does not exist, it returns the address that `make cluster` uses by default.
     """
+    import trio
+
     from raftkafka.cluster.hints import unusable
     from raftkafka.cluster.layout import ClusterError, existing_layout, load_layout
     from raftkafka.cluster.securing import admin_properties_file
+    from raftkafka.cluster.snapshot import require_own_addresses
     from raftkafka.tools.errors import ToolError
 
     try:
         layout = existing_layout(name) if was_named else load_layout(name)
+        if layout is not None:
+            trio.run(require_own_addresses, layout)
     except ClusterError as error:
         raise ToolError(str(error)) from None
     except OSError as error:

@@ -28,7 +28,7 @@ from raftkafka.client.cluster_failures import FindCoordinatorFailed as FindCoord
 from raftkafka.client.cluster_failures import PartitionsUnavailable as PartitionsUnavailable
 from raftkafka.client.cluster_failures import Unreachable as Unreachable
 from raftkafka.client.cluster_failures import Unsupported as Unsupported
-from raftkafka.client.connection import AuthenticationFailed, BrokerConnection, RequestFailed, UnknownHost, api_of, connect
+from raftkafka.client.connection import AuthenticationFailed, BrokerConnection, RequestFailed, UnknownHost, WrongCluster, api_of, connect
 from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
@@ -56,6 +56,7 @@ _READ_ONLY_APIS = (
     "OffsetForLeaderEpoch",
     "ConsumerGroupDescribe",
 )
+_PERMANENT = (UnknownHost, AuthenticationFailed, WrongCluster)
 _CONTROLLER_MOVED = frozenset({ErrorCode.NOT_CONTROLLER, ErrorCode.BROKER_NOT_AVAILABLE})
 _COORDINATOR_MOVED = frozenset({ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE})
 _LEADER_MOVED = frozenset(
@@ -305,7 +306,7 @@ class ClusterClient:
     async def _connection(self, broker_id: int | None, deadline: float, *, once: bool = False) -> BrokerConnection:
         """Returns a connection to the broker (any broker for None), and retries until the deadline.
 
-        It fails at once with `once`, or if every bootstrap server has an unknown host name or fails authentication.
+        It fails at once with `once`, or if every bootstrap server has an unknown host name, fails authentication or is of another cluster.
         """
         warned = False
         while True:
@@ -317,9 +318,7 @@ class ClusterClient:
                     return await self._connect(address, max(0.001, deadline - trio.current_time()))
                 except RequestFailed as error:
                     reasons.append(error)
-            is_permanent = (
-                bool(reasons) and not self._versions and all(isinstance(reason, UnknownHost | AuthenticationFailed) for reason in reasons)
-            )
+            is_permanent = bool(reasons) and not self._versions and all(isinstance(reason, _PERMANENT) for reason in reasons)
             if is_permanent or once or trio.current_time() + BACKOFF_S >= deadline:
                 raise Unreachable(
                     f"No broker is reachable: {reasons[-1] if reasons else f'there is no broker {broker_id}'}".removesuffix("?").rstrip(".")

@@ -25,6 +25,7 @@ from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity, Securi
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from raftkafka.protocol.registry import APIS, FIRST_PRIVATE_KEY, Api
 from raftkafka.security.exchange import AuthenticationError
 
@@ -58,6 +59,13 @@ class AuthenticationFailed(RequestFailed):
 
     def __init__(self, message: str) -> None:
         super().__init__(message, definite=True)
+
+
+class WrongCluster(RequestFailed):
+    """The address belongs to a broker of another cluster."""
+
+    def __init__(self, address: str, *, found: str, expected: str) -> None:
+        super().__init__(f"{address} belongs to another cluster: its id is {found}, not {expected}", definite=True)
 
 
 class BrokerConnection:
@@ -109,6 +117,17 @@ class BrokerConnection:
                 self.broker_versions = {each.api_key: (each.min_version, each.max_version) for each in response.api_keys}
                 return
         raise PeerError(f"{self.address} responded to ApiVersions with {ErrorCode(response.error_code).name}")
+
+    async def require_cluster(self, cluster_id: str) -> None:
+        """Raises `RequestFailed` unless the broker reports this cluster id."""
+        try:
+            response: DescribeClusterResponse = await self.request(DescribeClusterRequest())
+        except RequestFailed as error:
+            raise RequestFailed(str(error), definite=True) from None  # the caller's request has not been sent
+        if response.error_code != ErrorCode.NONE:
+            raise RequestFailed(f"{self.address} responded to DescribeCluster with {ErrorCode(response.error_code).name}", definite=True)
+        if response.cluster_id != cluster_id:
+            raise WrongCluster(self.address, found=response.cluster_id, expected=cluster_id)
 
     def advertised_versions(self, api: Api) -> tuple[int, int]:
         """Returns the version range that the broker advertises, or (0, -1). Private APIs are never advertised, so we assume support."""
@@ -192,6 +211,8 @@ async def connect(
         if security.mechanism:
             await connection.authenticate(security)
         await connection.negotiate()
+        if security.cluster_id:
+            await connection.require_cluster(security.cluster_id)
         yield connection
 
 

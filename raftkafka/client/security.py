@@ -32,6 +32,8 @@ class ClientSecurity:
     mechanism: str = ""
     options: Mapping[str, str] = attrs.field(factory=dict, repr=False)
     tokens: TokenSource | None = None
+    cluster_id: str = ""
+    """If this is set, a connection is used only after the broker has reported this cluster id."""
 
     @classmethod
     def of(cls, settings: Mapping[str, str]) -> ClientSecurity:

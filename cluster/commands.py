@@ -1,12 +1,15 @@
 """The commands behind `make` and `raftkafka cluster`. Each prints what it did, and raises `ClusterError` if it fails.
 
-Invariant: a start launches the nodes first, because they take the longest. The client code that polls them is imported while they start.
+Invariants
+- A command that changes a cluster has its lock, repairs its records (`repair`), and then does only the steps that are missing. So it can
+  be interrupted anywhere and run again.
+- A start launches no node until it has the ports of all, and reports "ready" only after they have responded with the cluster's id.
+- A start launches the nodes early, because they take the longest. The client code that polls them is imported while they start.
 """
 
 from __future__ import annotations
 
 import contextlib
-import os
 import signal
 import sys
 import time
@@ -15,49 +18,63 @@ from importlib import metadata
 
 import attrs
 
-from raftkafka.cluster.advertising import checked_host
+from raftkafka.cluster.advertising import checked_host, wide_listener_notice
 from raftkafka.cluster.console_process import start_console, stop_console
-from raftkafka.cluster.deletion import delete_cluster
+from raftkafka.cluster.deletion import DELETION_FILE, delete_cluster
 from raftkafka.cluster.environment import environment_notices
 from raftkafka.cluster.extra_ports import with_extra_ports
 from raftkafka.cluster.fork_server import start_together
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
+    CLUSTER_FILE,
     DEFAULT_NODES,
     DEFAULT_PORT,
-    OWN_HOME,
     ClusterError,
     ClusterLayout,
     CorruptLayout,
     NodeLayout,
     cluster_directory,
-    existing_layout,
     load_layout,
     new_layout,
-    nodes_found,
     save_layout,
 )
-from raftkafka.cluster.node_files import write_node_files
-from raftkafka.cluster.ports import free_range, is_free, require_free
+from raftkafka.cluster.lock import cluster_lock, remove_empty_directory
+from raftkafka.cluster.node_files import meta_of, write_node_files
+from raftkafka.cluster.ports import Reservation, free_range, node_ports
 from raftkafka.cluster.process_table import owner_of
 from raftkafka.cluster.processes import (
     KILL_TIMEOUT_S,
     SHUTDOWN_STALL_S,
     ProcessState,
+    finish_shutdowns,
+    listener_addresses,
     opening_progress,
     pid_of,
     process_state,
+    request_shutdown,
+    running_pid,
     send_signal,
-    start_node,
+    shut_down,
     startup_failure,
     wait_until_exited,
     wait_until_stopped,
 )
 from raftkafka.cluster.registry import clusters_json, clusters_table, forget, known_clusters, remember
-from raftkafka.cluster.securing import allow_user, is_secured, secure
+from raftkafka.cluster.repair import (
+    current_layout,
+    locked_cluster,
+    locked_unless_scaling,
+    mark_deleted_logs,
+    repaired_layout,
+    restore_security,
+)
+from raftkafka.cluster.securing import allow_user, is_secured
+from raftkafka.cluster.start_checks import require_usable_files
 from raftkafka.cluster.stored_settings import with_settings
 
 START_TIMEOUT_S = 60.0
+FAULTED_TIMEOUT_S = 10.0
+"""The timeout while a network partition or another fault may keep the nodes from becoming ready."""
 
 
 def up(
@@ -71,49 +88,89 @@ def up(
     before_start: Callable[[ClusterLayout], None] = lambda layout: None,
     like_kafka: bool | None = None,
     settings: Mapping[str, str] | None = None,
+    any_port: bool = False,
 ) -> None:
     """Starts every stopped node, waits until all brokers are unfenced, and prints the cluster. Optionally starts the console.
 
     `advertised_host` is the name by which remote clients reach this host. None keeps the current value. `secured` enables TLS, SASL and
     ACLs in a new cluster. An existing cluster keeps its security config.
 
-    `before_start` may add files to the cluster's directory. It also keeps `like_kafka` and `settings` for later starts.
+    `before_start` may add files to the cluster's directory. It also keeps `like_kafka` and `settings` for later starts. With `any_port`,
+    a new cluster takes other ports whenever the default ones are in use.
     """
     if advertised_host:
         advertised_host = checked_host(advertised_host)
-    layout = with_settings(_layout_for_start(name, node_count, first_port), settings or {}, like_kafka=like_kafka)
-    if advertised_host is not None and advertised_host != layout.advertised_host:
-        layout = attrs.evolve(layout, advertised_host=advertised_host)
-    if secured and not is_secured(layout.directory):
-        if layout.formed:
-            raise ClusterError(
-                f"cluster {name} already exists as a plaintext cluster. `{advise(name, 'secure')}` secures it without downtime."
-            )
-        secure(layout)
-    stopped = [node for node in layout.nodes if process_state(node) is ProcessState.STOPPED]
-    started_at = time.monotonic()
-    if stopped:
-        require_free(stopped, node_count=layout.node_count)
-        layout = with_extra_ports(layout)
-        save_layout(layout)
-        remember(layout.directory)
-        stopped = [layout.node(node.node_id) for node in stopped]
-        for node in stopped:
-            write_node_files(layout, node)
-        for notice in environment_notices():
-            print(notice, file=sys.stderr)
-        before_start(layout)
-        start_together(stopped)
-        _wait_ready(layout, stopped)
+    with cluster_lock(cluster_directory(name), create=True), Reservation() as ports:
+        recorded = repaired_layout(name)
+        if recorded is None:
+            layout = _new_cluster(name, node_count or DEFAULT_NODES, first_port, ports, any_port=any_port)
+        else:
+            layout = recorded
+            _require_same_shape(layout, node_count, first_port)
+            finish_shutdowns(layout.nodes)
+            restore_security(layout)
+        if secured and not is_secured(layout.directory):
+            if layout.formed or any(node.properties_path.exists() for node in layout.nodes):
+                raise ClusterError(
+                    f"cluster {name} already exists as a plaintext cluster. `{advise(name, 'secure')}` secures it without downtime."
+                )
+            layout = attrs.evolve(layout, secured=True)
+        layout = with_settings(layout, settings or {}, like_kafka=like_kafka)
+        if advertised_host is not None:
+            layout = attrs.evolve(layout, advertised_host=advertised_host)
+        stopped = [node.node_id for node in layout.nodes if process_state(node) is ProcessState.STOPPED]
+        started_at = time.monotonic()
+        if stopped:
+            layout = _launch(layout, stopped, ports, before_start=before_start)
+        elif layout != recorded:
+            save_layout(layout)
+        if not _wait_ready(layout, [node for node in layout.nodes if process_state(node) is not ProcessState.PAUSED]):
+            paused = next(node for node in layout.controllers if process_state(node) is not ProcessState.RUNNING)
+            raise ClusterError(f"{_no_majority(layout)} `{advise(name, 'resume', NODE=paused.node_id)}` resumes a paused one.")
         if not layout.formed:
             if is_secured(layout.directory):
                 _allow_user(layout)
             layout = attrs.evolve(layout, formed=True)
             save_layout(layout)
-    elif advertised_host is not None:
+        ready_s = time.monotonic() - started_at if stopped else None
+        _show_welcome(layout, ready_s=ready_s, console=start_console(layout) if with_console else None)
+
+
+def _launch(
+    layout: ClusterLayout,
+    node_ids: Sequence[int],
+    ports: Reservation,
+    *,
+    before_start: Callable[[ClusterLayout], None] = lambda layout: None,
+) -> ClusterLayout:
+    """Writes the missing files of these stopped nodes, reserves their ports and starts them. Returns the layout with all their ports."""
+    nodes = [layout.node(node_id) for node_id in node_ids]
+    require_usable_files(layout, nodes)
+    is_new = load_layout(layout.name) is None
+    if is_new:
         save_layout(layout)
-    ready_s = time.monotonic() - started_at if stopped else None
-    _show_welcome(layout, ready_s=ready_s, console=start_console(layout) if with_console else None)
+    restore_security(layout)
+    for node in nodes:
+        mark_deleted_logs(node)
+        write_node_files(layout, node)
+    try:
+        layout = with_extra_ports(layout, ports)
+        nodes = [layout.node(node_id) for node_id in node_ids]
+        for node in nodes:
+            ports.require(node, listener_addresses(node), node_count=layout.node_count)
+    except ClusterError:
+        if is_new:  # Nothing is left, so the user can repeat the command with other ports.
+            delete_cluster(layout.directory)
+        raise
+    if layout != load_layout(layout.name):
+        save_layout(layout)
+    remember(layout.directory)
+    for notice in filter(None, (*environment_notices(), wide_listener_notice(nodes))):
+        print(notice, file=sys.stderr)
+    before_start(layout)
+    start_together(nodes, ports=ports)
+    ports.close()
+    return layout
 
 
 def _allow_user(layout: ClusterLayout) -> None:
@@ -123,29 +180,33 @@ def _allow_user(layout: ClusterLayout) -> None:
 
 
 def start(*, name: str, node_id: int) -> None:
-    """Restarts one node and waits until it is unfenced. Without a majority of controllers, it does not wait."""
-    layout = existing_layout(name)
-    node = layout.node(node_id)
-    if process_state(node) is not ProcessState.STOPPED:
-        raise ClusterError(f"node {node_id} is {process_state(node).value} already.")
-    require_free([node], node_count=layout.node_count)
-    layout = with_extra_ports(layout)
-    save_layout(layout)
-    node = layout.node(node_id)
-    pid = start_node(layout, node)
-    began = time.monotonic()
-    _wait_ready(layout, [node])
-    print(f"node {node_id} is running (pid {pid}), unfenced after {time.monotonic() - began:.1f} s")
+    """Starts one node unless it is running, and waits until it is unfenced. Without a majority of controllers, it does not wait."""
+    with locked_unless_scaling(name) as layout, Reservation() as ports:
+        node = layout.node(node_id)
+        finish_shutdowns([node])
+        state = process_state(node)
+        if state is ProcessState.PAUSED:
+            raise ClusterError(f"node {node_id} is paused. `{advise(name, 'resume', NODE=node_id)}` resumes it.")
+        restore_security(layout)
+        began = time.monotonic()
+        if state is ProcessState.STOPPED:
+            layout = _launch(layout, [node_id], ports)
+        running = f"node {node_id} is running{'' if state is ProcessState.STOPPED else ' already'} (pid {pid_of(node)})"
+        if _wait_ready(layout, [node]):
+            print(f"{running}, unfenced after {time.monotonic() - began:.1f} s")
+        else:
+            print(f"{running}. {_no_majority(layout)}")
 
 
 def status(*, name: str, as_json: bool, watch_s: float | None = None, everything: bool = False) -> bool:
     """Prints nodes, quorum, leaders and ISRs, repeatedly with `watch_s`. Returns whether any node responded."""
     from raftkafka.cluster.status import status_of, watch
 
+    layout = current_layout(name, connects=True)
     if watch_s is not None:
         watch(name, every_s=watch_s, as_json=as_json, everything=everything)
         return True
-    status = status_of(existing_layout(name), everything=everything)
+    status = status_of(layout, everything=everything)
     print(status.line if as_json else status.text)
     return status.answered
 
@@ -158,15 +219,15 @@ def list_all(*, as_json: bool) -> None:
 
 def down(*, name: str) -> None:
     """Shuts every node down gracefully, and keeps the data."""
-    layout = existing_layout(name)
-    stop_console(layout)
-    running = [node for node in layout.nodes if process_state(node) is not ProcessState.STOPPED]
-    for node in running:
-        _request_shutdown(node)
-    slow = [node for node in running if not wait_until_stopped(node)]
-    for node in slow:
-        _force_kill(node)
-        print(f"node {node.node_id} made no shutdown progress for {SHUTDOWN_STALL_S:.0f} s and was killed")
+    with locked_cluster(name) as layout:
+        stop_console(layout.directory)
+        running = [node for node in layout.nodes if process_state(node) is not ProcessState.STOPPED]
+        for node in running:
+            request_shutdown(node)
+        for node in [node for node in layout.nodes if not wait_until_stopped(node)]:
+            send_signal(node, signal.SIGKILL)
+            wait_until_exited(node, timeout_s=KILL_TIMEOUT_S)
+            print(f"node {node.node_id} made no shutdown progress for {SHUTDOWN_STALL_S:.0f} s and was killed")
     again, away = advise(name, "cluster"), advise(name, "cluster-clean")
     print(f"cluster {name} is down; its data is kept. `{again}` starts it again, `{away}` deletes it.")
 
@@ -174,31 +235,21 @@ def down(*, name: str) -> None:
 def clean(*, name: str) -> None:
     """Stops the cluster and deletes its data. A directory that is not a cluster is left alone."""
     directory = cluster_directory(name)
-    try:
-        layout = load_layout(name)
-    except CorruptLayout:
-        nodes = nodes_found(directory)
-    else:
-        if layout is None:
-            forget(directory)
-            print(f"there is no cluster {name}: nothing to delete.")
-            return
-        nodes = layout.nodes
-        stop_console(layout)
-    for node in nodes:
-        if process_state(node) is not ProcessState.STOPPED:
-            _force_kill(node)
-    delete_cluster(directory, nodes)
-    if directory.parent.name == OWN_HOME:
-        with contextlib.suppress(OSError):  # it holds other clusters
-            directory.parent.rmdir()
-    forget(directory)
-    print(f"cluster {name} and its data were deleted.")
+    with cluster_lock(directory):
+        was_interrupted = (directory / DELETION_FILE).exists()
+        with contextlib.suppress(CorruptLayout):
+            repaired_layout(name)
+        exists = (directory / CLUSTER_FILE).exists()
+        if exists:
+            delete_cluster(directory)
+        forget(directory)
+        remove_empty_directory(directory)
+    print(f"cluster {name} and its data were deleted." if exists or was_interrupted else f"there is no cluster {name}: nothing to delete.")
 
 
 def kill(*, name: str, node_id: int) -> None:
     """Crashes a node with SIGKILL."""
-    node = existing_layout(name).node(node_id)
+    node = current_layout(name).node(node_id)
     pid = send_signal(node, signal.SIGKILL)
     wait_until_exited(node, timeout_s=KILL_TIMEOUT_S)
     print(f"node {node_id} (pid {pid}) was killed. `{advise(name, 'start', NODE=node_id)}` starts it again.")
@@ -206,25 +257,23 @@ def kill(*, name: str, node_id: int) -> None:
 
 def pause(*, name: str, node_id: int) -> None:
     """Pauses a node with SIGSTOP. Its connections stay open, as in a long garbage collection pause."""
-    pid = send_signal(existing_layout(name).node(node_id), signal.SIGSTOP)
+    pid = send_signal(current_layout(name).node(node_id), signal.SIGSTOP)
     print(f"node {node_id} (pid {pid}) is paused. `{advise(name, 'resume', NODE=node_id)}` resumes it.")
 
 
 def resume(*, name: str, node_id: int) -> None:
     """Resumes a paused node with SIGCONT."""
-    pid = send_signal(existing_layout(name).node(node_id), signal.SIGCONT)
+    pid = send_signal(current_layout(name).node(node_id), signal.SIGCONT)
     print(f"node {node_id} (pid {pid}) was resumed.")
 
 
 def stop(*, name: str, node_id: int) -> None:
     """Shuts a node down gracefully with SIGTERM. It hands over its leaderships first."""
-    node = existing_layout(name).node(node_id)
-    began = time.monotonic()
-    pid = _request_shutdown(node)
-    if not wait_until_stopped(node):
-        raise ClusterError(
-            f"node {node_id} (pid {pid}) did not shut down. Its log is {node.log_path}; `{advise(name, 'kill', NODE=node_id)}` kills it."
-        )
+    with locked_unless_scaling(name) as layout:
+        node = layout.node(node_id)
+        began = time.monotonic()
+        running_pid(node)
+        shut_down(node)
     print(
         f"node {node_id} shut down gracefully in {time.monotonic() - began:.1f} s. `{advise(name, 'start', NODE=node_id)}` starts it again."
     )
@@ -239,7 +288,7 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
     from raftkafka.cluster.faults.network_faults import link_faults
     from raftkafka.cluster.faults.nodes import LocalNodes
 
-    nodes = LocalNodes(existing_layout(name))
+    nodes = LocalNodes(current_layout(name))
     injector = Injector(nodes)
     for fault in link_faults(nodes.layout, from_ids, to_ids, one_way=one_way, delay_ms=delay_ms):
         injector.inject(fault)
@@ -253,17 +302,13 @@ def heal(*, name: str) -> None:
     """Removes all network partitions and delays, and the other faults that the nodes inject themselves."""
     from raftkafka.cluster.faults.nodes import LocalNodes
 
-    LocalNodes(existing_layout(name)).remove_fault_files()
+    LocalNodes(current_layout(name)).remove_fault_files()
     print("all network partitions and delays were removed.")
 
 
-def _layout_for_start(name: str, node_count: int | None, first_port: int | None) -> ClusterLayout:
-    """Returns the existing cluster of this name, whose size and ports cannot change here, or the layout of a new one."""
-    layout = load_layout(name)
-    if layout is None:
-        layout = new_layout(name=name, node_count=node_count or DEFAULT_NODES, first_port=first_port or DEFAULT_PORT)
-        return layout if first_port is not None else _avoid_unknown_port_owner(layout)
-    wanted = (node_count or layout.node_count, first_port or layout.first_port)
+def _require_same_shape(layout: ClusterLayout, node_count: int | None, first_port: int | None) -> None:
+    """Raises `ClusterError` if the options ask for another size or other ports than an existing cluster has."""
+    name, wanted = layout.name, (node_count or layout.node_count, first_port or layout.first_port)
     if wanted != (layout.node_count, layout.first_port):
         raise ClusterError(
             f"cluster {name} exists with {layout.node_count} nodes from port {layout.first_port} on, and this command cannot change that. "
@@ -271,48 +316,63 @@ def _layout_for_start(name: str, node_count: int | None, first_port: int | None)
             f"`{advise(name, 'cluster-clean')}` deletes the cluster; "
             f"or start another beside it: {advise('other', 'cluster', NODES=wanted[0], PORT=free_range(wanted[0]))}"
         )
-    return layout
 
 
-def _avoid_unknown_port_owner(layout: ClusterLayout) -> ClusterLayout:
-    """Moves a new cluster off the default ports if an unknown process holds one, because the user could not stop that process."""
-    taken = [port for node in layout.nodes for port in (node.port, node.controller_port) if not is_free(port)]
-    if not taken or any(map(owner_of, taken)):
+def _new_cluster(name: str, node_count: int, first_port: int | None, ports: Reservation, *, any_port: bool) -> ClusterLayout:
+    """Returns the layout of a new cluster.
+
+    It moves off the default ports if an unknown process holds one, because the user could not stop that process.
+    """
+    layout = new_layout(name=name, node_count=node_count, first_port=first_port or DEFAULT_PORT)
+    for node in layout.nodes:
+        if node.properties_path.exists() or meta_of(node) is not None:
+            raise ClusterError(f"{node.directory} is left from a cluster whose other files were deleted. Move or delete that folder.")
+    if first_port is not None:
         return layout
-    port = free_range(layout.node_count)
-    print(f"port {taken[0]} is in use by an unknown process, so the cluster starts at port {port}.")
-    return new_layout(name=layout.name, node_count=layout.node_count, first_port=port)
+    # The search ends at the first port in use, so that of two simultaneous commands one gets all ports.
+    taken = next((port for node in layout.nodes for port in node_ports(node.port) if not ports.take(port)), None)
+    if taken is None or (owner_of(taken) and not any_port):
+        return layout
+    ports.close()
+    port = ports.take_range(node_count, ports_of=node_ports)
+    print(f"port {taken} is in use{'' if any_port else ' by an unknown process'}, so the cluster starts at port {port}.")
+    return new_layout(name=name, node_count=node_count, first_port=port)
 
 
-def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:
-    """Waits until all running nodes are unfenced. Raises `ClusterError` with the end of its log if one of `nodes` exits.
+def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> bool:
+    """Waits until all running nodes are unfenced, or returns false at once if they have no majority of the controllers.
 
-    The timeout restarts whenever a node logs progress, so the recovery of large logs after a crash can take as long as it needs.
+    Raises `ClusterError` with the end of its log if one of `nodes` exits. The timeout restarts whenever a node logs progress, so the
+    recovery of large logs after a crash can take as long as it needs.
     """
     import trio
 
     from raftkafka.cluster.snapshot import wait_until_ready
 
     running = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
-    voters = [node for node in running if node.is_controller]
-    majority = len(voters) > len(layout.controllers) // 2
-    deadline = time.monotonic() + START_TIMEOUT_S
+    has_majority = sum(node.is_controller for node in running) > len(layout.controllers) // 2
+    has_faults = any(node.faults_path.exists() for node in layout.nodes)
+    timeout_s = FAULTED_TIMEOUT_S if has_faults else START_TIMEOUT_S
+    deadline = time.monotonic() + timeout_s
     progress: list[bytes] = []
-    while time.monotonic() < deadline:
+    while True:
+        is_ready = has_majority and trio.run(lambda: wait_until_ready(layout, running, timeout_s=0.5))
         for node in nodes:
             if pid_of(node) is None:
                 raise startup_failure(node)
+        if is_ready or not has_majority:
+            return is_ready
         if progress != (progress := [opening_progress(node) for node in nodes]):
-            deadline = time.monotonic() + START_TIMEOUT_S
-        if not majority:
-            print(
-                f"Only {len(voters)} of {len(layout.controllers)} controllers are running. Without a majority, no broker can be unfenced."
-            )
-            return
-        if trio.run(lambda: wait_until_ready(layout, running, timeout_s=0.5)):
-            return
-    shown = advise(layout.name, "cluster-status")
-    raise ClusterError(f"the cluster is not ready after {START_TIMEOUT_S:.0f} s. `{shown}` shows it; logs: {layout.directory}")
+            deadline = time.monotonic() + timeout_s
+        if time.monotonic() >= deadline:
+            shown = advise(layout.name, "cluster-status")
+            faults = f" Faults were injected, and `{advise(layout.name, 'heal')}` removes them." if has_faults else ""
+            raise ClusterError(f"the cluster is not ready after {timeout_s:.0f} s.{faults} `{shown}` shows it; logs: {layout.directory}")
+
+
+def _no_majority(layout: ClusterLayout) -> str:
+    running = sum(process_state(node) is ProcessState.RUNNING for node in layout.controllers)
+    return f"Only {running} of {len(layout.controllers)} controllers are running. Without a majority, no broker can be unfenced."
 
 
 def _show_welcome(layout: ClusterLayout, *, ready_s: float | None, console: str | None) -> None:
@@ -326,18 +386,6 @@ def _show_welcome(layout: ClusterLayout, *, ready_s: float | None, console: str 
     views = trio.run(lambda: all_views(running_nodes, with_partitions=False))
     nodes = nodes_now(layout, views=views)
     print(welcome(layout, nodes=nodes, version=metadata.version("raftkafka"), ready_s=ready_s, console=console))
-
-
-def _request_shutdown(node: NodeLayout) -> int:
-    pid = send_signal(node, signal.SIGTERM)
-    with contextlib.suppress(ProcessLookupError):
-        os.kill(pid, signal.SIGCONT)  # A paused process must be resumed to handle SIGTERM. A running one ignores this.
-    return pid
-
-
-def _force_kill(node: NodeLayout) -> None:
-    send_signal(node, signal.SIGKILL)
-    wait_until_exited(node, timeout_s=KILL_TIMEOUT_S)
 
 
 def _joined(node_ids: Sequence[int]) -> str:

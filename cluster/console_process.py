@@ -5,26 +5,25 @@
 
 Invariants
 - The socket listens before the process starts, so a browser that connects at once waits briefly instead of being refused.
-- A pid counts as the console's only while its command line is that of this cluster's console.
+- A pid counts as the console's only while its command line and its clusters' home are those of this cluster's console.
 """
 
 from __future__ import annotations
 
-import errno
+import contextlib
 import json
 import os
-import signal
 import socket
-import time
 from collections.abc import Sequence
+from pathlib import Path
 
 import attrs
 
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.program import program
-from raftkafka.cluster.layout import HOST, ClusterLayout
-from raftkafka.cluster.ports import is_shadowing
-from raftkafka.cluster.process_table import command_line_of
+from raftkafka.cluster.layout import HOME_VARIABLE, HOST, OWN_HOME, ClusterLayout
+from raftkafka.cluster.ports import listen
+from raftkafka.cluster.process_table import end_process, own_commands, path_in_process
 from raftkafka.launcher import detach, launch
 
 CONSOLE_FILE = "console.json"
@@ -32,7 +31,6 @@ CONSOLE_LOG = "console.log"
 PORTS = range(9080, 9180)
 """The console uses the first free port in this range."""
 
-_BACKLOG = 64
 _STOP_TIMEOUT_S = 3.0
 
 
@@ -44,24 +42,12 @@ class ConsoleProcess:
     address: str
 
 
-def listen(host: str, ports: Sequence[int]) -> socket.socket:
+def listen_on_first(host: str, ports: Sequence[int]) -> socket.socket:
     """Returns a socket that listens on the first free port. Raises `OSError` if none is free."""
-    rejected: OSError | None = None
-    for port in ports:
-        listener = socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM)
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            if is_shadowing(port):
-                raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
-            listener.bind((host, port))
-            listener.listen(_BACKLOG)
-        except OSError as error:
-            listener.close()
-            rejected = error
-            continue
-        return listener
-    assert rejected is not None
-    raise rejected
+    for port in ports[:-1]:
+        with contextlib.suppress(OSError):
+            return listen(host, port)
+    return listen(host, ports[-1])
 
 
 def address_of(listener: socket.socket) -> str:
@@ -76,7 +62,7 @@ def start_console(layout: ClusterLayout) -> str | None:
     if running is not None:
         return running.address
     try:
-        listener = listen(HOST, PORTS)
+        listener = listen_on_first(HOST, PORTS)
     except OSError:
         return None
     with listener, (layout.directory / CONSOLE_LOG).open("ab") as log:
@@ -89,27 +75,44 @@ def start_console(layout: ClusterLayout) -> str | None:
 
 def console_of(layout: ClusterLayout) -> ConsoleProcess | None:
     """Returns the cluster's running console, or None."""
+    found = _recorded(layout.directory)
+    return found if found is not None and found.pid in _console_pids(layout.directory) else None
+
+
+def stop_console(directory: Path) -> None:
+    """Stops the console of the cluster in this directory, if it is running."""
+    for pid in _console_pids(directory):
+        end_process(pid, grace_s=_STOP_TIMEOUT_S)
+    (directory / CONSOLE_FILE).unlink(missing_ok=True)
+
+
+def restart_console(layout: ClusterLayout) -> str | None:
+    """Restarts the console if the cluster has one, and returns its URL. The record is kept, so that an interrupted call can be repeated."""
+    if _recorded(layout.directory) is None:
+        return None
+    for pid in _console_pids(layout.directory):
+        end_process(pid, grace_s=_STOP_TIMEOUT_S)
+    return start_console(layout)
+
+
+def stop_unrecorded_consoles(directory: Path) -> None:
+    """Stops the consoles whose record was deleted, or was never written because their command was interrupted."""
+    recorded = _recorded(directory)
+    for pid in _console_pids(directory):
+        if recorded is None or pid != recorded.pid:
+            end_process(pid, grace_s=_STOP_TIMEOUT_S)
+
+
+def _recorded(directory: Path) -> ConsoleProcess | None:
     try:
-        stored = json.loads((layout.directory / CONSOLE_FILE).read_text())
-        found = ConsoleProcess(pid=int(stored["pid"]), address=str(stored["address"]))
+        stored = json.loads((directory / CONSOLE_FILE).read_text())
+        return ConsoleProcess(pid=int(stored["pid"]), address=str(stored["address"]))
     except (OSError, ValueError, KeyError, TypeError):
         return None
-    return found if f"console --name {layout.name} " in command_line_of(found.pid) else None
 
 
-def stop_console(layout: ClusterLayout) -> None:
-    """Stops the cluster's console, if it is running."""
-    running = console_of(layout)
-    if running is None:
-        return
-    deadline = time.monotonic() + _STOP_TIMEOUT_S
-    number = signal.SIGTERM
-    while console_of(layout) is not None:
-        try:
-            os.kill(running.pid, number)
-        except ProcessLookupError:
-            break
-        time.sleep(0.02)
-        if time.monotonic() > deadline:
-            number = signal.SIGKILL
-    (layout.directory / CONSOLE_FILE).unlink(missing_ok=True)
+def _console_pids(directory: Path) -> list[int]:
+    """Returns the consoles that a command has started for this cluster, and not for one of the same name in another directory."""
+    pids = [pid for pid, arguments in own_commands("console") if arguments[:3] == ["--name", directory.name, "--listen-fd"]]
+    homes = {pid: path_in_process(pid, variable=HOME_VARIABLE, default=OWN_HOME) for pid in pids}
+    return [pid for pid, home in homes.items() if home is not None and os.path.realpath(home) == os.path.realpath(directory.parent)]

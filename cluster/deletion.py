@@ -1,37 +1,62 @@
 """Deletes the files that a cluster created, and nothing else. The user's own files and the targets of symlinks are kept.
 
-Invariant: `cluster.json` is deleted last, so that an interrupted deletion can be run again.
+Invariant: `cluster.json` is renamed first and deleted last. So a half-deleted cluster is never started, and the next command finishes
+the deletion.
 """
 
 from __future__ import annotations
 
 import shutil
-from collections.abc import Iterable
 from pathlib import Path
 
-from raftkafka.cluster.console_process import CONSOLE_FILE, CONSOLE_LOG
-from raftkafka.cluster.layout import CLUSTER_FILE, LAB_SOLUTIONS_FILE, ROLL_FILE, THROTTLES_FILE, ClusterError, NodeLayout
+from raftkafka.cluster.console_process import CONSOLE_FILE, CONSOLE_LOG, stop_console
+from raftkafka.cluster.layout import (
+    CLUSTER_FILE,
+    LAB_SOLUTIONS_FILE,
+    ROLL_FILE,
+    THROTTLES_FILE,
+    ClusterError,
+    CorruptLayout,
+    NodeLayout,
+    nodes_found,
+    read_layout,
+)
 from raftkafka.cluster.node_files import log_directories
+from raftkafka.cluster.process_table import end_process
+from raftkafka.cluster.processes import node_processes, pid_of
 from raftkafka.cluster.securing import FILES, FOLDER, NODE_FILE
 
+DELETION_FILE = "deleting.json"
+"""The name of `cluster.json` while the cluster is being deleted."""
 
-def delete_cluster(directory: Path, nodes: Iterable[NodeLayout]) -> None:
-    """Deletes the nodes' files, then the cluster's own files, and then the directory if it is empty."""
+
+def delete_cluster(directory: Path) -> None:
+    """Kills the cluster's processes, and deletes the nodes' files and then its own. The caller removes the empty directory."""
+    if (directory / CLUSTER_FILE).exists():
+        (directory / CLUSTER_FILE).replace(directory / DELETION_FILE)
+    try:
+        layout = read_layout(directory / DELETION_FILE)
+    except CorruptLayout:
+        layout = None
+    nodes = nodes_found(directory) if layout is None else layout.nodes
+    stop_console(directory)
+    for pid in {*node_processes(directory), *filter(None, map(pid_of, nodes))}:
+        end_process(pid)
     for node in nodes:
         delete_node(node)
-    for name in FILES:
-        (directory / FOLDER / name).unlink(missing_ok=True)
+    _delete_files(directory / FOLDER, *FILES)
     _remove_if_empty(directory / FOLDER)
-    for name in (CONSOLE_FILE, CONSOLE_LOG, THROTTLES_FILE, ROLL_FILE, LAB_SOLUTIONS_FILE, f"{CLUSTER_FILE}.tmp", CLUSTER_FILE):
-        (directory / name).unlink(missing_ok=True)
-    _remove_if_empty(directory)
+    _delete_files(directory, CONSOLE_FILE, CONSOLE_LOG, THROTTLES_FILE, ROLL_FILE, LAB_SOLUTIONS_FILE, f"{CLUSTER_FILE}.tmp", CLUSTER_FILE)
+    (directory / DELETION_FILE).unlink()
+    _report_other_files(directory)
 
 
 def delete_node(node: NodeLayout) -> None:
     """Deletes a node's files, and its directory if that is then empty."""
     delete_data(node)
-    for path in (node.properties_path, node.log_path, node.pid_path, node.directory / NODE_FILE):
-        path.unlink(missing_ok=True)
+    _delete_files(
+        node.directory, NODE_FILE, *(path.name for path in (node.properties_path, node.log_path, node.pid_path, node.shutdown_path))
+    )
     _remove_if_empty(node.directory)
 
 
@@ -58,11 +83,20 @@ def delete_data(node: NodeLayout) -> None:
             print(f"kept {path}: this log directory of node {node.node_id} is outside the cluster's directory")
 
 
+def _delete_files(directory: Path, *names: str) -> None:
+    """Deletes these files, and the temporary files of an interrupted command that was replacing them."""
+    for name in names:
+        for path in (*directory.glob(f".{name}.*.new"), directory / name):
+            path.unlink(missing_ok=True)
+
+
 def _remove_if_empty(directory: Path) -> None:
-    if not directory.exists():
-        return
+    if directory.exists() and not _report_other_files(directory) and not directory.is_symlink():
+        directory.rmdir()
+
+
+def _report_other_files(directory: Path) -> bool:
     left = sorted(path.name for path in directory.iterdir())
     if left:
         print(f"kept {directory}: it contains other files: {', '.join(left[:5])}{' ...' if len(left) > 5 else ''}")
-    elif not directory.is_symlink():
-        directory.rmdir()
+    return bool(left)

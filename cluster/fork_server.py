@@ -18,6 +18,7 @@ from raftkafka import launcher
 from raftkafka.base.program import module, program
 from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.layout import NodeLayout
+from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.processes import launch_program, start_process
 from raftkafka.operating_system import can_fork_brokers
 
@@ -33,6 +34,7 @@ class ForkServer:
         self._ours, theirs = socket.socketpair()
         self._ours.settimeout(_RESPONSE_TIMEOUT_S)
         self._process: subprocess.Popen[bytes] | None = None
+        self._is_ready = False
         with theirs:
             if can_fork_brokers():
                 command = module("raftkafka.cli.fork_server", str(theirs.fileno()), " " * COMMAND_LINE_BYTES)
@@ -40,18 +42,18 @@ class ForkServer:
                     command, output=subprocess.DEVNULL, env=development_environment(), pass_fds=(theirs.fileno(),)
                 )
 
-    def launch(self, command: Sequence[str], /, *, log: int, control_socket: int | None) -> int:
+    def launch(self, command: Sequence[str], /, *, log: int, sockets: Sequence[tuple[str, int]]) -> int:
         """Implements `Launch`. If the fork server has exited, the node starts as a new program and can log the problem itself."""
         own = program()
         response = b""
         if self._process is not None and list(command[: len(own)]) == own:
-            order = json.dumps(command[len(own) :]).encode() + b"\n"
-            try:
-                socket.send_fds(self._ours, [order], [log] if control_socket is None else [log, control_socket])
+            order = json.dumps({"arguments": command[len(own) :], "options": [option for option, _ in sockets]}).encode() + b"\n"
+            with contextlib.suppress(OSError):
+                # Sockets that wait in the queue of a server that is still importing would keep their ports after this process is killed.
+                self._is_ready = self._is_ready or bool(self._ours.recv(1))
+                socket.send_fds(self._ours, [order], [log, *(descriptor for _, descriptor in sockets)])
                 response = self._ours.recv(32)
-            except OSError:
-                pass
-        return int(response) if response else launch_program(command, log=log, control_socket=control_socket)
+        return int(response) if response else launch_program(command, log=log, sockets=sockets)
 
     def close(self) -> None:
         """Stops the fork server. Its nodes keep running."""
@@ -73,12 +75,12 @@ def preload_client() -> None:
     importlib.import_module("raftkafka.cluster.snapshot")
 
 
-def start_together(nodes: Sequence[NodeLayout]) -> None:
+def start_together(nodes: Sequence[NodeLayout], *, ports: Reservation | None = None) -> None:
     """Starts the processes of these nodes."""
     if len(nodes) == 1:
-        start_process(nodes[0])
+        start_process(nodes[0], ports=ports)
         return
     with ForkServer() as server:
         preload_client()
         for node in nodes:
-            start_process(node, launch=server.launch)
+            start_process(node, ports=ports, launch=server.launch)

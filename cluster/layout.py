@@ -37,6 +37,7 @@ DEFAULT_PORT = 9092
 MAX_NODES = 25
 HOST = "127.0.0.1"
 
+HOME_VARIABLE = "RAFTKAFKA_HOME"
 OWN_HOME = ".raftkafka"
 """The directory that holds the clusters, relative to the working directory."""
 LAB_SOLUTIONS_FILE = "lab-solutions.json"
@@ -82,6 +83,8 @@ class NodeLayout:
     """The port of the HTTP endpoint. It is 0 until one is chosen, and in files from releases without that endpoint."""
     advertised: str = ""
     """The `host:port` for clients on other hosts and in containers. It is empty if the node serves only local clients."""
+    listening_host: str = ""
+    """The address that the listener for `advertised` binds. It is empty in files from releases that did not record it."""
 
     @property
     def advertised_host(self) -> str:
@@ -118,6 +121,11 @@ class NodeLayout:
         return self.directory / "pid"
 
     @property
+    def shutdown_path(self) -> Path:
+        """The file that records a graceful shutdown in progress."""
+        return self.directory / "shutdown"
+
+    @property
     def faults_path(self) -> Path:
         """The file with the network faults that the node applies. The node reloads it on SIGUSR1."""
         return self.data_dir / "faults.json"
@@ -150,6 +158,8 @@ class ClusterLayout:
     """The name by which remote clients reach this host. It is empty if the cluster serves only local clients."""
     settings: Mapping[str, str] = attrs.field(factory=dict)
     """The broker configs from `--set` and `--like-kafka`, which every new node gets."""
+    secured: bool = False
+    """Whether nodes must be secured although their files do not say so, because those are not written yet or were deleted."""
 
     @property
     def node_count(self) -> int:
@@ -187,7 +197,7 @@ class ClusterLayout:
 
 def clusters_home() -> Path:
     """Returns the directory of all clusters: $RAFTKAFKA_HOME, or `.raftkafka` in the working directory."""
-    return Path(os.environ.get("RAFTKAFKA_HOME") or OWN_HOME)
+    return Path(os.environ.get(HOME_VARIABLE) or OWN_HOME)
 
 
 def cluster_directory(name: str, *, home: Path | None = None) -> Path:
@@ -206,16 +216,20 @@ def cluster_directory(name: str, *, home: Path | None = None) -> Path:
 
 def load_layout(name: str, *, home: Path | None = None) -> ClusterLayout | None:
     """Returns the layout of a cluster in `home`, by default `clusters_home()`, or None if it does not exist."""
-    directory = cluster_directory(name, home=home)
+    return read_layout(cluster_directory(name, home=home) / CLUSTER_FILE)
+
+
+def read_layout(path: Path) -> ClusterLayout | None:
+    """Returns the layout in this file of a cluster's directory, or None if the file does not exist."""
+    name = path.parent.name
     try:
-        return _layout_from(read_state(directory / CLUSTER_FILE), name, directory)
+        return _layout_from(read_state(path), name, path.parent)
     except FileNotFoundError:
         return None
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         reason = f"{error} is missing" if isinstance(error, KeyError) else error
         raise CorruptLayout(
-            f"{directory / CLUSTER_FILE} is corrupt: {reason}. "
-            f"Correct it, or delete the cluster, data included, with `{advise(name, 'cluster-clean')}`."
+            f"{path} is corrupt: {reason}. Correct it, or delete the cluster, data included, with `{advise(name, 'cluster-clean')}`."
         ) from None
 
 
@@ -236,9 +250,14 @@ def read_state(path: Path) -> dict[str, Any]:
 
 
 def nodes_found(directory: Path) -> tuple[NodeLayout, ...]:
-    """Returns the nodes that have a directory, for use when `cluster.json` is corrupt. Their ports are unknown."""
+    """Returns the nodes that have a directory, for use when `cluster.json` is corrupt or missing."""
     numbers = sorted(int(path.name.removeprefix("node")) for path in directory.glob("node*") if re.fullmatch(r"node[1-9][0-9]*", path.name))
-    return tuple(NodeLayout(node_id=number, port=0, controller_port=0, directory=_node_directory(directory, number)) for number in numbers)
+    return tuple(node_in(directory, number) for number in numbers)
+
+
+def node_in(directory: Path, node_id: int) -> NodeLayout:
+    """Returns the files of a node of the cluster in this directory. Its ports are unknown."""
+    return NodeLayout(node_id=node_id, port=0, controller_port=0, directory=_node_directory(directory, node_id))
 
 
 def _layout_from(stored: dict[str, Any], name: str, directory: Path) -> ClusterLayout:
@@ -259,6 +278,7 @@ def _layout_from(stored: dict[str, Any], name: str, directory: Path) -> ClusterL
         first_voters={int(node_id): str(text) for node_id, text in stored.get("first_voters", {}).items()},
         advertised_host=str(stored.get("advertised_host", "")),
         settings={str(key): str(value) for key, value in stored.get("settings", {}).items()},
+        secured=bool(stored.get("secured", False)),
     )
 
 
@@ -272,6 +292,7 @@ def _node_from(stored: dict[str, Any], directory: Path) -> NodeLayout:
         state=NodeState(stored["state"]),
         http_port=int(stored.get("http_port", 0)),
         advertised=str(stored.get("advertised", "")),
+        listening_host=str(stored.get("listening_host", "")),
     )
 
 
@@ -295,8 +316,13 @@ def existing_layout(name: str) -> ClusterLayout:
     """Returns the layout of a cluster. Raises `ClusterError` if it does not exist."""
     layout = load_layout(name)
     if layout is None:
-        raise ClusterError(f"there is no cluster {name} here. Start one with `{advise(name, 'cluster')}`.")
+        raise no_such_cluster(name)
     return layout
+
+
+def no_such_cluster(name: str) -> ClusterError:
+    """Returns the error for a cluster that does not exist."""
+    return ClusterError(f"there is no cluster {name} here. Start one with `{advise(name, 'cluster')}`.")
 
 
 def new_layout(*, name: str, node_count: int, first_port: int, home: Path | None = None) -> ClusterLayout:
@@ -347,6 +373,7 @@ def save_layout(layout: ClusterLayout) -> None:
         "next_id": layout.next_id,
         "advertised_host": layout.advertised_host,
         "settings": layout.settings,
+        "secured": layout.secured,
         "nodes": [
             {
                 "id": node.node_id,
@@ -354,6 +381,7 @@ def save_layout(layout: ClusterLayout) -> None:
                 "controller_port": node.controller_port,
                 "http_port": node.http_port,
                 "advertised": node.advertised,
+                "listening_host": node.listening_host,
                 "roles": node.roles,
                 "state": node.state.value,
             }

@@ -21,22 +21,30 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from raftkafka.base.atomic_files import write_atomically
+from raftkafka.base.errors import CorruptRecord
+from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import DirectoryId, NodeId, id_from_text, random_id
 from raftkafka.base.java_properties import read_properties_text
 from raftkafka.base.text_files import UnreadableText, without_bom
 from raftkafka.broker.config.properties import PropertiesError, parse_properties, path_value, split_paths
 from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.securing import LISTENER as SECURED_LISTENER
-from raftkafka.cluster.securing import is_secured, node_settings, write_certificate
+from raftkafka.cluster.securing import file_value, is_secured, node_settings, trusts_own_authority, write_certificate
 from raftkafka.cluster.settings import escaped
-from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY, MetaProperties, encode_meta_properties
+from raftkafka.storage.meta_properties import (
+    META_PROPERTIES_FILE,
+    METADATA_DIRECTORY,
+    MetaProperties,
+    decode_meta_properties,
+    encode_meta_properties,
+)
 
 if TYPE_CHECKING:  # imported at run time only to format a new node
     from raftkafka.raft.voters import VoterSet
 
 CONTROLLER_LISTENER = "CONTROLLER"
 HTTP_LISTENER_KEY = "http.listener"
-_SERVERS_KEY = "controller.quorum.bootstrap.servers"
+SERVERS_KEY = "controller.quorum.bootstrap.servers"
 _LOG_DIRS_KEY = "log.dirs"
 
 
@@ -49,7 +57,7 @@ def server_properties(layout: ClusterLayout, node: NodeLayout) -> str:
     protocols = f"\nlistener.security.protocol.map={listener}:{listener},{CONTROLLER_LISTENER}:SSL" if secured else ""
     return f"""\
 # Node {node.node_id} of cluster {layout.name}, written when it was first started. You can edit this file. The cluster commands update only
-# the addresses in {_SERVERS_KEY} when controllers change, and the paths when this directory moves.
+# the addresses in {SERVERS_KEY} when controllers change, and the paths when this directory moves.
 
 node.id={node.node_id}
 process.roles={",".join(node.roles)}
@@ -74,7 +82,7 @@ group.initial.rebalance.delay.ms=0
 def _quorum_keys(layout: ClusterLayout, node: NodeLayout) -> str:
     """Returns the configs that locate the controllers, and that let a controller join the voters automatically."""
     joining = "\ncontroller.quorum.auto.join.enable=true" if node.is_controller else ""
-    return f"{_SERVERS_KEY}={_servers(layout)}{joining}"
+    return f"{SERVERS_KEY}={_servers(layout)}{joining}"
 
 
 def _servers(layout: ClusterLayout) -> str:
@@ -88,7 +96,8 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
     copied.
     """
     node.data_dir.mkdir(parents=True, exist_ok=True)
-    if is_secured(layout.directory):
+    has_keys = is_secured(layout.directory) or trusts_own_authority(settings_of(node))
+    if has_keys:
         write_certificate(layout, node)
     if not (node.data_dir / META_PROPERTIES_FILE).exists():
         _format(layout, node)
@@ -100,11 +109,11 @@ def write_node_files(layout: ClusterLayout, node: NodeLayout) -> None:
         before = without_bom(node.properties_path.read_bytes())
     except UnreadableText:
         return  # the broker will report the problem
-    followed = with_value(before, _SERVERS_KEY, lambda _: _servers(layout))
+    followed = with_value(before, SERVERS_KEY, lambda _: _servers(layout))
     followed = with_value(
         followed, _LOG_DIRS_KEY, lambda value: path_value(str(node.data_dir)) if _is_previous_data_dir(_paths_of(value), node) else value
     )
-    if is_secured(layout.directory):
+    if has_keys:
         followed = with_value(followed, "ssl.keystore.location", lambda value: _in_this_folder(value, node.directory))
         followed = with_value(followed, "ssl.truststore.location", lambda value: _in_this_folder(value, layout.directory))
     if followed != before:
@@ -136,6 +145,41 @@ def log_directories(node: NodeLayout) -> tuple[Path, ...]:
     """Returns the log directories in a node's config, or none if the config is unreadable."""
     paths = tuple(map(Path, split_paths(settings_of(node).get(_LOG_DIRS_KEY, ""))))
     return (node.data_dir,) if _is_previous_data_dir(paths, node) else paths
+
+
+def has_own_data_dir(node: NodeLayout) -> bool:
+    """Whether the node's metadata log is in the data directory that the cluster has created for it."""
+    return log_directories(node)[:1] in ((), (node.data_dir,)) and not settings_of(node).get("metadata.log.dir")
+
+
+def has_metadata_log(node: NodeLayout) -> bool:
+    """Whether the node's own data directory has a segment or a snapshot of the metadata log."""
+    directory = node.data_dir / METADATA_DIRECTORY
+    return (directory / "snapshot").exists() or any(directory.glob("log-*"))
+
+
+def is_formatted_as_observer(node: NodeLayout) -> bool:
+    """Whether a controller was formatted without initial voters, so that it learns them from the quorum."""
+    from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
+
+    path = node.data_dir / METADATA_DIRECTORY / INITIAL_VOTERS_FILE
+    return path.exists() and path.read_bytes() == encode_initial_voters({})
+
+
+def meta_of(node: NodeLayout) -> MetaProperties | None:
+    """Returns the identity of the node's own data directory, or None if it is unreadable."""
+    try:
+        return decode_meta_properties((node.data_dir / META_PROPERTIES_FILE).read_bytes())
+    except (OSError, CorruptRecord, NewerFormat):
+        return None
+
+
+def is_generated(node: NodeLayout) -> bool:
+    """Whether a cluster command has written the node's `server.properties`."""
+    try:
+        return f"# Node {node.node_id} of cluster ".encode() in node.properties_path.read_bytes()
+    except OSError:
+        return False
 
 
 def http_address(node: NodeLayout) -> str:
@@ -174,10 +218,10 @@ def _paths_of(value: str) -> tuple[Path, ...]:
 
 def _in_this_folder(value: str, directory: Path) -> str:
     """Returns the new path of a file in `directory` if the directory has moved, or else the unchanged value."""
-    (path,) = _paths_of(value) or (Path(),)
+    path = Path(parse_properties(f"location={value}", source="")[0].value)
     for here in (directory / path.name, directory / path.parent.name / path.name):
         if not path.exists() and here.exists():
-            return path_value(str(here))
+            return file_value(here)
     return value
 
 
@@ -195,7 +239,10 @@ def _format(layout: ClusterLayout, node: NodeLayout) -> None:
     voters = _first_voters(layout) if not layout.formed and not node.properties_path.exists() else {}
     voter = voters.get(NodeId(node.node_id))
     directory_id = voter.directory_id if voter is not None else None
-    if node.is_controller and not _has_static_voters(node):
+    if has_metadata_log(node):  # Only `meta.properties` was deleted, so the node still knows its votes.
+        if node.node_id in layout.first_voters and not is_formatted_as_observer(node):
+            directory_id = id_from_text(layout.first_voters[node.node_id])
+    elif node.is_controller and not has_static_voters(node):
         directory = node.data_dir / METADATA_DIRECTORY
         directory.mkdir(exist_ok=True)
         write_atomically(directory / INITIAL_VOTERS_FILE, encode_initial_voters(voters))
@@ -219,6 +266,6 @@ def _first_voters(layout: ClusterLayout) -> VoterSet:
     }
 
 
-def _has_static_voters(node: NodeLayout) -> bool:
+def has_static_voters(node: NodeLayout) -> bool:
     """Whether the node's config has a static voter set, as in older clusters."""
     return "controller.quorum.voters" in settings_of(node)

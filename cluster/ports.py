@@ -1,4 +1,7 @@
-"""Checks whether ports are free, identifies the process that holds one, and finds a free range for a cluster."""
+"""Reserves ports. The only way to learn that a port is free is to listen on it, and the socket is then kept.
+
+A node inherits the sockets that were reserved for it, so no other process can take a port between the check and the node's start.
+"""
 
 from __future__ import annotations
 
@@ -6,37 +9,156 @@ import contextlib
 import errno
 import os
 import socket
-from collections.abc import Sequence
+import time
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout, controller_port_of
 from raftkafka.cluster.process_table import owner_of
 from raftkafka.operating_system import rejects_overlapping_binds
 
+Address = tuple[str, int]
+
+FIRST_PORTS = range(11_092, 22_000, 100)
+"""A cluster that cannot have the default ports begins at one of these, which are below the ephemeral port range."""
 _MAX_SHARES = 6
 """The HTTP ports of nodes, 9404 to 9999, have six different hundreds digits."""
+_RELEASE_S = 0.5
+"""A killed process closes its sockets a moment after it has left the process table."""
+_POLL_S = 0.02
 
 
-def is_free(port: int) -> bool:
-    """Whether a server could listen on this port of the loopback address now, without taking it from another server."""
-    return _can_bind(HOST, port) and not is_shadowing(port)
+class Reservation:
+    """The listening sockets that a command holds until it hands them to its nodes."""
+
+    def __init__(self) -> None:
+        self._sockets: dict[Address, socket.socket] = {}
+
+    def take(self, *ports: int, host: str = HOST) -> bool:
+        """Reserves all of these ports, or none if one of them is in use."""
+        taken: dict[Address, socket.socket] = {}
+        try:
+            for port in ports:
+                if (host, port) not in self._sockets:
+                    taken[host, port] = listen(host, port)
+        except OSError as error:
+            for listener in taken.values():
+                listener.close()
+            if error.errno not in (errno.EADDRINUSE, errno.EACCES, errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT):
+                raise
+            return False
+        self._sockets |= taken
+        return True
+
+    def take_range(self, node_count: int, *, firsts: Iterable[int] = FIRST_PORTS, ports_of: Callable[[int], Sequence[int]]) -> int:
+        """Reserves `ports_of` each of `node_count` consecutive broker ports, and returns the first broker port."""
+        for first in filter(may_choose, firsts):
+            if self.take(*(each for port in range(first, first + node_count) for each in ports_of(port))):
+                return first
+        raise ClusterError("there are no free ports for a cluster.")
+
+    def require(self, node: NodeLayout, addresses: Iterable[Address], *, except_ports: Collection[int] = (), node_count: int = 1) -> None:
+        """Reserves a node's addresses, apart from the ports that it has already.
+
+        Raises a `ClusterError` that names the port, its owner if known, and an alternative.
+        """
+        for host, port in addresses:
+            if not has_address(host):
+                raise ClusterError(_lost_address(node, host))
+            deadline = time.monotonic() + _RELEASE_S
+            while port not in except_ports and not self.take(port, host=host):
+                if time.monotonic() >= deadline:
+                    owner = owner_of(port)
+                    raise ClusterError(
+                        f"port {port} is in use{f' by {owner}' if owner else ''}, and node {node.node_id} needs it. Stop that process, "
+                        f"or start a cluster on other ports: {advise('other', 'cluster', PORT=free_range(node_count))}"
+                    )
+                time.sleep(_POLL_S)
+
+    def hand_over(self, addresses: Iterable[Address]) -> list[socket.socket]:
+        """Returns the sockets that are reserved for these addresses. The caller must close them."""
+        return [self._sockets.pop(address) for address in addresses if address in self._sockets]
+
+    def close(self) -> None:
+        """Frees the ports that have not been handed over."""
+        for listener in self.hand_over(list(self._sockets)):
+            listener.close()
+
+    def __enter__(self) -> Reservation:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+def listen(host: str, port: int) -> socket.socket:
+    """Returns a socket that listens on this address, without taking it from another server. Raises `OSError`."""
+    if port and _is_shadowing(port):
+        raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
+    listener = _bound(host, port)
+    try:
+        listener.listen()
+    except OSError:
+        listener.close()
+        raise
+    return listener
+
+
+def node_ports(port: int) -> tuple[int, int]:
+    """Returns a broker port and its controller port."""
+    return port, controller_port_of(port)
+
+
+def free_range(node_count: int) -> int:
+    """Returns a first port to suggest for a cluster of this size. The command that starts the cluster reserves the ports."""
+    with Reservation() as ports:
+        return ports.take_range(node_count, ports_of=node_ports)
+
+
+def unused_ports(count: int) -> list[int]:
+    """Reserves ports that the kernel chooses, for servers that cannot inherit a socket, such as Apache Kafka.
+
+    A connection stays in TIME_WAIT on each port, so the kernel gives it to no other process. A server must set SO_REUSEADDR to bind it.
+    """
+    ports = []
+    for _ in range(count):
+        with listen(HOST, 0) as listener, socket.create_connection(listener.getsockname()) as client:
+            listener.accept()[0].close()
+            client.recv(1)  # the side that closes first keeps the TIME_WAIT state
+            ports.append(listener.getsockname()[1])
+    return ports
 
 
 def may_choose(port: int) -> bool:
-    """Whether a search for a free port may return this one: it is free, and it does not belong to another pytest-xdist worker.
+    """Whether a search for a free port may try this one, because it does not belong to another pytest-xdist worker.
 
     The port of a stopped node is free, but its cluster needs it again. Parallel tests therefore share out the ports by their hundreds
     digit, which a broker port has in common with the ports that are derived from it.
     """
     worker, count = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw"), os.environ.get("PYTEST_XDIST_WORKER_COUNT", "")
-    if worker.isdecimal() and count.isdecimal():
-        shares = max(1, min(int(count), _MAX_SHARES))
-        if port // 100 % 10 % shares != int(worker) % shares:
-            return False
-    return is_free(port)
+    if not (worker.isdecimal() and count.isdecimal()):
+        return True
+    shares = max(1, min(int(count), _MAX_SHARES))
+    return port // 100 % 10 % shares == int(worker) % shares
 
 
-def is_shadowing(port: int) -> bool:
+def has_address(host: str) -> bool:
+    """Whether this machine has an IP address now."""
+    try:
+        _bound(host, 0).close()
+    except OSError:
+        return False
+    return True
+
+
+def _lost_address(node: NodeLayout, host: str) -> str:
+    remedy = f"correct `listeners` in {node.properties_path}"
+    if host == node.advertised_host:
+        remedy = f"pass another address to `raftkafka cluster up --name {node.cluster} --advertise`, or '' to serve only this machine"
+    return f"node {node.node_id} listens on {host}, but this machine does not have that address now. Reconnect that network, or {remedy}."
+
+
+def _is_shadowing(port: int) -> bool:
     """Whether a bind to this port could succeed although another server listens on it on all addresses.
 
     macOS allows that bind, and then sends the other server's local clients to the new one. A typical victim is Kafka in Docker on 9092.
@@ -44,56 +166,18 @@ def is_shadowing(port: int) -> bool:
     if rejects_overlapping_binds():
         return False
     for wildcard in ("0.0.0.0", "::"):
-        with contextlib.suppress(OSError):  # IPv6 may be disabled
-            if not _can_bind(wildcard, port):
+        try:
+            _bound(wildcard, port).close()
+        except OSError as error:  # IPv6 may be disabled, which gives another error
+            if error.errno == errno.EADDRINUSE:
                 return True
     return False
 
 
-def unused_ports(count: int) -> list[int]:
-    """Returns distinct free ports that the kernel has chosen. A server must set SO_REUSEADDR to bind one, as servers usually do."""
-    return [_reserve_port() for _ in range(count)]
-
-
-def _reserve_port() -> int:
-    """Leaves a connection in TIME_WAIT on a new port, so that the kernel gives the port to no other process before its server starts."""
-    with socket.create_server((HOST, 0)) as listener, socket.create_connection(listener.getsockname()) as client:
-        accepted, _ = listener.accept()
-        accepted.close()
-        client.recv(1)  # the side that closes first keeps the TIME_WAIT state
-        port: int = listener.getsockname()[1]
-        return port
-
-
-def require_free(nodes: Sequence[NodeLayout], *, node_count: int) -> None:
-    """Raises `ClusterError` if a port of these nodes is in use. The message names the port, its owner if known, and an alternative."""
-    for node in nodes:
-        for port in (node.port, node.controller_port):
-            if not is_free(port):
-                owner = owner_of(port)
-                held = f" by {owner}" if owner else ""
-                raise ClusterError(
-                    f"port {port} is in use{held}, and node {node.node_id} needs it. Stop that process, "
-                    f"or start a cluster on other ports: {advise('other', 'cluster', PORT=free_range(node_count))}"
-                )
-
-
-def free_range(node_count: int) -> int:
-    """Returns the first port of a free range for a cluster of this size, below the ephemeral port range."""
-    for first in range(11_092, 22_000, 100):
-        ports = range(first, first + node_count)
-        if may_choose(first) and all(is_free(port) and is_free(controller_port_of(port)) for port in ports):
-            return first
-    return 11_092
-
-
-def _can_bind(host: str, port: int) -> bool:
-    with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM) as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind((host, port))
-        except OSError as error:
-            if error.errno in (errno.EADDRINUSE, errno.EACCES):
-                return False
-            raise
-        return True
+def _bound(host: str, port: int) -> socket.socket:
+    with contextlib.ExitStack() as on_error:
+        bound = on_error.enter_context(socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET, socket.SOCK_STREAM))
+        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        bound.bind((host, port))
+        on_error.pop_all()
+    return bound

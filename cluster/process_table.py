@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import signal
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -19,6 +20,8 @@ _UNREADABLE = (psutil.Error, OSError, ValueError)
 _EXEC_ATTEMPTS = 1000
 _EXEC_POLL_S = 0.001
 _STDOUT = 1
+_EXIT_TIMEOUT_S = 5.0
+_EXIT_POLL_S = 0.01
 
 
 def command_line_of(pid: int) -> str:
@@ -43,6 +46,44 @@ def own_command_lines() -> Iterator[str]:
     return map(_command_line, _own_processes())
 
 
+def own_commands(name: str) -> Iterator[tuple[int, list[str]]]:
+    """The pid and the arguments of each process of this user that runs the `raftkafka` command of this name."""
+    for process in _own_processes():
+        with contextlib.suppress(*_UNREADABLE):
+            words = process.cmdline()
+            first = words.index("raftkafka.cli.main") + 1
+            if words[first : first + 1] == [name] and words[first + 1 :]:
+                yield process.pid, words[first + 1 :]
+
+
+def path_in_process(pid: int, *, variable: str, default: str) -> Path | None:
+    """The path in an environment variable of a process, which may be relative to its working directory."""
+    try:
+        process = psutil.Process(pid)
+        return Path(process.cwd(), process.environ().get(variable) or default)
+    except _UNREADABLE:
+        return None
+
+
+def end_process(pid: int, *, grace_s: float = 0.0) -> None:
+    """Kills a process and waits for its exit. With `grace_s`, it first gets SIGTERM and this long to exit."""
+    for number, timeout_s in ((signal.SIGTERM, grace_s), (signal.SIGKILL, _EXIT_TIMEOUT_S)):
+        if timeout_s and command_line_of(pid):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
+            deadline = time.monotonic() + timeout_s
+            while command_line_of(pid) and time.monotonic() < deadline:
+                time.sleep(_EXIT_POLL_S)
+
+
+def listening_ports(pid: int) -> set[int]:
+    """The TCP ports on which a process listens."""
+    try:
+        return {each.laddr[1] for each in psutil.Process(pid).net_connections("tcp") if each.laddr and each.status == psutil.CONN_LISTEN}
+    except _UNREADABLE:
+        return set()
+
+
 def is_paused(pid: int) -> bool:
     """Whether SIGSTOP or a debugger has stopped the process."""
     try:
@@ -53,10 +94,19 @@ def is_paused(pid: int) -> bool:
 
 def writes_output_to(pid: int, path: Path) -> bool:
     """Whether the standard output of the process is this file, even if the file has been moved since."""
+    output = output_of(pid)
     try:
-        return any(file.fd == _STDOUT and os.path.samefile(file.path, path) for file in psutil.Process(pid).open_files())
-    except _UNREADABLE:
+        return output is not None and output.samefile(path)
+    except OSError:
         return False
+
+
+def output_of(pid: int) -> Path | None:
+    """The current path of the standard output of a process, or None if that is not a file or has been deleted."""
+    try:
+        return next((Path(file.path) for file in psutil.Process(pid).open_files() if file.fd == _STDOUT), None)
+    except _UNREADABLE:
+        return None
 
 
 def has_connection(pid: int, *, from_port: int, to_port: int) -> bool:

@@ -6,12 +6,16 @@ output goes to the node's log. No other process is signalled.
 
 from __future__ import annotations
 
+import contextlib
 import enum
+import ipaddress
 import os
+import re
 import shutil
 import signal
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Protocol
 
 from raftkafka import launcher
@@ -22,7 +26,9 @@ from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of, write_node_files
-from raftkafka.cluster.process_table import command_line_of, is_paused, writes_output_to
+from raftkafka.cluster.port_numbers import HIGHEST_PORT
+from raftkafka.cluster.ports import Address, Reservation
+from raftkafka.cluster.process_table import command_line_of, is_paused, output_of, own_commands, writes_output_to
 
 KILL_TIMEOUT_S = 5.0
 SHUTDOWN_STALL_S = 30.0
@@ -43,17 +49,37 @@ class ProcessState(enum.Enum):
     STOPPED = "stopped"
 
 
-def broker_command(node: NodeLayout) -> list[str]:
-    """Returns the command line of a node.
+def config_overrides(node: NodeLayout) -> dict[str, str]:
+    """Returns the configs that a node gets on its command line.
 
     The HTTP listener is an override because properties files from earlier releases have none. The advertised listener is an override
     because it may change. Values in the user's file take precedence over both.
     """
     settings = settings_of(node)
-    overrides = listener_settings(node.advertised, settings)
+    overrides = listener_settings(node, settings)
     if node.http_port and HTTP_LISTENER_KEY not in settings:
         overrides[HTTP_LISTENER_KEY] = http_address(node)
-    options = [word for key in overrides for word in ("--override", f"{key}={overrides[key]}")]
+    return overrides
+
+
+def listener_addresses(node: NodeLayout) -> list[Address]:
+    """Returns the addresses that a node needs for its listeners. The node itself resolves and binds a host name in its config."""
+    return _ip_addresses({**settings_of(node), **config_overrides(node)}.get("listeners", ""))
+
+
+def _ip_addresses(text: str) -> list[Address]:
+    found = []
+    for item in text.split(","):
+        host, _, port = item.rpartition("/")[2].strip().rpartition(":")
+        with contextlib.suppress(ValueError):
+            if 0 < int(port) <= HIGHEST_PORT:
+                found.append((str(ipaddress.ip_address(host.strip("[]"))), int(port)))
+    return found
+
+
+def broker_command(node: NodeLayout) -> list[str]:
+    """Returns the command line of a node."""
+    options = [word for key, value in config_overrides(node).items() for word in ("--override", f"{key}={value}")]
     solutions = node.directory.parent / LAB_SOLUTIONS_FILE
     if solutions.exists():
         options.append(f"--lab-solutions={solutions}")
@@ -74,33 +100,51 @@ def startup_failure(node: NodeLayout) -> ClusterError:
 class Launch(Protocol):
     """Starts a command as a background process whose output goes to the file descriptor `log`, and returns its pid.
 
-    The node of a test cluster also inherits its control socket, whose descriptor is passed as a command line option.
+    The process inherits each of `sockets`, and gets its descriptor in the command line option that is paired with it.
     """
 
-    def __call__(self, command: Sequence[str], /, *, log: int, control_socket: int | None) -> int: ...
+    def __call__(self, command: Sequence[str], /, *, log: int, sockets: Sequence[tuple[str, int]]) -> int: ...
 
 
-def launch_program(command: Sequence[str], /, *, log: int, control_socket: int | None) -> int:
+def launch_program(command: Sequence[str], /, *, log: int, sockets: Sequence[tuple[str, int]]) -> int:
     """Implements `Launch` by starting a new program."""
-    command = [*command, *([] if control_socket is None else [f"--leash={control_socket}"])]
-    return launcher.detach(
-        launcher.launch(command, output=log, env=development_environment(), pass_fds=() if control_socket is None else (control_socket,))
-    )
+    command = [*command, *(f"{option}={descriptor}" for option, descriptor in sockets)]
+    descriptors = [descriptor for _, descriptor in sockets]
+    return launcher.detach(launcher.launch(command, output=log, env=development_environment(), pass_fds=descriptors))
 
 
-def start_node(layout: ClusterLayout, node: NodeLayout, *, control_socket: int | None = None, launch: Launch = launch_program) -> int:
+def start_node(
+    layout: ClusterLayout,
+    node: NodeLayout,
+    *,
+    ports: Reservation | None = None,
+    control_socket: int | None = None,
+    launch: Launch = launch_program,
+) -> int:
     """Creates the node's missing files, starts its process and returns the pid. The options are those of `start_process`."""
     write_node_files(layout, node)
-    return start_process(node, control_socket=control_socket, launch=launch)
+    return start_process(node, ports=ports, control_socket=control_socket, launch=launch)
 
 
-def start_process(node: NodeLayout, *, control_socket: int | None = None, launch: Launch = launch_program) -> int:
+def start_process(
+    node: NodeLayout, *, ports: Reservation | None = None, control_socket: int | None = None, launch: Launch = launch_program
+) -> int:
     """Starts a node's process in the background, appends its output to its log file, and returns the pid.
 
-    A node that is given a control socket exits when the other end of that socket closes.
+    The node inherits its listening sockets, which are reserved now unless `ports` has them. A node that is given a control socket exits
+    when the other end of that socket closes.
     """
-    with node.log_path.open("ab") as log:
-        pid = launch(broker_command(node), log=log.fileno(), control_socket=control_socket)
+    with contextlib.ExitStack() as stack:
+        ports = ports or stack.enter_context(Reservation())
+        addresses, http_addresses = listener_addresses(node), _ip_addresses(http_address(node))
+        ports.require(node, addresses)
+        for host, port in http_addresses:
+            ports.take(port, host=host)  # If it is in use, the node runs without HTTP and keeps trying.
+        sockets = [("--listen-fd", stack.enter_context(each).fileno()) for each in ports.hand_over([*addresses, *http_addresses])]
+        if control_socket is not None:
+            sockets.append(("--leash", control_socket))
+        node.shutdown_path.unlink(missing_ok=True)
+        pid = launch(broker_command(node), log=stack.enter_context(node.log_path.open("ab")).fileno(), sockets=sockets)
     try:
         write_atomically(node.pid_path, f"{pid}\n")
     except OSError as error:
@@ -127,7 +171,25 @@ def _runs_node(pid: int, node: NodeLayout) -> bool:
     command = command_line_of(pid)
     if str(node.properties_path) in command:
         return True
-    return node.properties_path.name in command and writes_output_to(pid, node.log_path)
+    if node.properties_path.name not in command:
+        return False
+    return writes_output_to(pid, node.log_path) or node_processes(node.directory.parent).get(pid) == node.node_id
+
+
+def all_node_processes() -> Iterator[tuple[int, Path, int]]:
+    """Yields the pid, the cluster's directory and the node id of each node of this user, whether or not it has a pid file."""
+    for pid, arguments in own_commands("broker"):
+        directory = Path(arguments[0]).parent
+        if directory.is_absolute() and arguments[0].endswith("/server.properties") and re.fullmatch(r"node[1-9][0-9]*", directory.name):
+            log = output_of(pid)
+            is_moved = log is not None and log.parts[-2:] == (directory.name, "broker.log")
+            yield pid, (log.parent if log and is_moved else directory).parent, int(directory.name.removeprefix("node"))
+
+
+def node_processes(directory: Path) -> dict[int, int]:
+    """Returns the node id of each process of the cluster in this directory, by pid. The directory need not exist any more."""
+    real = os.path.realpath(directory)
+    return {pid: node_id for pid, found, node_id in all_node_processes() if os.path.realpath(found) == real}
 
 
 def process_state(node: NodeLayout) -> ProcessState:
@@ -138,11 +200,17 @@ def process_state(node: NodeLayout) -> ProcessState:
     return ProcessState.PAUSED if is_paused(pid) else ProcessState.RUNNING
 
 
-def send_signal(node: NodeLayout, number: signal.Signals) -> int:
-    """Signals a node's process and returns its pid. Raises `ClusterError` if the node is not running."""
+def running_pid(node: NodeLayout) -> int:
+    """Returns the pid of a node's process. Raises `ClusterError` if the node is not running."""
     pid = pid_of(node)
     if pid is None:
         raise ClusterError(f"node {node.node_id} is not running. Start it with `{advise(node.cluster, 'start', NODE=node.node_id)}`.")
+    return pid
+
+
+def send_signal(node: NodeLayout, number: signal.Signals) -> int:
+    """Signals a node's process and returns its pid. Raises `ClusterError` if the node is not running."""
+    pid = running_pid(node)
     try:
         os.kill(pid, number)
     except ProcessLookupError:
@@ -150,6 +218,47 @@ def send_signal(node: NodeLayout, number: signal.Signals) -> int:
     except PermissionError:
         raise ClusterError(f"node {node.node_id} (pid {pid}) belongs to another user.") from None
     return pid
+
+
+def request_shutdown(node: NodeLayout) -> None:
+    """Begins a graceful shutdown, unless an interrupted command has done that: a second SIGTERM would abort the shutdown."""
+    pid, offset = pid_of(node), _shutdown_offset(node)
+    if pid is None:
+        return
+    if offset is None:
+        with contextlib.suppress(OSError):  # A node must be able to stop on a full disk.
+            node.shutdown_path.write_text(f"{pid} {_log_bytes(node)}\n")
+    try:
+        if offset is None or b"stopping" not in _log_from(node, offset):
+            send_signal(node, signal.SIGTERM)
+        send_signal(node, signal.SIGCONT)  # A paused process must be resumed to handle SIGTERM. A running one ignores this.
+    except ClusterError:
+        if pid_of(node) is not None:
+            raise
+
+
+def shut_down(node: NodeLayout) -> None:
+    """Shuts a node down gracefully and waits for its exit. Raises `ClusterError` if the shutdown makes no progress."""
+    request_shutdown(node)
+    if not wait_until_stopped(node):
+        kill = advise(node.cluster, "kill", NODE=node.node_id)
+        raise ClusterError(f"node {node.node_id} did not shut down. Its log is {node.log_path}; `{kill}` kills it.")
+
+
+def finish_shutdowns(nodes: Sequence[NodeLayout]) -> None:
+    """Completes the shutdowns that an interrupted command has begun, because such a node only seems to be running."""
+    stopping = [node for node in nodes if _shutdown_offset(node) is not None]
+    for node in stopping:
+        shut_down(node)
+
+
+def _shutdown_offset(node: NodeLayout) -> int | None:
+    """Returns the size that the log had when the running process was told to shut down, or None if it was not."""
+    try:
+        pid, offset = map(int, node.shutdown_path.read_text().split())
+    except (OSError, ValueError):
+        return None
+    return offset if pid == pid_of(node) else None
 
 
 def wait_until_exited(node: NodeLayout, *, timeout_s: float) -> bool:
@@ -160,6 +269,7 @@ def wait_until_exited(node: NodeLayout, *, timeout_s: float) -> bool:
             return False
         time.sleep(_POLL_S)
     node.pid_path.unlink(missing_ok=True)
+    node.shutdown_path.unlink(missing_ok=True)
     return True
 
 
@@ -175,12 +285,17 @@ def wait_until_stopped(node: NodeLayout) -> bool:
 
 def opening_progress(node: NodeLayout) -> bytes:
     """Returns the node's latest log line about its progress in loading its logs. It writes one about every second."""
-    if not node.log_path.exists():
-        return b""
-    with node.log_path.open("rb") as log:
-        log.seek(max(node.log_path.stat().st_size - PROGRESS_BYTES, 0))
-        lines = [line for line in log.read().splitlines() if b" opening-logs " in line]
+    lines = [line for line in _log_from(node, max(_log_bytes(node) - PROGRESS_BYTES, 0)).splitlines() if b" opening-logs " in line]
     return lines[-1] if lines else b""
+
+
+def _log_from(node: NodeLayout, offset: int) -> bytes:
+    try:
+        with node.log_path.open("rb") as log:
+            log.seek(offset)
+            return log.read()
+    except FileNotFoundError:
+        return b""
 
 
 def _log_bytes(node: NodeLayout) -> int:

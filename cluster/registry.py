@@ -17,8 +17,7 @@ import attrs
 
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.layout import CLUSTER_FILE, OWN_HOME, ClusterLayout, CorruptLayout, clusters_home, load_layout
-from raftkafka.cluster.process_table import own_command_lines
-from raftkafka.cluster.processes import ProcessState, process_state
+from raftkafka.cluster.processes import ProcessState, all_node_processes, process_state
 from raftkafka.cluster.table import table
 
 
@@ -37,7 +36,7 @@ def remember(directory: Path) -> None:
     if notes is not None:
         with contextlib.suppress(OSError):
             notes.mkdir(parents=True, exist_ok=True)
-            write_atomically(notes / _note_name(directory), f"{directory}\n")
+            write_atomically(notes / _note_name(directory), os.fsencode(directory) + b"\n")
 
 
 def forget(directory: Path) -> None:
@@ -117,14 +116,10 @@ def _noted() -> Iterator[Path]:
     notes = _notes()
     if notes is not None and notes.is_dir():
         for note in notes.iterdir():
-            with contextlib.suppress(OSError, UnicodeDecodeError):
-                yield Path(note.read_text().removesuffix("\n"))
+            with contextlib.suppress(OSError):
+                yield Path(os.fsdecode(note.read_bytes().removesuffix(b"\n")))
 
 
 def _running() -> Iterator[Path]:
     """The clusters that have a node among this user's processes."""
-    for command in own_command_lines():
-        _, is_node, rest = command.partition("raftkafka.cli.main broker ")
-        path = Path(rest.partition("/server.properties")[0])
-        if is_node and path.is_absolute() and path.name.startswith("node"):
-            yield path.parent
+    return (directory for _, directory, _ in all_node_processes())

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 import attrs
 
 from raftkafka.cluster.hints import advise
-from raftkafka.cluster.layout import ClusterError, ClusterLayout
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, save_layout
 from raftkafka.cluster.node_files import settings_of, write_settings
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.settings import broker_settings, check_settings, is_like_kafka, mode_settings
@@ -42,6 +42,9 @@ def with_settings(layout: ClusterLayout, given: Mapping[str, str], *, like_kafka
             f"cluster {layout.name} is running with another value of {', '.join(changed)}. "
             f"Stop it with `{advise(layout.name, 'cluster-down')}`, which keeps its data, and repeat this command."
         )
-    for node in written if changed else ():
-        write_settings(node, changed)
-    return attrs.evolve(layout, settings={**layout.settings, **wanted})
+    layout = attrs.evolve(layout, settings={**layout.settings, **wanted})
+    if changed and written:
+        save_layout(layout)  # It is saved first, because a repeated command compares the options with the nodes' files.
+        for node in written:
+            write_settings(node, changed)
+    return layout

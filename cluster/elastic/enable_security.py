@@ -9,36 +9,37 @@
 Each step ends with a rolling restart.
 
 Invariants
-- Each step is idempotent, so an interrupted step is simply repeated.
+- Each step is idempotent, so an interrupted step is simply repeated. A rolling restart is recorded as due before a config changes.
 - The cluster commands use the plaintext listeners for as long as these exist (`securing.is_secured`).
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Mapping
 
 import attrs
 
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.text_files import without_bom
-from raftkafka.cluster.elastic.rolling import roll
+from raftkafka.cluster.elastic.rolling import Restarted, roll
 from raftkafka.cluster.hints import advise
-from raftkafka.cluster.layout import FORMAT_VERSION, HOST, ROLL_FILE, ClusterError, ClusterLayout, NodeLayout, read_state, save_layout
-from raftkafka.cluster.node_files import CONTROLLER_LISTENER, settings_of, with_value
-from raftkafka.cluster.ports import free_range
+from raftkafka.cluster.layout import HOST, ROLL_FILE, ClusterError, ClusterLayout, NodeLayout, read_state, save_layout
+from raftkafka.cluster.node_files import CONTROLLER_LISTENER, settings_of, with_value, write_node_files
+from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.securing import (
-    AUTHORITY,
     FOLDER,
     LISTENER,
     MIGRATION_FILE,
     allow_user,
+    begin_migration,
     how_to_connect,
+    is_migrating,
     is_secured,
     node_settings,
     secure,
     write_certificate,
 )
+from raftkafka.cluster.start_checks import require_restartable, require_usable_files
 
 PLAINTEXT = "PLAINTEXT"
 _TLS_OPTIONAL = "controller.listener.tls.optional=true\n"
@@ -52,20 +53,18 @@ Rewrite = Callable[[bytes, NodeLayout], bytes]
 """A function that rewrites a node's `server.properties`."""
 
 
-async def add_secured_listeners(layout: ClusterLayout) -> None:
+async def add_secured_listeners(layout: ClusterLayout, ports: Reservation) -> None:
     """Runs steps 1 and 2."""
-    state = layout.directory / FOLDER / MIGRATION_FILE
     if is_secured(layout.directory):
         raise ClusterError(f"cluster {layout.name} is already secured.")
-    if not state.exists():
+    if not is_migrating(layout.directory):
         for node in layout.nodes:
+            write_node_files(layout, node)
             _require_plain(node)
-        first = free_range(layout.node_count)
-        state.parent.mkdir(exist_ok=True)
-        ports = {str(node.node_id): first + index for index, node in enumerate(layout.nodes)}
-        write_atomically(state, json.dumps({"version": FORMAT_VERSION, "ports": ports}) + "\n")
-    if not (layout.directory / FOLDER / AUTHORITY).exists():
-        secure(layout)
+        require_restartable(layout, layout.nodes, ports)
+        begin_migration(layout, first_port=ports.take_range(layout.node_count, ports_of=lambda port: [port]))
+    require_usable_files(layout, layout.nodes)
+    secure(layout)
     secured = _with_secured_ports(layout)
 
     def with_listener(text: bytes, node: NodeLayout) -> bytes:
@@ -84,27 +83,28 @@ async def add_secured_listeners(layout: ClusterLayout) -> None:
 
     for node in layout.nodes:
         write_certificate(layout, node)
-    if any(_INTER_BROKER.encode() not in node.properties_path.read_bytes() for node in layout.nodes):
-        await _restart_with(layout, with_listener)
-    await _restart_with(layout, with_authorizer)
+    if not any(_has_line(node, _INTER_BROKER) for node in layout.nodes):
+        await _restart_with(layout, with_listener, ports)
+    await _restart_with(layout, with_authorizer, ports)
     print(f"secured    {secured.bootstrap}", *how_to_connect(layout), sep="\n")
     print(
         f"{layout.bootstrap} still accepts unauthenticated clients. When all clients have migrated: {advise(layout.name, 'secure', ONLY=1)}"
     )
 
 
-async def remove_plaintext_listeners(layout: ClusterLayout) -> None:
+async def remove_plaintext_listeners(layout: ClusterLayout, ports: Reservation) -> None:
     """Runs step 3."""
-    state = layout.directory / FOLDER / MIGRATION_FILE
-    if state.exists():
-        if any(_INTER_BROKER.encode() not in node.properties_path.read_bytes() for node in layout.nodes):
-            raise ClusterError(f"not every node has a secured listener yet. First run: {advise(layout.name, 'secure')}")
-        layout = _with_secured_ports(layout)
-        save_layout(layout)
-        state.unlink()
-        await allow_user(layout)
-    elif not is_secured(layout.directory):
+    if not is_migrating(layout.directory) and not is_secured(layout.directory):
         raise ClusterError(f"cluster {layout.name} has only plaintext listeners. First run: {advise(layout.name, 'secure')}")
+    require_restartable(layout, layout.nodes, ports)
+    if is_migrating(layout.directory):
+        if (layout.directory / ROLL_FILE).exists() or not all(_has_line(node, _INTER_BROKER) for node in layout.nodes):
+            raise ClusterError(f"not every node has a secured listener yet. First run: {advise(layout.name, 'secure')}")
+        layout = attrs.evolve(_with_secured_ports(layout), secured=True)
+        save_layout(layout)
+        (layout.directory / FOLDER / MIGRATION_FILE).unlink()
+    if all(_has_line(node, _ALLOW_EVERYONE) for node in layout.nodes):
+        await allow_user(layout)
 
     def without_plaintext(text: bytes, _: NodeLayout) -> bytes:
         for key in ("listeners", "advertised.listeners"):
@@ -113,23 +113,24 @@ async def remove_plaintext_listeners(layout: ClusterLayout) -> None:
             )
         return text.replace(_ALLOW_EVERYONE.encode(), b"")
 
-    await _restart_with(layout, without_plaintext)
+    await _restart_with(layout, without_plaintext, ports)
     print(f"secured    {layout.bootstrap}", *how_to_connect(layout), sep="\n")
 
 
-async def _restart_with(layout: ClusterLayout, change: Rewrite) -> None:
+async def _restart_with(layout: ClusterLayout, change: Rewrite, ports: Reservation) -> None:
     """Rewrites every node's config, and restarts the nodes that have not been restarted since the change."""
-    changed = False
     for node in layout.nodes:
         before = without_bom(node.properties_path.read_bytes())
         after = change(before, node)
         if after != before:
+            Restarted(layout).restart_all()
             write_atomically(node.properties_path, after)
-            changed = True
-    if changed:
-        (layout.directory / ROLL_FILE).unlink(missing_ok=True)
-    if changed or (layout.directory / ROLL_FILE).exists():
-        await roll(layout)
+    if Restarted(layout).was_interrupted:
+        await roll(layout, ports)
+
+
+def _has_line(node: NodeLayout, line: str) -> bool:
+    return line.encode() in node.properties_path.read_bytes()
 
 
 def _with_secured_ports(layout: ClusterLayout) -> ClusterLayout:

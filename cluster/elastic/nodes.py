@@ -2,26 +2,19 @@
 
 from __future__ import annotations
 
-import signal
 import time
 
 import trio
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.elastic.describe import describe_cluster
-from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
-from raftkafka.cluster.ports import require_free
-from raftkafka.cluster.processes import (
-    ProcessState,
-    pid_of,
-    process_state,
-    send_signal,
-    start_node,
-    startup_failure,
-    wait_until_stopped,
-)
+from raftkafka.cluster.ports import Reservation
+from raftkafka.cluster.process_table import end_process
+from raftkafka.cluster.processes import ProcessState, pid_of, process_state, shut_down, start_node, startup_failure
+from raftkafka.cluster.repair import mark_deleted_logs
 from raftkafka.cluster.snapshot import ClusterView
+from raftkafka.cluster.start_checks import require_usable_files
 
 START_TIMEOUT_S = 60.0
 FENCE_TIMEOUT_S = 30.0
@@ -29,12 +22,12 @@ IN_SYNC_TIMEOUT_S = 600.0
 _POLL_S = 0.05
 
 
-def start(layout: ClusterLayout, node: NodeLayout) -> None:
+def start(layout: ClusterLayout, node: NodeLayout, ports: Reservation) -> None:
     """Starts a node unless it is running, and creates its missing files."""
-    if process_state(node) is not ProcessState.STOPPED:
-        return
-    require_free([node], node_count=layout.node_count)
-    start_node(layout, node)
+    if process_state(node) is ProcessState.STOPPED:
+        require_usable_files(layout, [node])
+        mark_deleted_logs(node)
+        start_node(layout, node, ports=ports)
 
 
 async def wait_until_unfenced(client: ClusterClient, node: NodeLayout) -> None:
@@ -57,17 +50,11 @@ async def wait_until_fenced(client: ClusterClient, node: NodeLayout) -> None:
         await trio.sleep(_POLL_S)
 
 
-async def stop(node: NodeLayout, *, number: signal.Signals = signal.SIGTERM) -> None:
-    """Stops a node with this signal, and waits until it exits. Does nothing if it is already stopped."""
-    if process_state(node) is ProcessState.STOPPED:
-        return
-    send_signal(node, number)
-    if process_state(node) is ProcessState.PAUSED:
-        send_signal(node, signal.SIGCONT)  # A paused process must be resumed to handle the signal.
-    gone = await trio.to_thread.run_sync(lambda: wait_until_stopped(node))
-    if not gone:
-        kill = advise(node.cluster, "kill", NODE=node.node_id)
-        raise ClusterError(f"node {node.node_id} did not shut down. Its log is {node.log_path}; `{kill}` kills it.")
+async def stop(node: NodeLayout, *, kill: bool = False) -> None:
+    """Shuts a node down gracefully or kills it, and waits until it exits. Does nothing if it is already stopped."""
+    if kill and (pid := pid_of(node)) is not None:
+        end_process(pid)
+    await trio.to_thread.run_sync(shut_down, node)
 
 
 async def wait_until_in_sync(client: ClusterClient) -> ClusterView:

@@ -3,6 +3,7 @@
 Invariants
 - A node is stopped only while all others run, every replica is in sync and every voter has caught up. So replicated data never depends on a
   single replica, and the quorum keeps its majority.
+- No node is stopped unless all nodes could start with their current files.
 - The active controller is restarted last, so the metadata quorum has only one election.
 - The restarted nodes and their pids are saved, so an interrupted run continues with the remaining nodes.
 """
@@ -20,30 +21,35 @@ from raftkafka.cluster.elastic.describe import client_of, describe_cluster
 from raftkafka.cluster.elastic.progress import progress
 from raftkafka.cluster.elastic.quorum import wait_until_voter
 from raftkafka.cluster.layout import FORMAT_VERSION, ROLL_FILE, ClusterLayout, NodeLayout, read_state
+from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
+from raftkafka.cluster.start_checks import require_restartable
 
 FORGET_AFTER_S = 3600.0
 """An interrupted rolling restart that is older than this starts from the beginning."""
 
 
-async def roll(layout: ClusterLayout) -> None:
+async def roll(layout: ClusterLayout, ports: Reservation) -> None:
     """Restarts every node of the cluster."""
     done = Restarted(layout)
     began = time.monotonic()
-    async with client_of(layout) as client:
-        await describe_cluster(client)
-        if done.node_ids:
-            print(f"continuing: node {', '.join(map(str, done.node_ids))} was already restarted")
+    if not done.was_interrupted:  # otherwise the only node may be the one that was being restarted
+        async with client_of(layout) as client:
+            await describe_cluster(client)
+    require_restartable(layout, layout.nodes, ports)
+    if done.node_ids:
+        print(f"continuing: node {', '.join(map(str, done.node_ids))} was already restarted")
+    done.save()
     for node in layout.nodes:
         if process_state(node) is ProcessState.STOPPED:
             print(f"node {node.node_id} is not running: starting it first")
-            nodes.start(layout, node)
+            nodes.start(layout, node, ports)
     with progress("rolling", lines_every_s=0) as report:
         count = layout.node_count
         while left := [node for node in layout.nodes if node.node_id not in done.node_ids]:
             node = await _next(layout, left)
             report((count - len(left)) / count, f"restarting node {node.node_id}")
-            await _restart(layout, node)
+            await _restart(layout, node, ports)
             done.add(node)
         await _wait_until_healthy(layout)
         report(1.0, f"{count} nodes restarted")
@@ -69,9 +75,10 @@ async def _wait_until_healthy(layout: ClusterLayout) -> int:
         return view.quorum.leader_id
 
 
-async def _restart(layout: ClusterLayout, node: NodeLayout) -> None:
+async def _restart(layout: ClusterLayout, node: NodeLayout, ports: Reservation) -> None:
+    require_restartable(layout, [node], ports)  # The files or the network may have changed since the first check.
     await nodes.stop(node)
-    nodes.start(layout, node)
+    nodes.start(layout, node, ports)
     others = layout.without_node(node.node_id) if layout.node_count > 1 else layout
     async with client_of(others) as client:
         await nodes.wait_until_unfenced(client, node)
@@ -83,7 +90,8 @@ class Restarted:
     def __init__(self, layout: ClusterLayout) -> None:
         self._path: Path = layout.directory / ROLL_FILE
         self._pids: dict[str, int] = {}
-        if self._path.exists() and time.time() - self._path.stat().st_mtime < FORGET_AFTER_S:
+        self.was_interrupted = self._path.exists()
+        if self.was_interrupted and time.time() - self._path.stat().st_mtime < FORGET_AFTER_S:
             with contextlib.suppress(ValueError):  # a corrupt file means that no node is done
                 written = read_state(self._path)
                 self._pids = {
@@ -96,6 +104,14 @@ class Restarted:
 
     def add(self, node: NodeLayout) -> None:
         self._pids[str(node.node_id)] = pid_of(node) or 0
+        self.save()
+
+    def restart_all(self) -> None:
+        """Records that every node must be restarted, because its config is about to change."""
+        self._pids = {}
+        self.save()
+
+    def save(self) -> None:
         write_atomically(self._path, json.dumps({"version": FORMAT_VERSION, **self._pids}) + "\n")
 
     def clear(self) -> None:

@@ -3,7 +3,8 @@
 Scale-out formats and starts the node, makes it a voter if it is a controller, and reassigns its fair share of replicas to it.
 Scale-in cordons the node (KIP-1066: it gets no new replicas), drains it, removes it from the quorum, stops it and unregisters it.
 
-Invariant: `cluster.json` marks a node as joining before any of its files exist, and as leaving until it is stopped and unregistered.
+Invariant: `cluster.json` marks a node as joining before any of its files exist, and as leaving until it is unregistered and its files are
+deleted. Removing that mark is the last step, so a repeated command continues with the same node.
 """
 
 from __future__ import annotations
@@ -34,10 +35,10 @@ from raftkafka.cluster.layout import (
     NodeLayout,
     NodeState,
     added_node,
-    controller_port_of,
     save_layout,
 )
-from raftkafka.cluster.ports import is_free
+from raftkafka.cluster.port_numbers import HIGHEST_PORT
+from raftkafka.cluster.ports import Reservation, node_ports
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.snapshot import ClusterView
 from raftkafka.controller.replica_balance import drain, fair_share
@@ -54,7 +55,7 @@ _POLL_S = 0.05
 # --- scale-out
 
 
-async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_second: int) -> None:
+async def scale_out(layout: ClusterLayout, ports: Reservation, *, roles: Sequence[str], bytes_per_second: int) -> None:
     """Adds a node, or continues with a node that is still joining."""
     leaving = [node.node_id for node in layout.in_state(NodeState.LEAVING)]
     joining = layout.in_state(NodeState.JOINING)
@@ -64,11 +65,12 @@ async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_se
             node = joining[0]
             print(f"node {node.node_id} is still joining: continuing with it")
         else:
-            added = next_node(layout, roles)
-            layout = with_extra_ports(layout.with_node(added))
+            added = next_node(layout, roles, ports)
+            layout = with_extra_ports(layout.with_node(added), ports)
             save_layout(layout)
             node = layout.node(added.node_id)
-        nodes.start(layout, node)
+        nodes.start(layout, node, ports)
+        ports.close()  # The ports of other stopped nodes are needed if the user starts them during the reassignment.
         await nodes.wait_until_unfenced(client, node)
         print(f"node {node.node_id} is running on {node.address} as {' and '.join(node.roles)}", flush=True)
         if node.is_controller:
@@ -77,21 +79,21 @@ async def scale_out(layout: ClusterLayout, *, roles: Sequence[str], bytes_per_se
         before = await describe_cluster(client, with_sizes=True)
         plan = fair_share(placed_brokers(before, leaving=leaving), placed_partitions(before))
         await _move(layout, client, before, plan, what=f"moving replicas to node {node.node_id}", bytes_per_second=bytes_per_second)
-        layout = layout.with_node(attrs.evolve(node, state=NodeState.MEMBER))
-        save_layout(layout)
         print(shares_table(before, await describe_cluster(client, with_sizes=True)))
-        print(f"node {node.node_id} is part of cluster {layout.name}: {plan.verdict}")
+    save_layout(layout.with_node(attrs.evolve(node, state=NodeState.MEMBER)))
+    print(f"node {node.node_id} is part of cluster {layout.name}: {plan.verdict}")
 
 
-def next_node(layout: ClusterLayout, roles: Sequence[str]) -> NodeLayout:
-    """Returns the layout of a new node, with the next id and free ports."""
+def next_node(layout: ClusterLayout, roles: Sequence[str], ports: Reservation) -> NodeLayout:
+    """Returns the layout of a new node, with the next id and with reserved ports."""
     unknown = [role for role in roles if role not in (BROKER, CONTROLLER)]
     if unknown or BROKER not in roles:
         raise ClusterError(f"ROLES={','.join(roles)} is not possible: write ROLES=broker or ROLES=broker,controller.")
-    taken = [port for node in layout.nodes for port in (node.port, node.controller_port, node.http_port)]
-    port = layout.first_port + layout.next_id - 1
-    while any(each in taken or not is_free(each) for each in (port, controller_port_of(port))):
-        port += 1
+    taken = {port for node in layout.nodes for port in (node.port, node.controller_port, node.http_port)}
+    wanted = range(layout.first_port + layout.next_id - 1, HIGHEST_PORT + 1)
+    port = next((port for port in wanted if taken.isdisjoint(node_ports(port)) and ports.take(*node_ports(port))), None)
+    if port is None:
+        raise ClusterError(f"there is no free port above {layout.first_port} for another node.")
     return added_node(layout, port=port, roles=[role for role in (BROKER, CONTROLLER) if role in roles])
 
 
@@ -124,13 +126,13 @@ async def scale_in(layout: ClusterLayout, *, node_id: int, bytes_per_second: int
         # A topic that was created during the drain may have a replica on this node, if the cordon took effect too late.
         await _drain(layout, client, node, bytes_per_second=bytes_per_second)
         await _unregister(client, layout, node_id)
-        layout = layout.without_node(node_id)
-        save_layout(layout)
         print(shares_table(before, await describe_cluster(client, with_sizes=True)))
+    if not keep_data:
+        delete_node(node)
+    save_layout(layout.without_node(node_id))
     if keep_data:
         print(f"node {node_id} was removed from cluster {layout.name}; its files are kept in {node.directory}")
     else:
-        delete_node(node)
         print(f"node {node_id} was removed from cluster {layout.name}, and its files were deleted. KEEP_DATA=1 keeps them.")
 
 
@@ -172,6 +174,7 @@ async def _drain(layout: ClusterLayout, client: ClusterClient, node: NodeLayout,
     for _ in range(_DRAIN_ROUNDS):
         view = await describe_cluster(client, with_sizes=True)
         if not view.on(node_id):
+            await Throttle(layout, client).lift(view.live)  # An interrupted command may have left its throttle.
             return
         plan = _plan_drain(view, node)
         await _move(layout, client, view, plan, what=f"draining node {node_id}", bytes_per_second=bytes_per_second)

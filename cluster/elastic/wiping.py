@@ -5,8 +5,6 @@ Invariant: without FORCE, no partition loses its last in-sync replica, and the q
 
 from __future__ import annotations
 
-import signal
-
 from raftkafka.cluster.deletion import delete_data, require_own_data
 from raftkafka.cluster.elastic import nodes
 from raftkafka.cluster.elastic.describe import client_of, describe_cluster
@@ -26,7 +24,7 @@ async def wipe(layout: ClusterLayout, *, node_id: int, kill: bool, force: bool) 
             raise ClusterError(f"node {node_id} is the only node, so all data would be lost. FORCE=1 deletes it anyway.")
         async with client_of(others) as client:
             _require_copies(await describe_cluster(client), node)
-    await nodes.stop(node, number=signal.SIGKILL if kill else signal.SIGTERM)
+    await nodes.stop(node, kill=kill)
     delete_data(node)
     how = "was killed" if kill else "was stopped"
     start = advise(layout.name, "start", NODE=node_id)

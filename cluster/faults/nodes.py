@@ -11,7 +11,7 @@ from raftkafka.cluster.control_sockets import ControlSockets
 from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.fault_files import update_fault_file
 from raftkafka.cluster.faults.vocabulary import Needs
-from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, cluster_id_in
 from raftkafka.cluster.processes import KILL_TIMEOUT_S, pid_of, send_signal, start_node, wait_until_exited, wait_until_stopped
 
 
@@ -80,6 +80,8 @@ class LocalNodes:
     def start(self, node_ids: Sequence[int]) -> None:
         for node_id in node_ids:
             if not self.is_running(node_id):
+                if cluster_id_in(self.layout.directory) != self.layout.cluster_id:
+                    raise ClusterError(f"cluster {self.layout.name} was deleted, so node {node_id} is not started again.")
                 start_node(self.layout, self.node(node_id))
 
     def kill(self, node_ids: Sequence[int]) -> None:

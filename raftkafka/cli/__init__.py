@@ -7,5 +7,5 @@ Read it in this order:
 3. The other `*_command.py` and `*_commands.py` modules declare the commands for one subject each.
 4. `simulate.py` and the `sim_*.py` modules implement the simulator's commands.
 
-`fork_server.py` is a helper process that starts the nodes of a local cluster.
+`fork_server.py` is a helper process that starts the nodes of a local cluster. `interrupts.py` changes what Ctrl-C does.
 """

@@ -21,6 +21,8 @@ Usage: raftkafka broker CONFIG.properties [--override KEY=VALUE]...
 
 
 CONTROL_SOCKET_OPTION = "--leash="
+LISTEN_OPTION = "--listen-fd="
+"""`raftkafka cluster` passes each listening socket that it has reserved for the node this way."""
 LAB_OPTION = "--lab-solutions="
 """`raftkafka lab cluster` passes a file with students' code this way. It is not a config, so that no config can make a node run code."""
 
@@ -38,8 +40,9 @@ def run_broker_command(arguments: Sequence[str]) -> int:
     if arguments and arguments[-1].startswith(CONTROL_SOCKET_OPTION):  # `raftkafka.testing` passes its control socket this way
         control_fd, arguments = int(arguments[-1].removeprefix(CONTROL_SOCKET_OPTION)), arguments[:-1]
     lab_files = [argument.removeprefix(LAB_OPTION) for argument in arguments if argument.startswith(LAB_OPTION)]
+    listen_fds = [int(argument.removeprefix(LISTEN_OPTION)) for argument in arguments if argument.startswith(LISTEN_OPTION)]
     try:
-        path, overrides = parse_arguments([argument for argument in arguments if not argument.startswith(LAB_OPTION)])
+        path, overrides = parse_arguments([argument for argument in arguments if not argument.startswith((LAB_OPTION, LISTEN_OPTION))])
     except UsageError as error:
         print(f"{_usage()}\nError: {error}", file=sys.stderr)
         return 2
@@ -64,7 +67,7 @@ def run_broker_command(arguments: Sequence[str]) -> int:
 
     gc.freeze()  # Otherwise the first collections would scan every imported object.
     gc.enable()
-    return run_broker(config, control_socket=control_fd)
+    return run_broker(config, control_socket=control_fd, listen_fds=listen_fds)
 
 
 def _usage() -> str:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
+import os
 import sys
 from collections.abc import Callable
 from typing import ParamSpec
@@ -11,6 +13,7 @@ import click
 
 from raftkafka.base.advice import suggested_command
 from raftkafka.cli.help_sections import SectionedGroup
+from raftkafka.cli.interrupts import on_interrupt
 from raftkafka.cli.setting_options import LIKE_KAFKA_HELP, set_option
 from raftkafka.cluster import commands as cluster
 from raftkafka.cluster.hints import unusable
@@ -19,6 +22,8 @@ from raftkafka.cluster.layout import ClusterError
 P = ParamSpec("P")
 
 WATCH_S = 1.0
+_SHOW_CURSOR = b"\x1b[?25h\n"
+"""A progress bar hides the cursor."""
 
 SECTIONS = {
     "Start, inspect and stop": ("up", "status", "list", "down", "clean", "disposable"),
@@ -57,13 +62,43 @@ def reports_errors(command: Callable[P, None]) -> Callable[P, None]:
         except OSError as error:
             click.echo(unusable(error), err=True)
             sys.exit(1)
-        except KeyboardInterrupt:
-            click.echo(
-                f"interrupted. Nodes that have started keep running; stop them with `{suggested_command('cluster-down')}`.", err=True
-            )
+        except UnicodeEncodeError as error:
+            click.echo(f"{error.object!a} cannot be encoded in this locale. Use a UTF-8 locale and folder name.", err=True)
+            sys.exit(1)
+        except (KeyboardInterrupt, BaseExceptionGroup) as error:  # Trio wraps an interrupt that arrives in a nursery.
+            if isinstance(error, BaseExceptionGroup) and error.subgroup(KeyboardInterrupt) is None:
+                raise
+            click.echo(_interrupted(), err=True)
             sys.exit(1)
 
     return run
+
+
+def repeatable(command: Callable[P, None]) -> Callable[P, None]:
+    """Like `reports_errors`, for a command that continues where it was interrupted when it is run again.
+
+    Such a command needs no cleanup, so Ctrl-C ends the process at once. An exception could print a traceback from an import or a finalizer,
+    or wait for a thread.
+    """
+
+    def exit_now(*_: object) -> None:
+        with contextlib.suppress(OSError, RuntimeError):
+            sys.stdout.flush()
+        with contextlib.suppress(OSError):
+            os.write(1, _SHOW_CURSOR if os.isatty(1) else b"")
+            os.write(2, f"{_interrupted()}\n".encode())
+        os._exit(1)
+
+    @functools.wraps(command)
+    def run(*args: P.args, **kwargs: P.kwargs) -> None:
+        with on_interrupt(exit_now):
+            reports_errors(command)(*args, **kwargs)
+
+    return run
+
+
+def _interrupted() -> str:
+    return f"interrupted. Nodes and reassignments keep running. Run the command again to finish, or `{suggested_command('cluster-down')}`."
 
 
 name_option = click.option("--name", default="dev", show_default=True, help="The name of the local cluster.")
@@ -92,7 +127,7 @@ def cluster_group() -> None:
 @click.option("--secure", "secured", is_flag=True, help="Create a secured cluster, which requires TLS and SASL authentication.")
 @click.option("--like-kafka/--no-like-kafka", default=None, help=LIKE_KAFKA_HELP)
 @set_option
-@reports_errors
+@repeatable
 def up(
     name: str,
     node_count: int | None,
@@ -144,7 +179,7 @@ def status(name: str, as_json: bool, watch_s: float | None, everything: bool) ->
 
 @cluster_group.command("list")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@reports_errors
+@repeatable
 def list_all(as_json: bool) -> None:
     """List all your clusters on this machine, in any directory."""
     cluster.list_all(as_json=as_json)
@@ -152,7 +187,7 @@ def list_all(as_json: bool) -> None:
 
 @cluster_group.command("down")
 @name_option
-@reports_errors
+@repeatable
 def down(name: str) -> None:
     """Shut down all nodes gracefully and keep their data."""
     cluster.down(name=name)
@@ -160,7 +195,7 @@ def down(name: str) -> None:
 
 @cluster_group.command("clean")
 @name_option
-@reports_errors
+@repeatable
 def clean(name: str) -> None:
     """Stop the cluster and delete its data."""
     cluster.clean(name=name)
@@ -169,7 +204,7 @@ def clean(name: str) -> None:
 @cluster_group.command("kill")
 @name_option
 @node_option
-@reports_errors
+@repeatable
 def kill(name: str, node_id: int) -> None:
     """Crash a node (SIGKILL)."""
     cluster.kill(name=name, node_id=node_id)
@@ -178,7 +213,7 @@ def kill(name: str, node_id: int) -> None:
 @cluster_group.command("pause")
 @name_option
 @node_option
-@reports_errors
+@repeatable
 def pause(name: str, node_id: int) -> None:
     """Pause a node (SIGSTOP)."""
     cluster.pause(name=name, node_id=node_id)
@@ -187,7 +222,7 @@ def pause(name: str, node_id: int) -> None:
 @cluster_group.command("resume")
 @name_option
 @node_option
-@reports_errors
+@repeatable
 def resume(name: str, node_id: int) -> None:
     """Resume a paused node (SIGCONT)."""
     cluster.resume(name=name, node_id=node_id)
@@ -196,7 +231,7 @@ def resume(name: str, node_id: int) -> None:
 @cluster_group.command("start")
 @name_option
 @node_option
-@reports_errors
+@repeatable
 def start(name: str, node_id: int) -> None:
     """Start a node that was stopped or killed."""
     cluster.start(name=name, node_id=node_id)
@@ -205,7 +240,7 @@ def start(name: str, node_id: int) -> None:
 @cluster_group.command("stop")
 @name_option
 @node_option
-@reports_errors
+@repeatable
 def stop(name: str, node_id: int) -> None:
     """Shut down a node gracefully (SIGTERM)."""
     cluster.stop(name=name, node_id=node_id)
@@ -223,7 +258,7 @@ def stop(name: str, node_id: int) -> None:
     metavar="MS",
     help="Delay the traffic by this many milliseconds instead of dropping it.",
 )
-@reports_errors
+@repeatable
 def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, delay_ms: int | None) -> None:
     """Create a network partition, or delay traffic between nodes."""
     cluster.partition(name=name, from_ids=from_ids, to_ids=to_ids, one_way=one_way, delay_ms=delay_ms or 0)
@@ -231,7 +266,7 @@ def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, 
 
 @cluster_group.command("heal")
 @name_option
-@reports_errors
+@repeatable
 def heal(name: str) -> None:
     """Remove all network partitions, delays and clock jumps."""
     cluster.heal(name=name)

@@ -67,8 +67,9 @@ def console(
       raftkafka console --bootstrap-server localhost:9092  any other cluster
     """
     from raftkafka.client.bootstrap import parse_bootstrap
-    from raftkafka.cluster.console_process import PORTS, address_of, listen
-    from raftkafka.cluster.layout import ClusterError, existing_layout
+    from raftkafka.cluster.console_process import PORTS, address_of, listen_on_first
+    from raftkafka.cluster.layout import ClusterError
+    from raftkafka.cluster.repair import current_layout
     from raftkafka.console.registry_option import open_registry
     from raftkafka.console.server import Options, run
     from raftkafka.console.target import Target
@@ -76,7 +77,8 @@ def console(
     if bootstrap is None:
         if command_config is not None:
             raise ClusterError("--command-config needs --bootstrap-server. A cluster selected by --name is opened as its administrator.")
-        existing_layout(name)
+        if listen_fd is None:  # otherwise `cluster up` has just repaired the cluster
+            current_layout(name, connects=True)
     else:
         try:
             parse_bootstrap(bootstrap)
@@ -95,7 +97,7 @@ def console(
         listener = socket.socket(fileno=listen_fd)
     else:
         try:
-            listener = listen(host, PORTS if port is None else [port])
+            listener = listen_on_first(host, PORTS if port is None else [port])
         except OSError as error:
             raise ClusterError(
                 f"the console cannot listen on {host}{f':{port}' if port else ''}: {os.strerror(error.errno or 0)}."

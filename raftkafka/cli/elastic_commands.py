@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from raftkafka.cli.cluster_commands import name_option, node_option, reports_errors
+from raftkafka.cli.cluster_commands import name_option, node_option, repeatable
 from raftkafka.cluster.elastic.reassignment import DEFAULT_THROTTLE
 
 _throttle = click.option(
@@ -21,7 +21,7 @@ _throttle = click.option(
 @name_option
 @click.option("--roles", default="broker", show_default=True, help="The roles of the new node: broker, or broker,controller.")
 @_throttle
-@reports_errors
+@repeatable
 def scale_out(name: str, roles: str, bytes_per_second: int) -> None:
     """Add a node and give it a fair share of the replicas."""
     from raftkafka.cluster.elastic import commands
@@ -34,7 +34,7 @@ def scale_out(name: str, roles: str, bytes_per_second: int) -> None:
 @node_option
 @click.option("--keep-data", is_flag=True, help="Do not delete the node's files.")
 @_throttle
-@reports_errors
+@repeatable
 def scale_in(name: str, node_id: int, keep_data: bool, bytes_per_second: int) -> None:
     """Move all replicas off a node and remove it."""
     from raftkafka.cluster.elastic import commands
@@ -47,7 +47,7 @@ def scale_in(name: str, node_id: int, keep_data: bool, bytes_per_second: int) ->
 @node_option
 @click.option("--kill", is_flag=True, help="Kill the node instead of shutting it down gracefully.")
 @click.option("--force", is_flag=True, help="Proceed even if this loses data.")
-@reports_errors
+@repeatable
 def wipe(name: str, node_id: int, kill: bool, force: bool) -> None:
     """Stop a node and delete its data, as after a disk failure."""
     from raftkafka.cluster.elastic import commands
@@ -57,7 +57,7 @@ def wipe(name: str, node_id: int, kill: bool, force: bool) -> None:
 
 @click.command("roll")
 @name_option
-@reports_errors
+@repeatable
 def roll(name: str) -> None:
     """Restart the nodes one at a time (rolling restart).
 
@@ -71,7 +71,7 @@ def roll(name: str) -> None:
 @click.command("secure")
 @name_option
 @click.option("--only", is_flag=True, help="Stop accepting clients on the plaintext listeners. Use this after all clients have moved.")
-@reports_errors
+@repeatable
 def secure(name: str, only: bool) -> None:
     """Enable TLS and SASL without downtime.
 

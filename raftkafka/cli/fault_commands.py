@@ -9,7 +9,8 @@ import click
 from raftkafka.cli.cluster_commands import name_option, reports_errors
 from raftkafka.cli.fault_options import fault_list, read_plan
 from raftkafka.cli.setting_options import like_kafka_option, set_option
-from raftkafka.cluster.layout import DEFAULT_NODES, MAX_NODES, existing_layout
+from raftkafka.cluster.layout import DEFAULT_NODES, MAX_NODES
+from raftkafka.cluster.repair import current_layout
 
 DEFAULT_TIME_S = 5.0
 MAX_TIME_S = 86_400.0
@@ -49,7 +50,7 @@ def inject(name: str, words: tuple[str, ...], time_s: float | None, plan_file: s
         raise click.UsageError("name one fault or scenario, or pass --plan. --list shows the names.")
     if time_s is not None and (is_scenario or plan_file is not None or math.isnan(time_s)):
         raise click.UsageError("--time is the duration of a single fault, in seconds. A scenario or a plan has its own times.")
-    layout = existing_layout(name)
+    layout = current_layout(name, connects=True)
     try:
         if plan_file is not None:
             steps = read_plan(plan_file, seed=seed)

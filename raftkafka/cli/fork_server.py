@@ -1,8 +1,9 @@
 """The fork server that `raftkafka.cluster.fork_server` starts. It imports the code of a node once, then forks one node per request.
 
-A request is one line of JSON, sent with the file descriptor of the node's log and, optionally, that of its control socket:
+The server sends one byte when it is ready. A request is one line of JSON, sent with the file descriptor of the node's log, and with one
+more descriptor for each of its options:
 
-    ["broker", "/tmp/test/node1/server.properties"]
+    {"arguments": ["broker", "/tmp/test/node1/server.properties"], "options": ["--listen-fd", "--leash"]}
 
 The response is the pid of the new node. The node behaves like `raftkafka` with these arguments, and shows that command line in `ps`.
 
@@ -21,7 +22,6 @@ import sys
 from collections.abc import Sequence
 
 from raftkafka.base.program import program
-from raftkafka.cli.broker import CONTROL_SOCKET_OPTION
 from raftkafka.cli.main import main
 from raftkafka.operating_system import set_command_line
 
@@ -39,20 +39,25 @@ LOADED = (
 """The modules that a running node needs."""
 
 _LINE_BYTES = 64 * 1024
+_MAX_DESCRIPTORS = 64
 
 
 def serve(requests: socket.socket) -> list[str]:
     """Forks a node for each request, and returns the node's arguments in the child. The parent loops until the socket is closed."""
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # The kernel reaps the children.
+    requests.sendall(b"\n")
     while True:
-        line, descriptors, _, _ = socket.recv_fds(requests, _LINE_BYTES, 2)
+        line, descriptors, _, _ = socket.recv_fds(requests, _LINE_BYTES, _MAX_DESCRIPTORS)
         if not line:
             os._exit(0)  # There is nothing to clean up.
         if os.fork() == 0:
-            log, *control_fd = descriptors
-            arguments = [*json.loads(line), *(f"{CONTROL_SOCKET_OPTION}{descriptor}" for descriptor in control_fd)]
+            request, (log, *sockets) = json.loads(line), descriptors
+            arguments = [*request["arguments"], *(f"{option}={each}" for option, each in zip(request["options"], sockets, strict=True))]
             _detach(arguments, log=log)
-            requests.sendall(str(os.getpid()).encode())
+            try:
+                requests.sendall(str(os.getpid()).encode())
+            except OSError:
+                os._exit(1)  # The command was killed, and the next one may have looked for running nodes already.
             requests.close()
             return arguments
         for descriptor in descriptors:

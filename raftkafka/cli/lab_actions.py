@@ -12,8 +12,7 @@ import click
 
 from raftkafka.base.advice import own_name
 from raftkafka.cluster import commands as local_cluster
-from raftkafka.cluster.layout import DEFAULT_NODES, DEFAULT_PORT, LAB_SOLUTIONS_FILE, load_layout
-from raftkafka.cluster.ports import free_range, is_free
+from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, load_layout
 from raftkafka.cluster.processes import pid_of
 from raftkafka.operating_system import usable_cpu_count
 from raftkafka.teaching.fault_plans import exercise_file
@@ -82,12 +81,11 @@ class LabActions:
         solutions = self._runnable_solutions(files or self._files_here(with_plans=False))
         if existing is not None and any(map(pid_of, existing.nodes)):
             local_cluster.down(name=name)
-        if existing is None and first_port is None and not is_free(DEFAULT_PORT):  # A student often has another cluster running.
-            first_port = free_range(DEFAULT_NODES)
         local_cluster.up(
             name=name,
             node_count=None,
             first_port=first_port,
+            any_port=True,  # A student often has another cluster running.
             with_console=with_console,
             before_start=lambda layout: save_solutions(solutions, layout.directory / LAB_SOLUTIONS_FILE),
         )

@@ -12,7 +12,6 @@ from urllib.parse import urlencode
 
 import trio
 
-from raftkafka.cluster.node_files import http_address
 from raftkafka.console.live_state import LiveState
 from raftkafka.console.node_http import read_page
 from raftkafka.console.target import Target
@@ -40,10 +39,10 @@ class LatencyPoller:
         """Polls until it is cancelled."""
         while True:
             layout = self._target.layout()
-            endpoints = [address for node in (layout.nodes if layout is not None else ()) if (address := http_address(node))]
+            endpoints = [self._target.http_address(node.node_id) for node in (layout.nodes if layout is not None else ())]
             pages: list[str] = []
             async with trio.open_nursery() as nursery:
-                for address in endpoints:
+                for address in filter(None, endpoints):
                     nursery.start_soon(_fetch_metrics, address, self._target.password(), pages)
             self._live_state.put("latencies", list(slowest(pages).items()))
             await trio.sleep(INTERVAL_S)

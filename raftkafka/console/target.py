@@ -11,7 +11,8 @@ import attrs
 from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, load_layout
-from raftkafka.cluster.processes import ProcessState, process_state
+from raftkafka.cluster.node_files import http_address
+from raftkafka.cluster.processes import ProcessState, pid_of, process_state
 from raftkafka.cluster.securing import admin_properties_file, http_password, security_of
 
 CLIENT_ID = "raftkafka-console"
@@ -51,6 +52,12 @@ class Target:
         running = [node.address for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
         responsive_addresses = [address for address in preferred if address in running]
         return ",".join(dict.fromkeys([*responsive_addresses, *running])) or layout.bootstrap
+
+    def http_address(self, node_id: int) -> str:
+        """Returns the HTTP address of a local node, or an empty string if it is stopped, because another cluster may have its port then."""
+        layout = self.layout()
+        nodes = [node for node in layout.nodes if node.node_id == node_id and pid_of(node) is not None] if layout is not None else []
+        return http_address(nodes[0]) if nodes else ""
 
     def security(self) -> ClientSecurity:
         """Returns the client security settings: the administrator's for a local cluster, and otherwise those that the console was given."""

@@ -18,7 +18,7 @@ from raftkafka.cluster.node_files import http_address
 from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.console.console import Console, event_stream
 from raftkafka.console.node_http import read_page
-from raftkafka.console.target import CLIENT_ID
+from raftkafka.console.target import CLIENT_ID, Target
 from raftkafka.console.watcher import Snapshot
 from raftkafka.trace.messages import Kind
 from raftkafka.trace.page import empty_page, live_page
@@ -54,18 +54,18 @@ def _title(console: Console) -> str:
 async def _trace_events(console: Console) -> AsyncIterator[str]:
     """Yields the list of nodes, followed by the trace lines of all nodes as they arrive."""
     layout = console.target.layout()
-    endpoints = {node.node_id: address for node in (layout.nodes if layout is not None else ()) if (address := http_address(node))}
-    yield _event({"kinds": [kind.value for kind in Kind], "nodes": [f"n{node_id}" for node_id in endpoints], "title": _title(console)})
+    node_ids = [node.node_id for node in (layout.nodes if layout is not None else ()) if http_address(node)]
+    yield _event({"kinds": [kind.value for kind in Kind], "nodes": [f"n{node_id}" for node_id in node_ids], "title": _title(console)})
     send, receive = trio.open_memory_channel[str](_MAX_BUFFERED_LINES)
     async with console.open_pages.track(), trio.open_nursery() as nursery:
-        for address in endpoints.values():
-            nursery.start_soon(_follow, address, console.target.password(), send.clone())
+        for node_id in node_ids:
+            nursery.start_soon(_follow, console.target, node_id, send.clone())
         nursery.start_soon(_send_node_states, lambda: console.watcher.snapshot, send)
         async for line in receive:
             yield f"data: {line}\n\n"
 
 
-async def _follow(address: str, password: str | None, send: trio.MemorySendChannel[str]) -> None:
+async def _follow(target: Target, node_id: int, send: trio.MemorySendChannel[str]) -> None:
     """Forwards the trace of one node line by line, and reconnects when the node was down."""
     received = bytearray()
 
@@ -80,7 +80,8 @@ async def _follow(address: str, password: str | None, send: trio.MemorySendChann
 
     while True:
         received.clear()
-        await read_page(address, f"/film?without={CLIENT_ID}", password=password, receive=receive)
+        if address := target.http_address(node_id):
+            await read_page(address, f"/film?without={CLIENT_ID}", password=target.password(), receive=receive)
         await trio.sleep(RECONNECT_S)
 
 

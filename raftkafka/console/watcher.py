@@ -220,7 +220,7 @@ class Watcher:
                     has_connected = True
                     self._accepting.add(node_id)
                     await self._poll(node_id, connection)
-            except (RequestFailed, PeerError):
+            except (RequestFailed, PeerError, ClusterError):
                 was_responsive = self._views.get(node_id) is not None
             if was_responsive or not has_connected:
                 self._accepting.discard(node_id)

@@ -10,7 +10,10 @@ import trio
 from starlette.requests import Request
 from starlette.routing import Route
 
+from raftkafka.base.errors import PeerError
 from raftkafka.base.program import module
+from raftkafka.client.connection import RequestFailed
+from raftkafka.cluster.layout import ClusterError
 from raftkafka.console.console import Console
 from raftkafka.console.event_log import EventLog
 from raftkafka.console.handlers import BadRequest, integer_field, json_handler, read_json_body
@@ -49,6 +52,12 @@ class Workload:
                     await self._follow(self._rate)
 
     async def _follow(self, rate: int) -> None:
+        try:
+            async with self._target.client():  # This verifies the cluster id, which the clients in the process cannot do.
+                pass
+        except (RequestFailed, PeerError, ClusterError):
+            await trio.sleep(1.0)
+            return
         command = module("raftkafka.console.load", self._target.addresses(), TOPIC, str(rate), self._target.client_file())
         process = await trio.lowlevel.open_process(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE)
         assert process.stdout is not None

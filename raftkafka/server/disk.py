@@ -85,6 +85,9 @@ class PosixFile:
                 written = write_buffers(descriptor, buffers, self._size_bytes)
             if written != wanted:
                 _write_fully(descriptor, memoryview(b"".join(buffers))[written:], self._size_bytes + written)
+            # A write to a deleted file succeeds. Some network file systems report no links for a file that exists.
+            if not os.fstat(descriptor).st_nlink and not os.path.exists(self._disk.absolute(self._path)):
+                raise FileNotFoundError(errno.ENOENT, "the file was deleted")
         except OSError as error:
             self._has_partial_append = True
             with contextlib.suppress(DiskError):

@@ -130,8 +130,9 @@ class HttpServer:
         names: Iterable[str] = (),
         password: str | None = None,
         max_connections: int = 64,
+        inherited: socket.socket | None = None,
     ) -> None:
-        """`names` are additional host names under which clients reach this node."""
+        """`names` are additional host names under which clients reach this node. `inherited` already listens on `address`."""
         self.port = 0
         """The port that the server listens on, or 0 while it is not listening."""
         self.open_count = 0
@@ -141,10 +142,11 @@ class HttpServer:
         self._log = log
         self._password = password
         self._max_connections = max_connections
+        self._inherited = inherited
 
     async def run(self) -> None:
         """Serves until it is cancelled."""
-        listeners = await self._listen()
+        listeners = [trio.SocketListener(trio.socket.from_stdlib_socket(self._inherited))] if self._inherited else await self._listen()
         self.port = listeners[0].socket.getsockname()[1]
         self._log.info("http-listening", address=f"http://{HostPort(self._address.host, self.port)}")
         await trio.serve_listeners(self._serve, listeners)

@@ -195,7 +195,7 @@ class Listeners:
         """Opens all listeners without accepting yet, and returns their addresses with the actual ports. Raises `ListenError`."""
         bound = []
         for address in self._settings.listeners:
-            sock = _listen(address, self._settings.backlog)
+            sock = self._settings.inherited.get((address.host, address.port)) or _listen(address, self._settings.backlog)
             self._sockets.append(sock)
             bound.append(ListenerAddress(name=address.name, host=address.host, port=sock.getsockname()[1]))
         return tuple(bound)

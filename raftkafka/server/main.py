@@ -12,6 +12,7 @@ import os
 import random
 import secrets
 import signal
+import socket
 import sys
 import time
 import traceback
@@ -49,6 +50,7 @@ from raftkafka.server.recent_events import RecentEvents
 from raftkafka.server.server import ShutdownTimedOut, run_server
 from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.storage.log_placement import ALL_CORDONED
+from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY
 
 if TYPE_CHECKING:  # imported at runtime only if configured
     from raftkafka.server.control_socket import ControlSocket
@@ -58,6 +60,7 @@ if TYPE_CHECKING:  # imported at runtime only if configured
 
 LOCK_FILE = ".lock"
 FAULTS_FILE = "faults.json"
+FILES_CHECK_MS = 1_000
 LOG_FORMAT_VARIABLE = "RAFTKAFKA_LOG_FORMAT"
 """Set this environment variable to `json` for machine-readable log lines."""
 
@@ -82,14 +85,17 @@ EXPECTED = (
 """The exceptions that may stop the process without being a bug."""
 
 
-def run_broker(config: BrokerConfig, *, control_socket: int | None = None) -> int:
-    """Runs the node until it stops, and returns the exit code. `control_socket` is an inherited descriptor (`server.control_socket`)."""
+def run_broker(config: BrokerConfig, *, control_socket: int | None = None, listen_fds: Sequence[int] = ()) -> int:
+    """Runs the node until it stops, and returns the exit code.
+
+    `control_socket` (`server.control_socket`) and `listen_fds`, which listen on addresses of the config, are inherited descriptors.
+    """
     signal.signal(signal.SIGUSR1, signal.SIG_IGN)  # ignore it until the server handles it, because its default action kills the process
     log = ServerLog(node_id=config.node_id, log_format="json" if os.environ.get(LOG_FORMAT_VARIABLE) == "json" else "console")
     for notice in config.notices:
         log.info("configuration", notice=notice)
     try:
-        _run(config, log, control_socket)
+        _run(config, log, control_socket, _inherited(listen_fds, config.socket_listen_backlog_size))
     except EXPECTED as error:
         return _give_up(log, [error])
     except BaseExceptionGroup as group:
@@ -132,7 +138,22 @@ def with_absolute_directories(config: BrokerConfig) -> BrokerConfig:
     )
 
 
-def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -> None:
+def _inherited(descriptors: Sequence[int], backlog: int) -> dict[tuple[str, int], socket.socket]:
+    sockets = [socket.socket(fileno=descriptor) for descriptor in descriptors]
+    for sock in sockets:
+        sock.listen(backlog)
+        sock.setblocking(False)
+    return {sock.getsockname()[:2]: sock for sock in sockets}
+
+
+def _require_files(directory: str) -> None:
+    """Halts a node whose directory was deleted or moved. An idle node writes nothing, and would otherwise keep its ports forever."""
+    for name in (META_PROPERTIES_FILE, METADATA_DIRECTORY):
+        if not os.path.exists(os.path.join(directory, name)):
+            raise NodeHalted(f"{os.path.join(directory, name)} was deleted or moved while the node was running")
+
+
+def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None, inherited: Mapping[tuple[str, int], socket.socket]) -> None:
     config = with_absolute_directories(config)
     identity, failed = required_identity(config)
     for path, reason in failed.items():
@@ -163,10 +184,14 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
             log.observed(event)
 
         async def serve(poller: Poller) -> None:
+            def listening(addresses: Sequence[ListenerAddress]) -> None:
+                log.info("listening", addresses=",".join(map(str, addresses)))
+                poller.every(FILES_CHECK_MS, partial(_require_files, config.metadata_log_dir))
+
             await run_server(
                 node=_captured(node if control_socket is None else control_socket.node, node),
                 disk=disk,
-                settings=server_settings(config, budget),
+                settings=attrs.evolve(server_settings(config, budget), inherited=inherited),
                 log=log,
                 clock=clock,
                 poller=poller,
@@ -178,11 +203,11 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None) -
                 tls=_tls(config, node, log, clock),
                 exchange_of=_exchange_of(config),
                 refresh_jwks=_jwks_refresher(node, log),
-                make_http_server=_http_server(config, node, log, recent, budget),
+                make_http_server=_http_server(config, node, log, recent, budget, inherited),
                 faults_path=os.path.join(config.metadata_log_dir, FAULTS_FILE),
                 fail_directories=lambda paths: disk.fail([*refused, *paths]),
                 impair_disk=disk.impair,
-                listening=lambda addresses: log.info("listening", addresses=",".join(map(str, addresses))),
+                listening=listening,
                 serve_commands=None if control_socket is None else control_socket.serve_commands,
             )
 
@@ -304,7 +329,12 @@ def _jwks_refresher(node: BrokerNode, log: ServerLog) -> Callable[[], Awaitable[
 
 
 def _http_server(
-    config: BrokerConfig, node: BrokerNode, log: ServerLog, recent: RecentEvents, budget: DescriptorBudget
+    config: BrokerConfig,
+    node: BrokerNode,
+    log: ServerLog,
+    recent: RecentEvents,
+    budget: DescriptorBudget,
+    inherited: Mapping[tuple[str, int], socket.socket],
 ) -> Callable[[NodeDriver], HttpServer] | None:
     """Returns a factory for the HTTP server, or None if `http.listener` is not set."""
     address = config.http_listener
@@ -321,6 +351,7 @@ def _http_server(
         names=[each.host for each in config.advertised_listeners],
         password=config.http_listener_password,
         max_connections=budget.http_connections,
+        inherited=inherited.get(address),
     )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Mapping
 
 import attrs
@@ -27,6 +28,8 @@ class ServerSettings:
     """The server's limits. A field that comes from a Kafka config names that config."""
 
     listeners: tuple[ListenerAddress, ...]
+    inherited: Mapping[tuple[str, int], socket.socket] = attrs.field(factory=dict)
+    """The sockets that the parent process has bound for this node, by host and port."""
     max_frame_bytes: int = 100 * MIB
     """`socket.request.max.bytes`"""
     max_unauthenticated_frame_bytes: Mapping[str, int] = attrs.field(factory=dict)

@@ -28,8 +28,6 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 HEALTHY_TIMEOUT_S = 30.0
-_ATTEMPTS = 3
-"""Another process may take a free port before the broker binds it."""
 
 
 class Cluster:
@@ -60,15 +58,12 @@ class Cluster:
         """Starts the cluster unless it is running. `with` calls this."""
         if is_windows():
             raise ClusterError(WINDOWS_MESSAGE)
-        attempts = 0
-        while self._supervisor is None:
-            attempts += 1
+        if self._supervisor is None:
             try:
                 self._open()
-            except BaseException as error:
+            except BaseException:
                 self.close()
-                if attempts == _ATTEMPTS or not isinstance(error, ClusterError) or "port is in use" not in str(error):
-                    raise
+                raise
         return self
 
     def close(self) -> None:

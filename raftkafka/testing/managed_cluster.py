@@ -222,7 +222,6 @@ class ManagedCluster:
             if time.monotonic() > deadline:
                 end_of_log = nodes[0].log_path.read_text(errors="replace")[-2000:]
                 raise ClusterError(f"the cluster is not ready after {READY_TIMEOUT_S:.0f} s. Node {nodes[0].node_id} logged:\n{end_of_log}")
-        _require_alive(nodes)  # If a node found its port in use and exited, the response came from another process.
 
     def _target(self, node_ids: Sequence[int], *, running: bool = False) -> str:
         """Returns the target that names these nodes. Rejects an unknown id, and with `running` a node that is down."""

@@ -21,8 +21,8 @@ from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.nodes import LocalNodes, apply_in_nodes
 from raftkafka.cluster.faults.vocabulary import Needs
 from raftkafka.cluster.fork_server import ForkServer
-from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, controller_port_of, new_layout, save_layout
-from raftkafka.cluster.ports import is_free, may_choose
+from raftkafka.cluster.layout import MAX_NODES, ClusterLayout, NodeLayout, new_layout, save_layout
+from raftkafka.cluster.ports import Reservation, node_ports
 from raftkafka.cluster.processes import ProcessState, process_state, start_node
 from raftkafka.testing.node_settings import SECOND_PORT_OFFSET, write_cluster_files
 from raftkafka.testing.scratch import NAME, Scratch
@@ -43,14 +43,17 @@ class Nodes:
         """Held while a process is created, so that `close` misses none."""
         self.on_state: Callable[[Sequence[int], str], None] = lambda node_ids, state: None
         """Called when nodes are now `up`, `paused` or `down`."""
-        home = self._scratch.path
+        self._ports = Reservation()
         try:
-            layout = new_layout(name=NAME, node_count=node_count, first_port=free_port_range(node_count), home=home)
+            firsts = random.SystemRandom().sample(_FIRST_PORTS, len(_FIRST_PORTS))  # so that a stopped node's port is rarely taken
+            first_port = self._ports.take_range(min(node_count, MAX_NODES), firsts=firsts, ports_of=_all_ports)
+            layout = new_layout(name=NAME, node_count=node_count, first_port=first_port, home=self._scratch.path)
             nodes = tuple(attrs.evolve(node, http_port=node.port + SECOND_PORT_OFFSET) for node in layout.nodes)
             self.layout: ClusterLayout = attrs.evolve(layout, nodes=nodes)
             save_layout(self.layout)
             self.clients = write_cluster_files(self.layout, settings=settings, secure=secure)
         except BaseException:
+            self._ports.close()
             self._server.close()
             self._scratch.close()
             raise
@@ -74,7 +77,8 @@ class Nodes:
             stopped = [node_id for node_id in node_ids if not self.is_running(node_id)]
             for node_id in dict.fromkeys(stopped):
                 with self._control_sockets.opened(node_id) as descriptor:
-                    start_node(self.layout, self.node(node_id), control_socket=descriptor, launch=self._server.launch)
+                    start_node(self.layout, self.node(node_id), ports=self._ports, control_socket=descriptor, launch=self._server.launch)
+            self._ports.close()
         self.on_state(stopped, "up")
 
     def kill(self, node_ids: Sequence[int]) -> None:
@@ -113,12 +117,6 @@ class Nodes:
             self._scratch.close()
 
 
-def free_port_range(node_count: int) -> int:
-    """Returns the first port of a free range for a cluster. The search order is random, so that concurrent test suites rarely collide."""
-    choices = list(_FIRST_PORTS)
-    random.SystemRandom().shuffle(choices)
-    for first in choices:
-        ports = [each for port in range(first, first + node_count) for each in (port, controller_port_of(port))]
-        if may_choose(first) and all(is_free(port) and is_free(port + SECOND_PORT_OFFSET) for port in ports):
-            return first
-    raise ClusterError("there are no free ports for a cluster.")
+def _all_ports(port: int) -> list[int]:
+    """Returns every port that a node with this broker port may need."""
+    return [each + offset for each in node_ports(port) for offset in (0, SECOND_PORT_OFFSET)]

@@ -21,17 +21,15 @@ import attrs
 import trio
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from raftkafka.client.connection import connect
 from raftkafka.cluster import commands
 from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.fork_server import start_together
-from raftkafka.cluster.layout import ClusterLayout, NodeLayout, controller_port_of, existing_layout, new_layout, save_layout
+from raftkafka.cluster.layout import ClusterLayout, NodeLayout, existing_layout, new_layout, save_layout
 from raftkafka.cluster.node_files import write_node_files
-from raftkafka.cluster.ports import is_free, may_choose
+from raftkafka.cluster.ports import Reservation, node_ports
 from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_exited
-from raftkafka.cluster.securing import secure, security_of
+from raftkafka.cluster.securing import secure
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, all_views, best_view, wait_until_ready
-from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest
 
 READY_TIMEOUT_S = 30.0
 _POLL_S = 0.05
@@ -95,7 +93,6 @@ class RealCluster:
             for node in self.layout.nodes:
                 start_node(node)
         self.wait_ready()
-        trio.run(self._require_own_cluster)
         self.layout = attrs.evolve(self.layout, formed=True)
         with self._as_home():
             save_layout(self.layout)
@@ -247,14 +244,6 @@ class RealCluster:
         """Returns the text that a node has logged so far."""
         return self.node(node_id).log_path.read_text(errors="replace")
 
-    async def _require_own_cluster(self) -> None:
-        for node in self.layout.nodes:
-            async with connect("127.0.0.1", node.port, client_id="test", security=security_of(self.layout.directory)) as connection:
-                response = await connection.request(DescribeClusterRequest())
-                assert response.cluster_id == self.layout.cluster_id, (
-                    f"port {node.port} belongs to the foreign cluster {response.cluster_id}"
-                )
-
     @contextlib.contextmanager
     def _as_home(self) -> Iterator[None]:
         """Points $RAFTKAFKA_HOME, where the cluster commands look for clusters, at this cluster's home directory."""
@@ -273,8 +262,5 @@ def free_first_port(node_count: int) -> int:
     """Returns the first port of a free range. The search order is random, so that concurrent test runs do not collide."""
     choices = list(range(13_000, 22_000, 10))
     random.SystemRandom().shuffle(choices)
-    for first in choices:
-        ports = range(first, first + node_count)
-        if may_choose(first) and all(is_free(port) and is_free(controller_port_of(port)) for port in ports):
-            return first
-    raise AssertionError("no free ports for a cluster")
+    with Reservation() as ports:
+        return ports.take_range(node_count, firsts=choices, ports_of=node_ports)

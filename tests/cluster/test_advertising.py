@@ -10,7 +10,7 @@ from confluent_kafka.admin import AdminClient
 
 from raftkafka.cluster import commands
 from raftkafka.cluster.layout import existing_layout
-from raftkafka.testing.nodes import free_port_range
+from tests.cluster.real_cluster import free_first_port
 
 pytestmark = pytest.mark.cluster
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.cluster
 def test_client_needs_only_the_advertised_host(host: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     try:
-        commands.up(name="dev", node_count=2, first_port=free_port_range(2), advertised_host=host)
+        commands.up(name="dev", node_count=2, first_port=free_first_port(2), advertised_host=host)
         advertised = [node.advertised for node in existing_layout("dev").nodes]
         assert [each.rpartition(":")[0] for each in advertised] == [host, host]
         bootstrap = {"bootstrap.servers": advertised[0]}

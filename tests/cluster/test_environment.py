@@ -14,7 +14,7 @@ from raftkafka.base.program import program
 from raftkafka.cluster import systems
 from raftkafka.cluster.layout import load_layout
 from raftkafka.cluster.processes import pid_of
-from raftkafka.testing.nodes import free_port_range
+from tests.cluster.real_cluster import free_first_port
 
 pytestmark = pytest.mark.cluster
 
@@ -32,7 +32,7 @@ def test_development_cluster_takes_configs_but_not_topology_from_the_environment
         return subprocess.run(program("cluster", *arguments), env=environment, capture_output=True, text=True, timeout=120)
 
     try:
-        started = run("up", "--nodes", "1", "--port", str(free_port_range(1)), "--no-console")
+        started = run("up", "--nodes", "1", "--port", str(free_first_port(1)), "--no-console")
         assert started.returncode == 0, started.stderr
         assert "ignoring KAFKA_NODE_ID, KAFKA_ZOOKEEPER_CONNECT" in started.stderr and "KAFKA_NUM_PARTITIONS" in started.stderr
         layout = load_layout("dev", home=tmp_path)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.testing.nodes import free_port_range
+from tests.cluster.real_cluster import free_first_port
 from tests.installation.sources import SUPPORTED_PYTHONS, TIMEOUT_S, find_python, run
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.long]
@@ -76,7 +76,7 @@ def test_pip_installs_a_working_program(method: str, python: str, versions: str,
 
 def check_secured_cluster(program: Path, folder: Path) -> None:
     """Uses TLS, compression, a pattern subscription and the console, which together call most of the dependencies."""
-    port = free_port_range(3)
+    port = free_first_port(3)
     admin = folder / ".raftkafka" / "dev" / "security" / "admin.properties"
     connection = ("--bootstrap-server", f"localhost:{port}", "--command-config", admin)
     try:
@@ -113,7 +113,7 @@ def test_a_checkout_without_links_finds_its_top_level_folders(checkout: Path) ->
 @pytest.mark.skipif(not IS_FULL_MATRIX, reason="only `make test-install` runs it")
 def test_make_cluster_works_in_an_unpacked_zip(checkout: Path, tmp_path: Path) -> None:
     try:
-        run("make", "cluster", f"PORT={free_port_range(1)}", "NODES=1", "CONSOLE=0", f"PYTHON={sys.executable}", cwd=checkout)
+        run("make", "cluster", f"PORT={free_first_port(1)}", "NODES=1", "CONSOLE=0", f"PYTHON={sys.executable}", cwd=checkout)
     finally:
         run("make", "cluster-clean", cwd=checkout)
     assert not (checkout / "raftkafka" / "cluster").exists()

@@ -1,21 +1,16 @@
-"""A fake broker for process management tests. It binds its port, exits on SIGTERM, and copies its faults file to seen.json on SIGUSR1."""
+"""A fake broker for process management tests. It holds its ports, exits on SIGTERM, and copies its faults file to seen.json on SIGUSR1."""
 
 from __future__ import annotations
 
 import json
 import signal
-import socket
 import sys
 from pathlib import Path
 
 
 def main() -> None:
-    properties = Path(sys.argv[-1])
+    properties = Path(sys.argv[sys.argv.index("broker") + 1])
     settings = dict(line.split("=", 1) for line in properties.read_text().splitlines() if "=" in line and not line.startswith("#"))
-    listener = socket.socket()
-    listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-    listener.bind(("127.0.0.1", int(settings["listeners"].split(",")[0].rpartition(":")[2])))
-    listener.listen()
     faults = Path(settings["log.dirs"]) / "faults.json"
 
     def show_faults(*_: object) -> None:

@@ -8,6 +8,7 @@ import re
 import shutil
 import socket
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -22,7 +23,7 @@ from raftkafka.broker.bootstrap.formatting import required_identity
 from raftkafka.broker.config.loader import load_config
 from raftkafka.cli.main import main
 from raftkafka.cluster import commands, processes
-from raftkafka.cluster.advertising import advertised_address, checked_host, listening_host
+from raftkafka.cluster.advertising import advertised_address, checked_host, listening_host, wide_listener_notice
 from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.extra_ports import with_extra_ports
 from raftkafka.cluster.hints import advise
@@ -38,9 +39,11 @@ from raftkafka.cluster.layout import (
     new_layout,
     save_layout,
 )
+from raftkafka.cluster.lock import cluster_lock
 from raftkafka.cluster.node_files import http_address, server_properties, write_node_files
-from raftkafka.cluster.ports import free_range, require_free
-from raftkafka.cluster.processes import ProcessState, process_state, start_process
+from raftkafka.cluster.ports import Reservation, free_range, listen
+from raftkafka.cluster.process_table import command_line_of, end_process
+from raftkafka.cluster.processes import ProcessState, process_state, running_pid, start_process
 from raftkafka.cluster.registry import remember
 from raftkafka.cluster.screen import nodes_table
 from raftkafka.cluster.snapshot import ClusterView, QuorumView, best_view
@@ -70,7 +73,7 @@ def layout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ClusterLayout:
 @pytest.fixture
 def running(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> Iterator[ClusterLayout]:
     """A cluster of three running fake brokers."""
-    command = [sys.executable, str(Path(__file__).with_name("fake_broker.py"))]
+    command = [sys.executable, str(Path(__file__).with_name("fake_broker.py")), "raftkafka.cli.main", "broker"]
     monkeypatch.setattr(processes, "broker_command", lambda node: [*command, str(node.properties_path)])
     try:
         for node in layout.nodes:
@@ -245,12 +248,13 @@ def test_new_cluster_picks_other_ports_when_an_unknown_process_has_the_default(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
-    monkeypatch.setattr(commands, "is_free", lambda port: port != 9093)
+    default = free_range(3)
+    monkeypatch.setattr(commands, "DEFAULT_PORT", default)
     monkeypatch.setattr(commands, "owner_of", lambda port: "")
-    monkeypatch.setattr(commands, "start_together", lambda nodes: pytest.fail(f"{nodes[0].port}"))
-    with pytest.raises(pytest.fail.Exception, match=r"^1\d\d92$"):
+    monkeypatch.setattr(commands, "start_together", lambda nodes, ports: pytest.fail(f"{nodes[0].port}"))
+    with listen("127.0.0.1", default + 1), pytest.raises(pytest.fail.Exception, match=rf"^(?!{default})1\d\d92$"):
         commands.up(name="dev", node_count=None, first_port=None)
-    assert "port 9093 is in use by an unknown process" in capsys.readouterr().out
+    assert f"port {default + 1} is in use by an unknown process" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(("nodes", "port"), [(0, 9092), (99, 9092), (3, 65_534), (3, 80)])
@@ -407,18 +411,23 @@ def test_layout_of_a_newer_version_is_rejected(layout: ClusterLayout, command: C
     assert path.read_text() == before
 
 
+def extra_ports(layout: ClusterLayout) -> ClusterLayout:
+    with Reservation() as ports:
+        return with_extra_ports(layout, ports)
+
+
 def test_http_ports_differ_from_those_of_other_clusters(layout: ClusterLayout) -> None:
     assert [node.http_port for node in layout.nodes] == [0, 0, 0]
-    first = with_extra_ports(layout)
+    first = extra_ports(layout)
     save_layout(first)
-    second = with_extra_ports(new_layout(name="second", node_count=3, first_port=free_range(3)))
+    second = extra_ports(new_layout(name="second", node_count=3, first_port=free_range(3)))
     assert len({node.http_port for node in (*first.nodes, *second.nodes)} - {0}) == 6
-    assert with_extra_ports(first) == first
+    assert extra_ports(first) == first
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # an earlier test may have left it in TIME_WAIT
         holder.bind(("127.0.0.1", first.nodes[0].http_port))
         holder.listen()
-        moved = with_extra_ports(first)
+        moved = extra_ports(first)
     assert moved.nodes[0].http_port not in {0, *(node.http_port for node in first.nodes)}
     assert moved.nodes[1:] == first.nodes[1:]
 
@@ -450,13 +459,14 @@ def test_added_node_discovers_the_quorum_through_bootstrap_servers(layout: Clust
     assert load_config(grown.node(4).properties_path).notices == ()
 
 
+@pytest.mark.slow
 def test_port_in_use_error_names_the_owner_and_an_alternative(layout: ClusterLayout) -> None:
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # an earlier test may have left it in TIME_WAIT
         holder.bind(("127.0.0.1", layout.nodes[1].port))
         holder.listen()
         with pytest.raises(ClusterError, match=rf"port {layout.nodes[1].port} is in use by .*\(pid {os.getpid()}\).*make cluster PORT=\d+"):
-            require_free(layout.nodes, node_count=3)
+            commands.up(name="dev", node_count=None, first_port=None)
 
 
 def test_existing_cluster_keeps_its_size(layout: ClusterLayout) -> None:
@@ -484,6 +494,79 @@ def test_kill_stops_the_node_and_prints_the_restart_command(running: ClusterLayo
     assert "make start NODE=2" in capsys.readouterr().out
     with pytest.raises(ClusterError, match="node 2 is not running"):
         commands.kill(name="dev", node_id=2)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("deleted", ["", "node2", "node2/pid"])
+def test_nodes_are_ended_whatever_was_deleted(running: ClusterLayout, deleted: str) -> None:
+    """A fake broker does not exit by itself when its files are gone, like a broker of an earlier release."""
+    pids = [running_pid(node) for node in running.nodes]
+    path = running.directory / deleted
+    shutil.rmtree(path) if path.is_dir() else path.unlink()
+    commands.clean(name="dev")
+    assert not any(map(command_line_of, pids))
+
+
+@pytest.mark.slow
+def test_command_waits_for_the_lock_but_fault_injection_does_not(running: ClusterLayout, capsys: pytest.CaptureFixture[str]) -> None:
+    down = threading.Thread(target=lambda: commands.down(name="dev"))
+    with cluster_lock(running.directory):
+        down.start()
+        eventually(lambda: "waiting for another command on cluster dev" in capsys.readouterr().err)
+        commands.kill(name="dev", node_id=2)
+        assert process_state(running.node(1)) is ProcessState.RUNNING
+    down.join()
+    assert process_state(running.node(1)) is ProcessState.STOPPED
+
+
+@pytest.mark.slow
+def test_port_stays_reserved_from_the_check_until_the_node_exits(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = layout.nodes[0]
+    never_binds = [sys.executable, "-c", "import signal; signal.pause()", str(node.properties_path)]
+    monkeypatch.setattr(processes, "broker_command", lambda _: never_binds)
+    write_node_files(layout, node)
+    pid = start_process(node)
+    try:
+        with Reservation() as other:
+            assert (other.take(node.port), other.take(node.controller_port)) == (False, False)
+    finally:
+        end_process(pid)
+
+
+@pytest.mark.slow
+def test_start_without_a_majority_is_not_reported_as_ready(running: ClusterLayout) -> None:
+    for node_id in (2, 3):
+        commands.pause(name="dev", node_id=node_id)
+        eventually(lambda node_id=node_id: process_state(running.node(node_id)) is ProcessState.PAUSED)  # type: ignore[misc]
+    with pytest.raises(ClusterError, match=r"Only 1 of 3 controllers are running.*make resume NODE=2"):
+        commands.up(name="dev", node_count=None, first_port=None)
+
+
+def test_files_of_a_removed_node_are_not_taken_for_a_cluster(layout: ClusterLayout) -> None:
+    write_node_files(layout, layout.node(3))
+    (layout.directory / "cluster.json").unlink()
+    commands.clean(name="dev")
+    with pytest.raises(ClusterError, match="node3 is left from a cluster whose other files were deleted"):
+        commands.up(name="dev", node_count=3, first_port=layout.first_port)
+    assert layout.node(3).properties_path.exists()
+
+
+@pytest.mark.parametrize("is_recorded", [True, False])
+def test_listener_does_not_move_to_all_interfaces_when_its_address_is_gone(layout: ClusterLayout, is_recorded: bool) -> None:
+    """Earlier releases did not record the address, and only logged it."""
+    gone, node = "192.0.2.7", layout.nodes[0]
+    node = attrs.evolve(node, advertised=f"{gone}:29092", listening_host=gone if is_recorded else "")
+    save_layout(attrs.evolve(layout.with_node(node), advertised_host=gone))
+    write_node_files(layout, node)
+    node.log_path.write_text("" if is_recorded else f"info listening addresses=ADVERTISED://{node.advertised}\n")
+    with pytest.raises(ClusterError, match=rf"node 1 listens on {gone}, but this machine does not have that address now.*--advertise"):
+        commands.up(name="dev", node_count=None, first_port=None, advertised_host=gone)
+
+
+def test_listener_on_all_interfaces_is_reported() -> None:
+    node = attrs.evolve(new_layout(name="x", node_count=1, first_port=9092).nodes[0], advertised="build-17:29092")
+    assert "listen on all interfaces (0.0.0.0)" in wide_listener_notice([node])
+    assert not wide_listener_notice([attrs.evolve(node, advertised="127.0.0.1:29092")])
 
 
 def test_paused_node_can_be_resumed_or_stopped(running: ClusterLayout) -> None:
@@ -653,7 +736,7 @@ def test_every_cluster_of_a_user_is_listed(
 
 @pytest.mark.linux("macOS has one loopback address")
 def test_advertised_cluster_has_an_external_listener_beside_the_local_one(layout: ClusterLayout) -> None:
-    node = with_extra_ports(attrs.evolve(layout, advertised_host="127.0.0.2")).nodes[0]
+    node = extra_ports(attrs.evolve(layout, advertised_host="127.0.0.2")).nodes[0]
     usual = next(port for port in range(node.port + 20_000, 1 << 16) if port not in ephemeral_ports())
     assert node.advertised == f"127.0.0.2:{usual}"
     write_node_files(layout, node)

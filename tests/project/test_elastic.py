@@ -19,7 +19,7 @@ from raftkafka.cluster.elastic.scaling import next_node
 from raftkafka.cluster.elastic.shares import shares_table
 from raftkafka.cluster.elastic.throttle import Throttle
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, new_layout
-from raftkafka.cluster.ports import free_range
+from raftkafka.cluster.ports import Reservation, free_range
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView
 
 NOBODY = ClusterClient([], client_id="test", timeout_s=0, request_timeout_s=0)
@@ -108,18 +108,20 @@ def test_progress_is_printed_as_lines_without_a_terminal(capsys: pytest.CaptureF
     assert [bytes_text(count) for count in (12, 1_500, 2_000_000, 3e9)] == ["12 B", "1.5 kB", "2.0 MB", "3.0 GB"]
 
 
-def test_new_node_gets_the_next_id_and_free_ports(layout: ClusterLayout) -> None:
+def test_new_node_gets_the_next_id_and_free_ports(layout: ClusterLayout, request: pytest.FixtureRequest) -> None:
+    ports = Reservation()
+    request.addfinalizer(ports.close)
     with socket.socket() as holder:
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # an earlier test may have left it in TIME_WAIT
         holder.bind(("127.0.0.1", layout.first_port + 3))
         holder.listen()
-        node = next_node(layout, ["controller", "broker"])
+        node = next_node(layout, ["controller", "broker"], ports)
     assert (node.node_id, node.roles) == (4, ("broker", "controller"))
     assert node.port > layout.first_port + 3
-    assert next_node(layout, ["broker"]).port == layout.first_port + 3
+    assert next_node(layout, ["broker"], ports).port == layout.first_port + 3
     for roles in (["controller"], ["broker", "zookeeper"], [""]):
         with pytest.raises(ClusterError, match="is not possible: write ROLES=broker or ROLES=broker,controller"):
-            next_node(layout, roles)
+            next_node(layout, roles, ports)
 
 
 def test_restarted_nodes_are_remembered_by_pid_until_the_record_expires(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import socket
 from collections.abc import Callable
@@ -42,14 +43,21 @@ def test_port_of_a_server_on_all_addresses_is_taken_even_if_the_bind_would_succe
 ) -> None:
     taken, free = free_ports(2)
     monkeypatch.setattr(ports, "rejects_overlapping_binds", lambda: False)
-    monkeypatch.setattr(ports, "_can_bind", lambda host, port: (host, port) != (wildcard, taken))
-    assert (ports.is_free(taken), ports.is_free(free)) == (False, True)
-    with console_process.listen("127.0.0.1", [taken, free]) as listener:
+
+    def bound_as_on_macos(host: str, port: int) -> socket.socket:
+        if (host, port) == (wildcard, taken):
+            raise OSError(errno.EADDRINUSE, "in use")
+        return bound("127.0.0.1", port)
+
+    bound = ports._bound
+    monkeypatch.setattr(ports, "_bound", bound_as_on_macos)
+    with ports.Reservation() as reservation:
+        assert (reservation.take(taken), reservation.take(free)) == (False, True)
+    with console_process.listen_on_first("127.0.0.1", [taken, free]) as listener:
         assert listener.getsockname()[1] == free
 
 
 def test_parallel_test_workers_choose_different_ports(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ports, "is_free", lambda _port: True)
     monkeypatch.setenv("PYTEST_XDIST_WORKER_COUNT", "3")
     chosen = []
     for worker in ("gw0", "gw1", "gw2"):

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.testing.nodes import free_port_range
+from tests.cluster.real_cluster import free_first_port
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.long]
 
@@ -89,7 +89,7 @@ def test_everything_works_from_the_wheel_in_any_folder(site: Path, tmp_path: Pat
         assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}{logs()}"
         return done.stdout
 
-    port = free_port_range(3)
+    port = free_first_port(3)
     try:
         output = run("cluster", "up", "--port", str(port), "--no-console")
         assert "make " not in output, "there is no Makefile here"

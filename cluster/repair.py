@@ -1,0 +1,191 @@
+"""The first step of every command: it locks the cluster, compares the records with what exists, and repairs the difference.
+
+    what is found                                   what is done
+    a deletion that was interrupted                 it is finished
+    no `cluster.json`                               it is rebuilt from the nodes' files
+    a node process without its pid file             the pid file is written
+    a node process without its data                 it is killed
+    a console without its record                    it is stopped
+    missing files in `security/`                    they are restored (`restore_security`)
+    a stopped node without a partition's log        its shutdown counts as unclean (`mark_deleted_logs`)
+
+What cannot be repaired without losing data is reported before a node starts (`start_checks`).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import sys
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+import attrs
+
+from raftkafka.base.atomic_files import write_atomically
+from raftkafka.base.errors import CorruptRecord
+from raftkafka.cluster import securing
+from raftkafka.cluster.console_process import stop_unrecorded_consoles
+from raftkafka.cluster.deletion import DELETION_FILE, delete_cluster
+from raftkafka.cluster.hints import advise
+from raftkafka.cluster.layout import (
+    CLUSTER_FILE,
+    CONTROLLER,
+    ClusterError,
+    ClusterLayout,
+    NodeLayout,
+    NodeState,
+    cluster_directory,
+    controller_port_of,
+    existing_layout,
+    load_layout,
+    no_such_cluster,
+    node_in,
+    nodes_found,
+    save_layout,
+)
+from raftkafka.cluster.lock import cluster_lock
+from raftkafka.cluster.node_files import CONTROLLER_LISTENER, SERVERS_KEY, has_own_data_dir, is_generated, meta_of, settings_of
+from raftkafka.cluster.process_table import end_process
+from raftkafka.cluster.processes import node_processes, pid_of
+from raftkafka.storage.meta_properties import META_PROPERTIES_FILE
+
+
+@contextlib.contextmanager
+def locked_cluster(name: str) -> Iterator[ClusterLayout]:
+    """Yields the repaired cluster while this command has its lock. Raises `ClusterError` if it does not exist."""
+    with cluster_lock(cluster_directory(name)):
+        layout = repaired_layout(name)
+        if layout is None:
+            raise no_such_cluster(name)
+        yield layout
+
+
+@contextlib.contextmanager
+def locked_unless_scaling(name: str) -> Iterator[ClusterLayout]:
+    """Like `locked_cluster`, but does not wait for a command that moves replicas, because that command may be waiting for a node."""
+    layout = load_layout(name)
+    if layout is not None and any(node.state is not NodeState.MEMBER for node in layout.nodes):
+        with cluster_lock(layout.directory, wait=False) as is_locked:
+            if not is_locked:
+                yield layout
+                return
+    with locked_cluster(name) as layout:
+        yield layout
+
+
+def current_layout(name: str, *, connects: bool = False) -> ClusterLayout:
+    """Returns the cluster for a command that only observes it or injects a fault. Such a command must work during a rolling restart or a
+    reassignment, so it does not wait for the lock. The command that has the lock has done the repairs.
+    """
+    with cluster_lock(cluster_directory(name), wait=False) as is_locked:
+        if is_locked and (layout := repaired_layout(name)) is not None and connects:
+            restore_security(layout)
+        return existing_layout(name)
+
+
+def repaired_layout(name: str) -> ClusterLayout | None:
+    """Repairs the records of a cluster and returns its layout, or None if it does not exist. The caller must have the lock."""
+    directory = cluster_directory(name)
+    if (directory / DELETION_FILE).exists():
+        delete_cluster(directory)
+    layout = load_layout(name) or _rebuilt_layout(directory)
+    members = [node.node_id for node in layout.nodes] if layout is not None else []
+    for pid, node_id in node_processes(directory).items():
+        node = node_in(directory, node_id)
+        if node_id in members and (not has_own_data_dir(node) or (node.data_dir / META_PROPERTIES_FILE).exists()):
+            if pid_of(node) is None:
+                write_atomically(node.pid_path, f"{pid}\n")
+        elif node_id in members or is_generated(node) or not node.properties_path.exists():
+            end_process(pid)
+            _notice(f"node {node_id} (pid {pid}) was still running although its files are gone, and was killed.")
+    stop_unrecorded_consoles(directory)
+    return layout
+
+
+def restore_security(layout: ClusterLayout) -> None:
+    """Creates the missing files of a secured cluster. Raises `ClusterError` if that needs a restart."""
+    folder = layout.directory / securing.FOLDER
+    configs = {node: settings_of(node) for node in layout.nodes if node.properties_path.exists()}
+    with_tls = [node for node, settings in configs.items() if securing.trusts_own_authority(settings)]
+    if not (with_tls or (layout.secured and not configs) or (folder / securing.ADMIN).exists()):
+        return
+    if (folder / securing.AUTHORITY).exists() or not any(map(pid_of, with_tls)):
+        securing.write_authority(layout)
+    elif not (folder / securing.TRUSTED).exists():
+        raise ClusterError(
+            f"{folder / securing.TRUSTED} and {securing.AUTHORITY} were deleted, so no client can verify the certificates. "
+            f"`{advise(layout.name, 'cluster-down')}` and then `{advise(layout.name, 'cluster')}` renew them and keep the data."
+        )
+    ports = {node.node_id: port for node in with_tls if (port := _listener_ports(configs[node]).get(securing.LISTENER))}
+    if ports and all(layout.node(node_id).port == port for node_id, port in ports.items()):
+        (folder / securing.MIGRATION_FILE).unlink(missing_ok=True)
+    elif ports and not securing.is_migrating(layout.directory):
+        node = layout.node(min(ports))
+        if _listener_ports(configs[node]).get("PLAINTEXT") == node.port:
+            securing.begin_migration(layout, first_port=ports[node.node_id] - layout.nodes.index(node))
+    securing.write_credentials(layout)
+
+
+def mark_deleted_logs(node: NodeLayout) -> None:
+    """Makes the last shutdown of a stopped node count as unclean if a partition's log was deleted since.
+
+    Otherwise the node could be elected with its empty log, and the other replicas would truncate theirs.
+    """
+    from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE, HIGH_WATERMARK_FILE, decode_offsets
+    from raftkafka.storage.running_marker import RUNNING_FILE
+
+    try:
+        # Only a graceful shutdown leaves a checkpoint that certainly names no deleted topic.
+        is_clean = bool((node.data_dir / CLEAN_SHUTDOWN_FILE).read_bytes())
+        offsets = decode_offsets((node.data_dir / HIGH_WATERMARK_FILE).read_bytes()) if is_clean else {}
+    except (OSError, CorruptRecord):
+        return
+    deleted = [str(each) for each, offset in offsets.items() if offset > 0 and not any((node.data_dir / str(each)).glob("*.log"))]
+    if deleted:
+        _notice(
+            f"the log of {', '.join(deleted[:5])}{' ...' if len(deleted) > 5 else ''} was deleted from {node.data_dir}. "
+            f"Node {node.node_id} copies it from another replica. Without one, its records are lost."
+        )
+        for name in (RUNNING_FILE, CLEAN_SHUTDOWN_FILE):
+            (node.data_dir / name).unlink(missing_ok=True)
+
+
+def _rebuilt_layout(directory: Path) -> ClusterLayout | None:
+    """Writes `cluster.json` again from the nodes' files, if those of all controllers exist. The files of a removed node are not enough."""
+    metas = {node: meta for node in nodes_found(directory) if is_generated(node) and (meta := meta_of(node)) is not None}
+    if not metas:
+        return None
+    first = next(iter(metas))
+    nodes = [_with_configured_ports(node) for node, meta in metas.items() if meta.cluster_id == metas[first].cluster_id]
+    servers = settings_of(first).get(SERVERS_KEY, "").split(",")
+    if not all(node.port for node in nodes) or not {*servers} <= {node.controller_address for node in nodes}:
+        return None
+    layout = ClusterLayout(
+        name=directory.name,
+        cluster_id=metas[first].cluster_id,
+        first_port=nodes[0].port,
+        directory=directory,
+        nodes=tuple(nodes),
+        next_id=nodes[-1].node_id + 1,
+    )
+    save_layout(layout)
+    _notice(f"{directory / CLUSTER_FILE} was missing, and was rebuilt from the nodes' files. If you used --advertise, pass it again.")
+    return layout
+
+
+def _with_configured_ports(node: NodeLayout) -> NodeLayout:
+    settings = settings_of(node)
+    ports = _listener_ports(settings)
+    port = next(iter(ports.values()), 0)
+    roles = tuple(role.strip() for role in settings.get("process.roles", "").split(","))
+    controller_port = ports.get(CONTROLLER_LISTENER, 0) if CONTROLLER in roles else controller_port_of(port)
+    return attrs.evolve(node, port=port, controller_port=controller_port, roles=roles)
+
+
+def _listener_ports(settings: Mapping[str, str]) -> dict[str, int]:
+    return {name: int(port) for name, port in re.findall(r"(\w+)://[^,]*:([0-9]+)", settings.get("listeners", ""))}
+
+
+def _notice(text: str) -> None:
+    print(f"notice: {text}", file=sys.stderr)

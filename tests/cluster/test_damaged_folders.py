@@ -1,0 +1,159 @@
+"""Tests the cluster commands after files were deleted or edited, and in folders with unusual names.
+
+By default, a few paths are deleted. `DELETE_EVERY_PATH=1` deletes each path of a secured cluster, while it runs and while it is stopped.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import socket
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+import trio
+from confluent_kafka import KafkaError, Producer
+
+from raftkafka.cluster.snapshot import view_of
+from raftkafka.testing import topics
+from tests.cluster.local_folder import LocalFolder, local_folder
+from tests.cluster.real_cluster import eventually
+
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
+
+METADATA = "node1/data/__cluster_metadata-0"
+LOST = "the metadata log of node 1 was deleted"
+CAUSES = {
+    "cluster.json": "",
+    "security": "",
+    "security/admin.properties": "",
+    "security/authority.pem": "",
+    "security/ca.pem": "",
+    "security/client.properties": "",
+    "node1/broker.log": "",
+    "node1/node.pem": "",
+    "node1/pid": "",
+    "node1/server.properties": "",
+    "node1/data/.lock": "",
+    "node1/data/meta.properties": "",
+    f"{METADATA}/initial-voters": "",
+    f"{METADATA}/vote": "",
+    METADATA: LOST,
+    "node1/data": LOST,
+    "node1": LOST,
+}
+"""The error that `up` reports in a one-node cluster after each deletion. Without one, it recovers."""
+USUAL = [("cluster.json", True), ("security", True), ("node1/pid", True), ("node1/data/meta.properties", False), ("node1/data", True)]
+DELETIONS = [(path, runs) for path in CAUSES for runs in (True, False)] if os.environ.get("DELETE_EVERY_PATH") else USUAL
+
+
+@pytest.fixture(scope="module")
+def saved(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """The home of a stopped, secured cluster with one topic."""
+    with local_folder(tmp_path_factory.mktemp("saved") / "a, b") as folder:
+        assert folder.run(*folder.up_arguments(1, "--secure")) == 0
+        trio.run(lambda: topics.create(folder.layout(), "orders", partitions=1, replicas=1, config={}))
+        assert folder.run("down") == 0
+        return folder.home.rename(folder.home.with_name("moved"))
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Iterator[LocalFolder]:
+    with local_folder(tmp_path / "home") as made:
+        yield made
+
+
+@pytest.mark.parametrize(("deleted", "is_running"), DELETIONS)
+def test_next_start_recovers_or_names_the_cause(
+    deleted: str, is_running: bool, saved: Path, folder: LocalFolder, capsys: pytest.CaptureFixture[str]
+) -> None:
+    shutil.copytree(saved, folder.home)
+    password = re.findall('password="(.*)"', (folder.directory / "security/client.properties").read_text())
+    assert not is_running or folder.run("up", "--no-console") == 0
+    path = folder.directory / deleted
+    shutil.rmtree(path) if path.is_dir() else path.unlink(missing_ok=True)
+    if deleted == "security" and is_running:
+        assert folder.run("status") == 1
+        assert "were deleted, so no client can verify the certificates. `make cluster-down` and then" in capsys.readouterr().err
+        assert folder.run("down") == 0
+    assert folder.run("up", "--no-console") == (1 if CAUSES[deleted] else 0)
+    assert CAUSES[deleted] in capsys.readouterr().err
+    if not CAUSES[deleted]:
+        view = trio.run(lambda: view_of(folder.layout().nodes[0], with_partitions=True, timeout_s=60))
+        assert view is not None
+        assert [(each.topic, each.leader_id) for each in view.partitions] == [("orders", 1)]
+        assert re.findall('password="(.*)"', (folder.directory / "security/client.properties").read_text()) == password
+    assert len(folder.pids()) == (0 if CAUSES[deleted] else 1)
+    assert folder.run("clean") == 0
+    assert (folder.pids(), folder.directory.exists()) == (set(), False)
+
+
+def test_broker_acknowledges_no_write_after_its_folder_was_deleted(folder: LocalFolder) -> None:
+    assert folder.run(*folder.up_arguments(1)) == 0
+    producer = Producer({"bootstrap.servers": folder.layout().bootstrap, "retries": 0, "linger.ms": 0, "log_level": 0})
+    errors: list[KafkaError | None] = []
+    trio.run(lambda: topics.create(folder.layout(), "orders", partitions=1, replicas=1, config={}))
+    producer.produce("orders", b"before", on_delivery=lambda error, _: errors.append(error))
+    assert (producer.flush(60), errors) == (0, [None])
+    shutil.rmtree(folder.directory / "node1/data/orders-0")
+    producer.produce("orders", b"after", on_delivery=lambda error, _: errors.append(error))
+    producer.flush(2)
+    producer.purge()
+    producer.flush(60)
+    assert all(error is not None for error in errors[1:])
+
+
+def test_node_whose_partition_was_deleted_copies_it_again(folder: LocalFolder, capsys: pytest.CaptureFixture[str]) -> None:
+    assert folder.run(*folder.up_arguments(3, "--set", "min.insync.replicas=2")) == 0
+    layout = folder.layout()
+    trio.run(lambda: topics.create(layout, "orders", partitions=3, replicas=3, config={}))
+    producer = Producer({"bootstrap.servers": layout.bootstrap, "log_level": 0})
+    for partition in range(3):
+        producer.produce("orders", b"precious", partition=partition)
+    assert (producer.flush(60), folder.run("down")) == (0, 0)
+    for partition in range(3):
+        shutil.rmtree(layout.node(1).data_dir / f"orders-{partition}")
+    assert folder.run("up", "--no-console") == 0
+    logs = [node.data_dir / f"orders-{partition}/{0:020}.log" for node in layout.nodes for partition in range(3)]
+    eventually(lambda: all(log.exists() and b"precious" in log.read_bytes() for log in logs), timeout_s=60, what="nine replicas")
+    assert re.search("the log of orders-.* was deleted from .*node1/data", capsys.readouterr().err)
+
+
+def test_idle_broker_exits_when_its_folder_is_deleted(folder: LocalFolder) -> None:
+    assert folder.run(*folder.up_arguments(1)) == 0
+    with folder.layout().nodes[0].log_path.open() as log:
+        (folder.directory / "node1/data/meta.properties").unlink()
+        eventually(lambda: not folder.pids(), timeout_s=60, what="the broker exits")
+        assert "meta.properties was deleted or moved" in log.read()
+
+
+def test_roll_stops_no_node_that_could_not_start_again(saved: Path, folder: LocalFolder, capsys: pytest.CaptureFixture[str]) -> None:
+    shutil.copytree(saved, folder.home)
+    assert folder.run("up", "--no-console") == 0
+    node, pids = folder.layout().nodes[0], folder.pids()
+    good = node.properties_path.read_text()
+    with socket.create_server(("127.0.0.1", 0)) as holder:
+        port = holder.getsockname()[1]
+        for edited, cause in (
+            (f"{good}num.partitions=many\n", "num.partitions"),
+            (good.replace("node.id=1", "node.id=7"), "belongs to node 1"),
+            (good.replace("/node.pem", "/missing.pem"), "missing.pem"),
+            (good.replace(f",CONTROLLER://{node.controller_address}", f",CONTROLLER://127.0.0.1:{port}"), f"port {port} is in use"),
+        ):
+            node.properties_path.write_text(edited)
+            assert folder.run("roll") == 1
+            assert cause in capsys.readouterr().err
+            assert folder.pids() == pids
+
+
+@pytest.mark.linux("macOS accepts only UTF-8 in file names")
+@pytest.mark.parametrize(("name", "locale", "code"), [("größe\n'$x\\ ,%s", "C", 0), ("caf\udce9", "C.UTF-8", 1)])
+def test_folder_name_causes_no_traceback(name: str, locale: str, code: int, tmp_path: Path) -> None:
+    with local_folder(tmp_path / name) as folder:
+        for arguments, expected in ((folder.up_arguments(1, "--secure"), code), (["list"], 0), (["clean"], 0)):
+            process = folder.begin(*arguments, LC_ALL=locale, PYTHONIOENCODING="ascii:strict")
+            output = process.communicate()[0]
+            assert (process.returncode, "Traceback" in output) == (expected, False), output
+        assert (folder.pids(), folder.directory.exists()) == (set(), False)

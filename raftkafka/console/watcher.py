@@ -18,7 +18,7 @@ import trio
 
 from raftkafka.base.errors import PeerError
 from raftkafka.client.connection import BrokerConnection, RequestFailed, connect
-from raftkafka.cluster.layout import HOST, NodeLayout
+from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout
 from raftkafka.cluster.node_health import network_faults
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, best_view, parse_partitions, quorum_over, view_over

@@ -391,13 +391,13 @@ def test_metadata_request_by_id_is_authorized_by_id_and_not_by_name(name: str | 
 
 
 @pytest.mark.parametrize(("is_transactional", "code"), [(False, ErrorCode.NONE), (True, ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)])
-def test_an_empty_transactional_id_in_a_produce_request_means_none(is_transactional: bool, code: ErrorCode) -> None:
+def test_only_transactional_records_need_the_acl_of_the_transactional_id(is_transactional: bool, code: ErrorCode) -> None:
     node = secured_node()
     allow(node, "alice", Operation.WRITE)
     batch = bytearray(build_batch([record(b"v")]))
     batch[CRC_START + 1] |= TRANSACTIONAL_FLAG if is_transactional else 0
     data = [TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(index=0, records=bytes(batch))])]
-    request = ProduceRequest(transactional_id="", acks=1, timeout_ms=1_000, topic_data=data)
+    request = ProduceRequest(transactional_id="other", acks=1, timeout_ms=1_000, topic_data=data)
     response = node.request(request, ProduceResponse, version=9, connection=connect(node, "alice"))
     assert response.responses[0].partition_responses[0].error_code == code
 

@@ -75,8 +75,9 @@ class Client:
         return {"producer_id": producer_id, "producer_epoch": epoch}
 
     def partitions(self) -> list[tuple[str, list[int]]]:
-        chosen = [(self.topic, self.random.sample(range(PARTITIONS + self.rarely()), self.random.choice([1, 1, 2, 2, 3])))]
-        return chosen + ([(self.random.choice([self.topic + "-unknown", "not valid!"]), [0])] if self.rarely() else [])
+        chosen = [(self.topic, self.random.sample(range(PARTITIONS + self.rarely()), self.random.choice([0, 1, 1, 1, 2, 2, 2, 3])))]
+        unknown = (self.random.choice([self.topic + "-unknown", "not valid!"]), self.random.choice([[], [0], [0]]))
+        return [*chosen, unknown] if self.rarely() else chosen
 
     def adopt(self, response: Any) -> None:
         """Continues with the producer id and epoch of a response, once the markers are written."""
@@ -128,7 +129,7 @@ class Client:
 
         records.__doc__ = f"{producer}, sequence {first}, {is_transactional=}"
         topic = TopicProduceData(name=self.topic, partition_data=[PartitionProduceData(index=index, records=records)])
-        name = self.random.choice([None, self.id + "-unknown"]) if self.rarely() else self.id
+        name = self.random.choice([None, "", self.id + "-unknown"]) if self.rarely() else self.id
         request = ProduceRequest(transactional_id=name, acks=-1, timeout_ms=60_000, topic_data=[topic])
         if error_codes(self.send(request, self.version(range(3, 12), range(12, 13)))) == {ErrorCode.NONE}:
             self.sequences[epoch, index] = max(self.sequences[epoch, index], first + 1)

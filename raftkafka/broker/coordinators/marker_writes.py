@@ -38,8 +38,10 @@ def write_markers(
     in_groups: list[tuple[MarkerEntry, WritableTxnMarkerPartitionResult]] = []
     for marker in request.markers:
         marker_result = WritableTxnMarkerResult(producer_id=marker.producer_id)
-        response.markers.append(marker_result)
-        for topic in marker.topics:
+        topics = [topic for topic in marker.topics if topic.partition_indexes]
+        if topics:  # Apache Kafka leaves markers and topics without partitions out of its response.
+            response.markers.append(marker_result)
+        for topic in topics:
             topic_result = WritableTxnMarkerTopicResult(name=topic.name)
             marker_result.topics.append(topic_result)
             image = services.image.topics.by_name.get(topic.name)

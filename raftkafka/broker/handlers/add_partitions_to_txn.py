@@ -47,9 +47,7 @@ def handle(services: Services, request: AddPartitionsToTxnRequest, context: Requ
         producer_epoch=request.v3_and_below_producer_epoch,
         topics=request.v3_and_below_topics,
     )
-    _handle_one(
-        services, transaction, context, lambda codes: respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(codes)))
-    )
+    _handle_one(services, transaction, context, lambda topics: respond(AddPartitionsToTxnResponse(results_by_topic_v3_and_below=topics)))
 
 
 def _handle_many(
@@ -57,8 +55,8 @@ def _handle_many(
 ) -> None:
     results: dict[int, AddPartitionsToTxnResult] = {}
 
-    def send_response(index: int, codes: Mapping[TopicPartition, ErrorCode]) -> None:
-        results[index] = AddPartitionsToTxnResult(transactional_id=transactions[index].transactional_id, topic_results=_results(codes))
+    def send_response(index: int, topics: list[AddPartitionsToTxnTopicResult]) -> None:
+        results[index] = AddPartitionsToTxnResult(transactional_id=transactions[index].transactional_id, topic_results=topics)
         if len(results) == len(transactions):
             respond(AddPartitionsToTxnResponse(results_by_transaction=[results[each] for each in range(len(transactions))]))
 
@@ -72,18 +70,23 @@ def _handle_one(
     services: Services,
     transaction: AddPartitionsToTxnTransaction,
     context: RequestContext,
-    send_response: Callable[[Mapping[TopicPartition, ErrorCode]], None],
+    send_response: Callable[[list[AddPartitionsToTxnTopicResult]], None],
 ) -> None:
     producer = Producer(transaction.producer_id, transaction.producer_epoch)
-    partitions = list(_partitions(transaction.topics))
+    partitions = [TopicPartition(topic.name, index) for topic in transaction.topics for index in topic.partitions]
     is_from_broker = context.api_version >= FIRST_BROKER_VERSION
     rejected = {each: code for each in partitions if (code := _partition_error(services, each, is_from_broker=is_from_broker))}
     if rejected:
-        send_response(dict.fromkeys(partitions, ErrorCode.OPERATION_NOT_ATTEMPTED) | rejected)
+        send_response(_results(dict.fromkeys(partitions, ErrorCode.OPERATION_NOT_ATTEMPTED) | rejected))
         return
     if transaction.verify_only:
         services.transactions.verify_partitions(
-            transaction.transactional_id, producer, partitions, done=send_response, now_ms=context.now_ms, wall_ms=context.wall_ms
+            transaction.transactional_id,
+            producer,
+            partitions,
+            done=lambda codes: send_response(_results(codes)),
+            now_ms=context.now_ms,
+            wall_ms=context.wall_ms,
         )
         return
     knows_fenced = context.api_version >= FIRST_VERSION_WITH_FENCED
@@ -92,7 +95,7 @@ def _handle_one(
         producer,
         partitions,
         client_version=TRANSACTION_VERSION_2 if is_from_broker else 0,
-        done=lambda code: send_response(dict.fromkeys(partitions, hide_fencing(code, knows_fenced=knows_fenced))),
+        done=lambda code: send_response(_same_results(transaction.topics, hide_fencing(code, knows_fenced=knows_fenced))),
         now_ms=context.now_ms,
         wall_ms=context.wall_ms,
     )
@@ -102,8 +105,7 @@ def error_response(request: AddPartitionsToTxnRequest, error: ApiError, version:
     """Builds a response with this error for every partition."""
     if version >= FIRST_BROKER_VERSION:
         return AddPartitionsToTxnResponse(error_code=error.code)
-    codes = dict.fromkeys(_partitions(request.v3_and_below_topics), error.code)
-    return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_results(codes))
+    return AddPartitionsToTxnResponse(results_by_topic_v3_and_below=_same_results(request.v3_and_below_topics, error.code))
 
 
 def _partition_error(services: Services, place: TopicPartition, *, is_from_broker: bool) -> ErrorCode | None:
@@ -113,10 +115,13 @@ def _partition_error(services: Services, place: TopicPartition, *, is_from_broke
     return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION if topic is None or place.partition not in topic.partitions else None
 
 
-def _partitions(topics: Iterable[AddPartitionsToTxnTopic]) -> Iterable[TopicPartition]:
-    for topic in topics:
-        for partition in topic.partitions:
-            yield TopicPartition(topic.name, partition)
+def _same_results(topics: Iterable[AddPartitionsToTxnTopic], code: ErrorCode) -> list[AddPartitionsToTxnTopicResult]:
+    """Repeats the topics of a request, including those without partitions, with one code for all partitions."""
+    result = partial(AddPartitionsToTxnPartitionResult, partition_error_code=code)
+    return [
+        AddPartitionsToTxnTopicResult(name=topic.name, results_by_partition=[result(partition_index=index) for index in topic.partitions])
+        for topic in topics
+    ]
 
 
 def _results(codes: Mapping[TopicPartition, ErrorCode]) -> list[AddPartitionsToTxnTopicResult]:

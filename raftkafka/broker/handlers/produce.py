@@ -59,9 +59,11 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     """Handles a Produce request: appends the batches, and responds when its `acks` setting is satisfied."""
     request = decode_produce_request(frame, offset, context.api_version)
     connection = context.connection
-    request.transactional_id = request.transactional_id or None  # "" is never a valid id, and needs no ACL
+    is_transactional = any(_is_transactional(partition.records) for partition in request.partitions)
+    if not is_transactional:
+        request.transactional_id = None  # As in Apache Kafka, other records need neither a valid id nor its ACL.
     unauthorized = [] if services.authorizer is None else remove_unauthorized_partitions(services, context, request)
-    problem = _request_error(request)
+    problem = _request_error(request, is_transactional=is_transactional)
     if problem is None:
         entries, rejected = _resolve(services.image.topics, request, context.api_version)
     else:
@@ -147,10 +149,10 @@ def _note_unknown_topics(services: Services, request: ProduceRequestData, reject
             services.replicas.sequence_gaps.rejected(topic, partition.partition, partition.records, ErrorCode(code))
 
 
-def _request_error(request: ProduceRequestData) -> ApiError | None:
+def _request_error(request: ProduceRequestData, *, is_transactional: bool) -> ApiError | None:
     if request.acks not in ALLOWED_ACKS:
         return ApiError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks must be -1, 0 or 1, not {request.acks}")
-    if request.transactional_id is None and any(_is_transactional(partition.records) for partition in request.partitions):
+    if request.transactional_id is None and is_transactional:
         return ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactional records need a transactional id")
     return None
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -13,10 +13,12 @@ from hypothesis import HealthCheck, settings
 from raftkafka.cluster.apache_kafka import missing_reason
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.operating_system import is_linux, raise_open_file_limit
+from tests import balancing
 from tests.chromium import CHROMIUM
 
 # Tests talk only to servers on this machine, which a proxy cannot reach.
 os.environ["no_proxy"] = ",".join(filter(None, ("127.0.0.1,localhost", os.environ.get("no_proxy") or os.environ.get("NO_PROXY"))))
+os.environ[balancing.VARIABLE] = "false"
 
 settings.register_profile(
     "default", derandomize=True, deadline=None, print_blob=True, suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large]
@@ -55,6 +57,12 @@ def _isolated_cluster_registry(tmp_path_factory: pytest.TempPathFactory) -> Iter
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))
         yield
+
+
+@pytest.fixture(scope="session")
+def kafka_settings() -> Mapping[str, str]:
+    """The configs of the clusters of raftkafka's own pytest plugin."""
+    return balancing.NO_BALANCING
 
 
 @pytest.fixture

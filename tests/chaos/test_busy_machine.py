@@ -20,6 +20,7 @@ from jepsen_like.checker import check
 from raftkafka.cli.chaos_commands import chaos
 from raftkafka.cluster.faults.plans import faults_named, random_plan
 from raftkafka.cluster.process_table import command_line_of
+from tests.balancing import NO_BALANCING
 from tests.cluster.real_cluster import eventually
 from tests.jepsen_like.build import Script
 
@@ -87,7 +88,7 @@ def test_options_that_a_steady_load_would_ignore_are_rejected(options: list[str]
 @pytest.mark.cluster
 def test_a_steady_run_reports_its_records_and_the_fencing_of_a_killed_node(tmp_path: Path) -> None:
     workload = WorkloadSettings(workers=2, steady_records_per_s=300)
-    done = run_chaos(Options(time_s=4, faults="kill", workload=workload, directory=tmp_path))
+    done = run_chaos(Options(time_s=4, faults="kill", workload=workload, settings=NO_BALANCING, directory=tmp_path))
     report = (done.directory / "report.txt").read_text()
     assert done.exit_code == 0, report
     assert " 0 lost, 0 duplicated." in report

@@ -19,6 +19,7 @@ from jepsen_like.checker.operations import completions_of
 from jepsen_like.history import OpType, read_history
 from raftkafka.cluster.process_table import own_command_lines
 from raftkafka.cluster.processes import pid_of
+from tests import balancing
 from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import kafka_home
 
@@ -28,7 +29,8 @@ TIMEOUT_S = 400
 
 
 def command(directory: Path, *arguments: str) -> list[str]:
-    return [sys.executable, "-m", "raftkafka.cli.main", "chaos", "--output", str(directory / "reports"), *arguments]
+    configs = () if "--name" in arguments else ("--set", f"{balancing.KEY}=false")
+    return [sys.executable, "-m", "raftkafka.cli.main", "chaos", "--output", str(directory / "reports"), *configs, *arguments]
 
 
 def environment(directory: Path) -> dict[str, str]:

@@ -16,6 +16,7 @@ from jepsen_like.chaos.transactions import TransactionalSession
 from jepsen_like.chaos.tuning import DEFAULT_TIMEOUTS
 from jepsen_like.history import OpType
 from raftkafka.testing import Cluster
+from tests.balancing import NO_BALANCING
 from tests.cluster.real_cluster import eventually
 
 pytestmark = pytest.mark.cluster
@@ -87,7 +88,7 @@ def test_steady_copier_continues_after_the_group_coordinator_has_stopped() -> No
             assert not session.broken
             session.copy([], aborts=False)
 
-    with Cluster(settings={"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}) as cluster:
+    with Cluster(settings={**NO_BALANCING, "offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}) as cluster:
         cluster.create_topic("records", partitions=1)
         with open_session(cluster, recording) as session:
             copy_one(session)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests import balancing
 from tests.cluster.real_cluster import RealCluster
 
 
@@ -36,6 +37,13 @@ def own_cluster(tmp_path: Path) -> Iterator[Callable[..., RealCluster]]:
     yield start
     for cluster in made:
         cluster.close()
+
+
+@pytest.fixture
+def balancing_cluster(own_cluster: Callable[..., RealCluster], monkeypatch: pytest.MonkeyPatch) -> Callable[..., RealCluster]:
+    """Like `own_cluster`, but with automatic leader balancing on."""
+    monkeypatch.delenv(balancing.VARIABLE)
+    return lambda settings=None: own_cluster(settings={balancing.KEY: "true", **(settings or {})})
 
 
 @pytest.fixture

@@ -30,6 +30,7 @@ from raftkafka.cluster.ports import Reservation, node_ports
 from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_exited
 from raftkafka.cluster.securing import secure
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, all_views, best_view, wait_until_ready
+from tests.balancing import NO_BALANCING
 
 READY_TIMEOUT_S = 30.0
 _POLL_S = 0.05
@@ -61,7 +62,7 @@ class RealCluster:
         for node in self.layout.nodes:
             write_node_files(self.layout, node)
             with node.properties_path.open("a") as file:
-                file.writelines(f"{key}={value}\n" for key, value in (settings or {}).items())
+                file.writelines(f"{key}={value}\n" for key, value in {**NO_BALANCING, **(settings or {})}.items())
 
     @classmethod
     def of_folder(cls, home: Path) -> RealCluster:

@@ -30,9 +30,9 @@ REPLICAS_S = 60.0
 
 
 @pytest.mark.long
-def test_skewed_load_is_balanced_without_oscillation(own_cluster: Callable[..., RealCluster]) -> None:
+def test_skewed_load_is_balanced_without_oscillation(balancing_cluster: Callable[..., RealCluster]) -> None:
     """Broker 1 leads all 24 partitions, and two of them have 40 % of the load. Later the load shifts to the partitions of one broker."""
-    cluster = own_cluster()
+    cluster = balancing_cluster()
     create_topic_with_one_leader(cluster.bootstrap)
     load = SkewedLoad(cluster.bootstrap, TOPIC, zipf(PARTITIONS), bytes_per_second=BYTES_PER_SECOND)
     sampler = LoadSampler(cluster.bootstrap, TOPIC, load)
@@ -64,11 +64,11 @@ def test_skewed_load_is_balanced_without_oscillation(own_cluster: Callable[..., 
 
 
 @pytest.mark.long
-def test_replicas_move_when_leader_moves_cannot_balance_the_load(own_cluster: Callable[..., RealCluster]) -> None:
+def test_replicas_move_when_leader_moves_cannot_balance_the_load(balancing_cluster: Callable[..., RealCluster]) -> None:
     """Each partition has one replica, on broker 1. The balancer moves replicas one at a time under a throttle, then removes
     the throttle.
     """
-    cluster = own_cluster()
+    cluster = balancing_cluster()
     create_topic_with_one_leader(cluster.bootstrap, partitions=12, replicas=[1])
     load = SkewedLoad(cluster.bootstrap, TOPIC, zipf(12), bytes_per_second=2 * BYTES_PER_SECOND)
     sampler = LoadSampler(cluster.bootstrap, TOPIC, load)
@@ -88,9 +88,9 @@ def test_replicas_move_when_leader_moves_cannot_balance_the_load(own_cluster: Ca
     print(f"balanced after {sampler.samples[-1].at_s:.1f} s by {len(balance.recent)} moves")
 
 
-def test_preferred_leaders_are_elected_when_their_broker_returns(own_cluster: Callable[..., RealCluster]) -> None:
+def test_preferred_leaders_are_elected_when_their_broker_returns(balancing_cluster: Callable[..., RealCluster]) -> None:
     """All leaderships move back at once, without waiting for a periodic check."""
-    cluster = own_cluster()
+    cluster = balancing_cluster()
     cluster.create_topic("homes", partitions=30, replicas=3, config={"min.insync.replicas": "2"})
     cluster.kill(2)
     eventually(lambda: _leaders(cluster, "homes").get(2, 0) == 0, what="broker 2 leads no partition")

@@ -10,6 +10,7 @@ from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from raftkafka.testing import Cluster
 from raftkafka.tools.clients import retry_offset_fetch
+from tests.balancing import NO_BALANCING
 from tests.testing.test_cluster import eventually, send
 from tests.tools.compare import run_ours
 
@@ -20,7 +21,7 @@ OFFSETS = "__consumer_offsets"
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    with Cluster(settings={"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}) as cluster:
+    with Cluster(settings={**NO_BALANCING, "offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}) as cluster:
         cluster.create_topic("orders", partitions=1)
         send(cluster.bootstrap_servers, "orders", "a", "b")
         yield cluster

@@ -57,8 +57,8 @@ def counted(cluster: RealCluster) -> Counter[bytes]:
     return found
 
 
-def test_leader_moves_cause_no_duplicates(own_cluster: Callable[..., RealCluster], tmp_path: Path) -> None:
-    cluster = own_cluster(settings={"leader.rebalance.load.interval.ms": "300", "leader.rebalance.load.cooldown.ms": "1000"})
+def test_leader_moves_cause_no_duplicates(balancing_cluster: Callable[..., RealCluster], tmp_path: Path) -> None:
+    cluster = balancing_cluster(settings={"leader.rebalance.load.interval.ms": "300", "leader.rebalance.load.cooldown.ms": "1000"})
     cluster.create_topic(TOPIC, partitions=PARTITIONS, replicas=2)
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all"})
     errors: list[str] = []

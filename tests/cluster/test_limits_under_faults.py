@@ -70,7 +70,7 @@ def test_new_leader_limits_the_size_of_responses_and_requests(own_cluster: Start
 
 
 def test_killed_follower_rejoins_the_isr_while_its_leader_admits_no_client(own_cluster: Start) -> None:
-    cluster = own_cluster(settings={"auto.leader.rebalance.enable": "false"})
+    cluster = own_cluster()
     cluster.create_topic("orders", replicas=3)
     leader = cluster.leader_of("orders")
     follower, other = (node_id for node_id in cluster.node_ids if node_id != leader)

@@ -221,9 +221,7 @@ def test_leaders_are_elected_on_request(make: Callable[..., Mover], cluster: Rea
     mover.plan({0: [2, 1], 1: [2, 3]})
     mover.reassign("--execute")
     output = mover.tool(*elect, "0", "--election-type", "preferred").stdout
-    moved = f"Successfully completed leader election (PREFERRED) for partitions {mover.topic}-0"
-    already_elected = f"Valid replica already elected for partitions {mover.topic}-0"
-    assert output.strip() in (moved, already_elected)  # the controller also runs preferred leader elections on its own
+    assert output.strip() == f"Successfully completed leader election (PREFERRED) for partitions {mover.topic}-0"
     assert mover.describe()[0].startswith("0\tLeader: 2\tReplicas: 2,1")
     done = run_tool("kafka-leader-election", "--bootstrap-server", cluster.bootstrap, *elect[1:], "9", "--election-type", "preferred")
     assert done.exit_code == 1

@@ -22,6 +22,7 @@ from jepsen_like.history import read_history
 from raftkafka.base.program import program
 from raftkafka.cluster.process_table import is_paused, own_command_lines
 from raftkafka.cluster.processes import pid_of
+from tests import balancing
 from tests.cluster.real_cluster import RealCluster, eventually, free_first_port
 from tests.macos import behaviours_met, emulating
 
@@ -206,7 +207,7 @@ def test_console_shows_messages_and_injects_faults(mac: Mac, cluster: RealCluste
 def test_short_chaos_run_is_valid(tmp_path: Path) -> None:
     mac = Mac(tmp_path)
     (mac.directory / "faults.plan").write_text("1000 ms +1000 kill n1\n3500 ms +1000 pause n2\n5000 ms +3000 isolate n3\n")
-    mac.run(program("chaos", "--plan", "faults.plan", "--time", "9"))
+    mac.run(program("chaos", "--plan", "faults.plan", "--time", "9", "--set", f"{balancing.KEY}=false"))
     (report,) = (mac.directory / "reports" / "chaos").iterdir()
     rows = {row.fault: row for row in check(read_history(report / "history.jsonl")).availability}
     assert {"kill", "pause", "isolate"} <= set(rows)

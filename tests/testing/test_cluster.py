@@ -19,6 +19,7 @@ from raftkafka.operating_system import can_fork_brokers
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
 from raftkafka.tools.clients import records_of
+from tests.balancing import NO_BALANCING
 
 pytestmark = pytest.mark.cluster
 
@@ -177,7 +178,7 @@ def wait_for_ever(cluster: Cluster) -> None:
 
 def test_the_next_cluster_cleans_up_after_a_supervisor_that_was_killed() -> None:
     """Running brokers notice and exit. A paused broker and the files stay until the next cluster starts."""
-    with Cluster(nodes=2) as cluster:
+    with Cluster(nodes=2, settings=NO_BALANCING) as cluster:
         home, running, paused = cluster.log_path(1).parents[2], pid_of(cluster, 1), pid_of(cluster, 2)
         cluster.pause(2)
         assert cluster._supervisor is not None

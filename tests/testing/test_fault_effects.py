@@ -167,13 +167,9 @@ def test_coordinator_is_the_leader_of_the_partition_that_stores_its_state(kafka:
         Producer({**kafka.confluent_config(), "transactional.id": name, "log_level": 0}).init_transactions(60)
     logs = cluster.log_path(1).parents[1].glob(f"node*/data/{topic}-*/*.log")
     (partition,) = {int(path.parent.name.rpartition("-")[2]) for path in logs if name.encode() in path.read_bytes()}
-
-    def is_moved() -> bool:
-        coordinator = cluster.leader_of(topic, partition)
-        with cluster.inject(f"elect-leader {role}:{name}") as fault:
-            return fault.nodes == [coordinator] and cluster.leader_of(topic, partition) != coordinator
-
-    assert any(is_moved() for _ in range(3)), "the balancer may move a leader at the same time, but not three times"
+    coordinator = cluster.leader_of(topic, partition)
+    with cluster.inject(f"elect-leader {role}:{name}") as fault:
+        assert fault.nodes == [coordinator] and cluster.leader_of(topic, partition) != coordinator
     with cluster.inject(f"delay-clients {role} 1 ms") as fault:
         assert "the coordinator of" in fault.text
 

@@ -25,6 +25,7 @@ from raftkafka.testing.http_api.openapi import ERROR, document_text
 from raftkafka.testing.http_api.operations import OPERATIONS
 from raftkafka.testing.http_api.schemas import validate
 from raftkafka.testing.http_api.session import Session
+from tests import balancing
 from tests.testing.test_cluster import eventually, send
 
 OPENAPI_FILE = Path(__file__).parents[2] / "docs" / "testing" / "openapi.json"
@@ -77,7 +78,7 @@ def disposable(*options: str) -> Iterator[Api]:
 
 @pytest.fixture(scope="module")
 def api() -> Iterator[Api]:
-    with disposable("--api", "--record", "--set", "retention.ms=86400000") as started:
+    with disposable("--api", "--record", "--set", "retention.ms=86400000", "--set", f"{balancing.KEY}=false") as started:
         yield started
 
 

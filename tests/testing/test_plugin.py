@@ -9,8 +9,21 @@ from pathlib import Path
 
 import pytest
 
+from tests.balancing import NO_BALANCING
+
 pytestmark = pytest.mark.cluster
 
+CONFTEST = f"""
+import pytest
+
+@pytest.fixture(scope="session")
+def kafka_nodes():
+    return 2
+
+@pytest.fixture(scope="session")
+def kafka_settings():
+    return {NO_BALANCING}
+"""
 FAILING = """
 from confluent_kafka import Producer
 
@@ -30,7 +43,7 @@ def test_without():
 
 def test_failure_report_includes_the_logs_and_the_trace(tmp_path: Path) -> None:
     (tmp_path / "test_application.py").write_text(FAILING)
-    (tmp_path / "conftest.py").write_text("import pytest\n@pytest.fixture(scope='session')\ndef kafka_nodes():\n    return 2\n")
+    (tmp_path / "conftest.py").write_text(CONFTEST)
     command = [sys.executable, "-P", "-m", "pytest", "-q", "-p", "no:cacheprovider", "--kafka-reports", "left", str(tmp_path)]
     ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=60)
     assert "1 failed, 2 passed" in ended.stdout, ended.stdout + ended.stderr

@@ -15,6 +15,7 @@ from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, A
 from raftkafka.base.program import program
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
+from tests.balancing import NO_BALANCING
 from tests.testing.test_cluster import eventually
 
 pytestmark = pytest.mark.cluster
@@ -89,7 +90,7 @@ def test_every_method_works_on_a_secured_cluster(secure_kafka: Kafka, tmp_path: 
 
 
 def test_with_an_authorizer_acls_restrict_the_application_but_no_method(tmp_path: Path) -> None:
-    with Cluster(settings={**AUTHORIZER, "super.users": "User:somebody-else"}, record=True) as cluster:
+    with Cluster(settings={**NO_BALANCING, **AUTHORIZER, "super.users": "User:somebody-else"}, record=True) as cluster:
         anonymous = {"bootstrap.servers": cluster.bootstrap_servers}
         assert produce(anonymous, cluster.create_topic("forbidden")) == KafkaError.TOPIC_AUTHORIZATION_FAILED
         acl = AclBinding(

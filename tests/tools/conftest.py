@@ -8,6 +8,7 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from raftkafka.cluster import systems
+from tests.cluster.conftest import balancing_cluster as balancing_cluster
 from tests.cluster.conftest import fresh_name as fresh_name
 from tests.cluster.conftest import own_cluster as own_cluster
 from tests.cluster.real_cluster import RealCluster, eventually

@@ -7,7 +7,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
@@ -55,13 +55,14 @@ def load_on(cluster: RealCluster, topic: str, partitions: int) -> Iterator[None]
         producer.flush(20)
 
 
-def test_balance_shows_load_and_plans_no_moves_when_balanced(our_cluster: RealCluster) -> None:
+def test_balance_shows_load_and_plans_no_moves_when_balanced(balancing_cluster: Callable[..., RealCluster]) -> None:
     """The controller balances the load automatically, so eventually the plan is empty and --execute moves nothing."""
-    our_cluster.create_topic("orders", partitions=6, replicas=3)
-    with load_on(our_cluster, "orders", 6):
+    cluster = balancing_cluster()
+    cluster.create_topic("orders", partitions=6, replicas=3)
+    with load_on(cluster, "orders", 6):
 
         def at_rest() -> dict[str, Any] | None:
-            response = balance_json(our_cluster.bootstrap)
+            response = balance_json(cluster.bootstrap)
             loads = [broker["load"] for broker in response["brokers"]]
             is_even = response["settled"] and sum(loads) > 2_000_000 and max(loads) < 1.3 * sum(loads) / 3
             return response if is_even and not response["moves"] else None
@@ -71,12 +72,12 @@ def test_balance_shows_load_and_plans_no_moves_when_balanced(our_cluster: RealCl
         assert sum(broker["leaders"] for broker in response["brokers"]) == 6
         assert {each["partition"] for each in response["partitions"]} == set(range(6))
         assert response["strategy"] == "load"
-        shown = balance(our_cluster.bootstrap)
+        shown = balance(cluster.bootstrap)
         assert shown.returncode == 0, shown
         assert "3 brokers active, mean load " in shown.stdout
         assert "Nothing to move. " in shown.stdout
         assert "6 partitions with traffic" in shown.stdout
-        executed = balance(our_cluster.bootstrap, "--execute", "--partitions", "0")
+        executed = balance(cluster.bootstrap, "--execute", "--partitions", "0")
         assert executed.returncode == 0, executed
         assert "Nothing was moved. " in executed.stdout
 

@@ -31,7 +31,7 @@ from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayo
 from raftkafka.cluster.securing import LISTENER as SECURED_LISTENER
 from raftkafka.cluster.securing import file_value, is_secured, node_settings, trusts_own_authority, write_certificate
 from raftkafka.cluster.settings import escaped
-from raftkafka.storage.meta_properties import (
+from raftkafka.storage.directories.meta_properties import (
     META_PROPERTIES_FILE,
     METADATA_DIRECTORY,
     MetaProperties,

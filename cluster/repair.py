@@ -48,7 +48,7 @@ from raftkafka.cluster.lock import cluster_lock
 from raftkafka.cluster.node_files import CONTROLLER_LISTENER, SERVERS_KEY, has_own_data_dir, is_generated, meta_of, settings_of
 from raftkafka.cluster.process_table import end_process
 from raftkafka.cluster.processes import node_processes, pid_of
-from raftkafka.storage.meta_properties import META_PROPERTIES_FILE
+from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE
 
 
 @contextlib.contextmanager
@@ -133,7 +133,7 @@ def mark_deleted_logs(node: NodeLayout) -> None:
     Otherwise the node could be elected with its empty log, and the other replicas would truncate theirs.
     """
     from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE, HIGH_WATERMARK_FILE, decode_offsets
-    from raftkafka.storage.running_marker import RUNNING_FILE
+    from raftkafka.storage.recovery.running_marker import RUNNING_FILE
 
     try:
         # Only a graceful shutdown leaves a checkpoint that certainly names no deleted topic.

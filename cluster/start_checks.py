@@ -19,7 +19,7 @@ from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.process_table import listening_ports
 from raftkafka.cluster.processes import config_overrides, listener_addresses, pid_of
 from raftkafka.cluster.securing import is_migrating
-from raftkafka.storage.meta_properties import METADATA_DIRECTORY
+from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY
 
 
 def require_usable_files(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> None:

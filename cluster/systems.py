@@ -25,7 +25,7 @@ from raftkafka.cluster.control_sockets import ControlSockets
 from raftkafka.cluster.environment import isolated_environment
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.launcher import launch
-from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
+from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
 
 KAFKA_HEAP = (
     "-Xms1G",

@@ -10,7 +10,7 @@ from raftkafka.cluster.faults.active_fault import ActiveFault
 from raftkafka.cluster.faults.conditions import Conditions, both_ways
 from raftkafka.cluster.faults.targets import Target, nodes_text
 from raftkafka.cluster.layout import ClusterError, NodeLayout
-from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY
+from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY
 
 _WIPE_CHECK = threading.Lock()
 """Two wipes that start together must not each count on the other's replica."""

@@ -65,9 +65,9 @@ from raftkafka.replication.values import ReplicaSettings, TopicReplicationConfig
 from raftkafka.security.authorizer import Authorizer, authorizer_of, may_act_for_cluster
 from raftkafka.security.listener_keys import keys_of_listener
 from raftkafka.security.sasl import sasl_settings
-from raftkafka.storage.cleaner import CleanerSettings
+from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
+from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY, MetaProperties
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
-from raftkafka.storage.meta_properties import METADATA_DIRECTORY, MetaProperties
 from raftkafka.transaction.coordinator import TransactionCoordinator
 from raftkafka.transaction.settings import CONCURRENT_TRANSACTIONS_WAIT_MS, TransactionSettings
 

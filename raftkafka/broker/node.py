@@ -68,7 +68,7 @@ from raftkafka.metadata.control_messages import (
 from raftkafka.raft import effects as raft_effects
 from raftkafka.raft.lease import MIN_SLEEP_MS, host_woke
 from raftkafka.raft.voters import VoterSet
-from raftkafka.storage.meta_properties import MetaProperties
+from raftkafka.storage.directories.meta_properties import MetaProperties
 
 REQUESTS = (RegisterBroker, BrokerHeartbeat, AlterPartition, AllocateProducerIds, AssignReplicas, Forward)
 REPLIES = (RegisterBrokerReply, BrokerHeartbeatReply, AlterPartitionReply, AllocateProducerIdsReply, AssignReplicasReply, ForwardReply)

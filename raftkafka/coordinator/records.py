@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.compression import Compression, decompress
+from raftkafka.storage.batches.compression import Compression, decompress
 from raftkafka.storage.record_batch import (
     HEADER_SIZE,
     BatchHeader,

@@ -49,8 +49,8 @@ from raftkafka.server.poller import Poller
 from raftkafka.server.recent_events import RecentEvents
 from raftkafka.server.server import ShutdownTimedOut, run_server
 from raftkafka.server.settings import ListenerAddress, ServerSettings
-from raftkafka.storage.log_placement import ALL_CORDONED
-from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY
+from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY
+from raftkafka.storage.directories.placement import ALL_CORDONED
 
 if TYPE_CHECKING:  # imported at runtime only if configured
     from raftkafka.server.control_socket import ControlSocket

@@ -22,7 +22,7 @@ from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Voter
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.world import CLIENT_LISTENER, CLIENT_PORT, CONTROLLER_LISTENER, CONTROLLER_PORT
-from raftkafka.storage.meta_properties import METADATA_DIRECTORY, MetaProperties, read_meta_properties, write_meta_properties
+from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY, MetaProperties, read_meta_properties, write_meta_properties
 
 LOG_DIR = "data"
 METADATA_DIR = f"{LOG_DIR}/{METADATA_DIRECTORY}"

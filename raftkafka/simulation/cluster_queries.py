@@ -9,7 +9,7 @@ from raftkafka.broker.node import BrokerNode
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.world import World
-from raftkafka.storage.meta_properties import read_meta_properties
+from raftkafka.storage.directories.meta_properties import read_meta_properties
 
 METADATA_LOG_DIR = "data"
 """The log directory that `simulation.cluster` formats for the metadata log."""

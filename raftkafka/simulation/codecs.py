@@ -13,7 +13,7 @@ import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from raftkafka.storage.compression import COMPRESSORS, LZ4_BLOCK_BYTES, LZ4_HEADER, LZ4_UNCOMPRESSED, Compression, xerial
+from raftkafka.storage.batches.compression import COMPRESSORS, LZ4_BLOCK_BYTES, LZ4_HEADER, LZ4_UNCOMPRESSED, Compression, xerial
 
 GZIP_HEADER = b"\x1f\x8b\x08" + bytes(6) + b"\xff"
 GZIP_BLOCK_BYTES = 0xFFFF

@@ -9,16 +9,7 @@ Start with one log, in this order:
 2. `segment.py` and `index.py`: one segment and its indexes. `segments.py` holds the list of segments.
 3. `partition_log.py`: append, read and truncate.
 4. `leader_epochs.py` and `producers.py`: the state derived from the batches, for truncation and deduplication.
-5. `recovery.py`: opening a log after a crash.
-6. `log_manager.py`: all logs of a broker.
+5. `log_manager.py`: all logs of a broker.
 
-The other modules, by subject:
-- Checking batches: `validation` (leader), `replicated` (follower), `record_walk`, `batch_times`, `compression`.
-- Durability: `flushing`, `log_flushes`, `checkpoints`, `log_checkpoints`, `producer_snapshots`, `log_closing`.
-- Startup: `log_loading`, `segment_scan`, `producer_replay`, `recovery_checkpoint`, `running_marker`.
-- Retention and deletion: `log_retention`, `log_removal`.
-- Compaction: `cleaner`, `cleaner_plan`, `cleaner_round`, `cleaner_filter`, `cleaner_swap`, `cleaned_transactions`, `keyed_records`.
-- Log directories: `log_directory`, `log_placement`, `log_names`, `meta_properties`.
-- Moves between log directories: `log_relocation`, `log_moves`, `log_replacement`.
-- Topic configs: `config`.
+Then read `batches/`, `recovery/`, `lifecycle/`, `cleaner/` and `directories/` in any order.
 """

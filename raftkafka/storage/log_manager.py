@@ -37,14 +37,17 @@ from raftkafka.storage.checkpoints import (
     encode_clean_shutdown,
     encode_partition_metadata,
 )
-from raftkafka.storage.cleaner import CleanerSettings, LogCleaner
+from raftkafka.storage.cleaner.log_cleaner import CleanerSettings, LogCleaner
 from raftkafka.storage.config import LogConfig
-from raftkafka.storage.log_checkpoints import LogCheckpoints
-from raftkafka.storage.log_closing import STOPPING as STOPPING
-from raftkafka.storage.log_closing import closing_logs
-from raftkafka.storage.log_directory import LogDirectory
-from raftkafka.storage.log_flushes import Flush, LogFlushes
-from raftkafka.storage.log_loading import (
+from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.directories.names import existing_names, free_name
+from raftkafka.storage.directories.placement import LogPlacement
+from raftkafka.storage.directories.relocation import LogRelocation, Ports
+from raftkafka.storage.lifecycle.checkpointing import LogCheckpoints
+from raftkafka.storage.lifecycle.closing import STOPPING as STOPPING
+from raftkafka.storage.lifecycle.closing import closing_logs
+from raftkafka.storage.lifecycle.flushes import Flush, LogFlushes
+from raftkafka.storage.lifecycle.loading import (
     MOVES_PER_FAILURE,
     Found,
     FoundLog,
@@ -55,13 +58,10 @@ from raftkafka.storage.log_loading import (
     opening_found,
     write_generation,
 )
-from raftkafka.storage.log_names import existing_names, free_name
-from raftkafka.storage.log_placement import LogPlacement
-from raftkafka.storage.log_relocation import LogRelocation, Ports
-from raftkafka.storage.log_removal import LogRemoval
-from raftkafka.storage.log_retention import LogRetention
+from raftkafka.storage.lifecycle.removal import LogRemoval
+from raftkafka.storage.lifecycle.retention import LogRetention
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.running_marker import RunningMarker
+from raftkafka.storage.recovery.running_marker import RunningMarker
 
 CLEAN_EPOCH_UNKNOWN = -1
 

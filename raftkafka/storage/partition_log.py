@@ -23,13 +23,15 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.decisions.table import STANDARD_DECISIONS
-from raftkafka.storage import cleaner_swap, producer_snapshots, recovery_checkpoint
+from raftkafka.storage import producer_snapshots
+from raftkafka.storage.batches.replicated import Portion, portions
+from raftkafka.storage.batches.validation import checked_batch, read_produced_batch
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
+from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.config import LogConfig, TimestampType
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
 from raftkafka.storage.leader_epochs import LeaderEpochCache
-from raftkafka.storage.producer_replay import recalled_batches, replaying_producers
 from raftkafka.storage.producers import AppendedBatch, AppendOrigin, ProducerStates
 from raftkafka.storage.record_batch import (
     CONTROL_FLAG,
@@ -42,11 +44,11 @@ from raftkafka.storage.record_batch import (
     read_end_transaction_marker,
     read_header,
 )
-from raftkafka.storage.recovery_checkpoint import RecoveryCheckpoint
-from raftkafka.storage.replicated import Portion, portions
+from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
+from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
+from raftkafka.storage.recovery.producer_replay import recalled_batches, replaying_producers
 from raftkafka.storage.segment import Extent, LogSegment
 from raftkafka.storage.segments import SegmentList
-from raftkafka.storage.validation import checked_batch, read_produced_batch
 
 NO_TIME = -1
 

@@ -23,7 +23,7 @@ from crc32c import crc32c
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.decisions import partitions
-from raftkafka.storage.compression import DEFAULT_LIMIT_BYTES, Compression, compress, decompress
+from raftkafka.storage.batches.compression import DEFAULT_LIMIT_BYTES, Compression, compress, decompress
 
 HEADER_SIZE = 61
 LENGTH_OVERHEAD = 12

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from raftkafka.base.disk import Buffer, Disk, DiskFile
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.batch_times import TimedRecord, latest_record, timed_records, with_max_timestamp
+from raftkafka.storage.batches.times import TimedRecord, latest_record, timed_records, with_max_timestamp
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OffsetIndex, TimeIndex, TransactionIndex
 from raftkafka.storage.record_batch import (
     HEADER,

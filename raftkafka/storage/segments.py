@@ -11,7 +11,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 
-from raftkafka.storage.batch_times import TimedRecord
+from raftkafka.storage.batches.times import TimedRecord
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.record_batch import NO_TIMESTAMP
 from raftkafka.storage.segment import LogSegment

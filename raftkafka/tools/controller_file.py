@@ -11,7 +11,7 @@ from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import ZERO_ID
 from raftkafka.broker.config.properties import split_paths
-from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, decode_meta_properties
+from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, decode_meta_properties
 from raftkafka.tools.errors import ToolError
 
 _NO_CONTROLLER_FILE = "file. Is this a valid controller configuration file?"

@@ -19,7 +19,7 @@ from raftkafka.protocol.framing import encode_request, read_message, read_respon
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest, CreateTopicsResponse
 from raftkafka.protocol.registry import APIS
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.storage.meta_properties import MetaProperties, write_meta_properties
+from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 
 START_MS = 1_700_000_000_000
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"

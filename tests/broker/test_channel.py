@@ -14,7 +14,7 @@ from raftkafka.broker.quorum.control_frames import ControlReply, ControlRequest
 from raftkafka.broker.quorum.controller_channel import RETRY_BACKOFF_MS, ControllerChannel
 from raftkafka.metadata.control_messages import AllocateProducerIds, AllocateProducerIdsReply
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.storage.meta_properties import MetaProperties
+from raftkafka.storage.directories.meta_properties import MetaProperties
 from tests.broker.one_node import CLUSTER_ID, PROPERTIES
 
 REQUEST = AllocateProducerIds(node_id=NodeId(1), broker_epoch=1)

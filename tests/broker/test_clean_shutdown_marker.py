@@ -12,7 +12,7 @@ from raftkafka.broker.effects import Halt, NodeEffect
 from raftkafka.broker.node import BrokerNode
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE, decode_clean_shutdown, encode_clean_shutdown
-from raftkafka.storage.meta_properties import MetaProperties
+from raftkafka.storage.directories.meta_properties import MetaProperties
 from tests.broker.one_node import CLUSTER_ID, PROPERTIES, START_MS
 
 MARKER = f"data/{CLEAN_SHUTDOWN_FILE}"

@@ -36,7 +36,7 @@ from raftkafka.protocol.messages.offset_commit import (
 )
 from raftkafka.protocol.messages.produce import ProduceRequest
 from raftkafka.replication import fetch_service
-from raftkafka.storage import log_loading
+from raftkafka.storage.lifecycle import loading as log_loading
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import build_batch
 from tests.broker.one_node import OneNode

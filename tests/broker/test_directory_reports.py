@@ -18,8 +18,8 @@ from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionRecord, RegisterBrokerRecord, TopicRecord
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.config import LogConfig
+from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
-from raftkafka.storage.meta_properties import MetaProperties, write_meta_properties
 from tests.broker.one_node import OneNode
 from tests.broker.sessions import three_node_session
 from tests.broker.test_log_directories import Node

@@ -14,7 +14,7 @@ from raftkafka.broker.services import Services
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.storage.record_batch import Record, build_batch, patch_offset_and_epoch
-from raftkafka.storage.segment_scan import BATCH_US
+from raftkafka.storage.recovery.segment_scan import BATCH_US
 from tests.broker.one_node import OneNode
 
 BATCHES = 20_000

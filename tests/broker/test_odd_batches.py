@@ -14,7 +14,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.failures import UNEXPECTED_FAILURE
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from raftkafka.protocol.messages.fetch import PartitionData as FetchPartitionData
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import Record, batches, build_batch, decode_records
 from tests.broker.one_node import START_MS, OneNode
 from tests.broker.records import produce

@@ -15,7 +15,7 @@ from raftkafka.protocol.messages.list_offsets import (
     ListOffsetsTopic,
 )
 from raftkafka.protocol.messages.produce import PartitionProduceResponse
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import Record, build_batch
 from tests.broker.one_node import START_MS, OneNode
 from tests.broker.records import produce, record

@@ -42,7 +42,7 @@ from raftkafka.protocol.framing import (
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from raftkafka.protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from raftkafka.protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
-from raftkafka.storage.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
+from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
 
 TIMEOUT_S = 60
 PASSWORD = "store-password"

@@ -52,7 +52,7 @@ from raftkafka.operating_system import ephemeral_ports
 from raftkafka.raft.store import RaftStore
 from raftkafka.raft.voters import VoterSet
 from raftkafka.server.disk import PosixDisk
-from raftkafka.storage.meta_properties import METADATA_DIRECTORY
+from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY
 
 
 def eventually(condition: Callable[[], bool]) -> None:

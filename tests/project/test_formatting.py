@@ -12,7 +12,7 @@ from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Voter
-from raftkafka.storage.meta_properties import METADATA_DIRECTORY
+from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY
 from tests.project.test_broker_config import GOOD
 
 ONE = NodeId(1)

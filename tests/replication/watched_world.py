@@ -28,7 +28,7 @@ from raftkafka.replication.values import FetchDone, FetchReply, ReplicaSettings
 from raftkafka.share.coordinator import ShareCoordinator
 from raftkafka.share.leader import ShareLeader
 from raftkafka.share.settings import OffsetReset, ShareSettings
-from raftkafka.storage.cleaner import CleanerSettings
+from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.log_manager import LogManagerSettings
 from raftkafka.storage.partition_log import PartitionLog

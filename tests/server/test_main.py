@@ -16,7 +16,7 @@ from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.raft.frames import encode_frame
 from raftkafka.server.descriptors import divide
 from raftkafka.server.main import LOCK_FILE, DirectoryInUse, locked, run_broker, server_settings
-from raftkafka.storage.meta_properties import METADATA_DIRECTORY
+from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY
 
 CLUSTER_ID = id_to_text(ZERO_ID)
 BUDGET = divide(2048, in_use=6)

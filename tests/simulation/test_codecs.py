@@ -8,7 +8,7 @@ import cramjam
 import pytest
 
 from raftkafka.simulation.codecs import FRAMES, deterministic_codecs, snappy_block
-from raftkafka.storage.compression import Compression, compress, decompress
+from raftkafka.storage.batches.compression import Compression, compress, decompress
 
 SIZES = (0, 1, 60, 127, 128, 65_535, 65_536, 65_537, 131_072, 131_073, 300_000)
 SAMPLE = bytes(range(256)) * 1_200

@@ -18,7 +18,7 @@ from raftkafka.simulation.workload.ledger import Ledger, Outcome
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.table import Table, TableWrite
 from raftkafka.simulation.world import Violation
-from raftkafka.storage.cleaned_transactions import CleanedTransactions
+from raftkafka.storage.cleaner.transactions import CleanedTransactions
 from raftkafka.storage.record_batch import ControlType, Record, decode_records
 from tests.storage.test_cleaner_transactions import PRODUCER, with_open_transaction
 

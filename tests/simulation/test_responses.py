@@ -19,7 +19,7 @@ from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.settings_paths import with_settings
 from raftkafka.simulation.world import Violation
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import Record, build_batch
 from tests.simulation.response_cases import MINE, RECORDS, history_of, stored
 from tests.simulation.state_builders import NAME, partition

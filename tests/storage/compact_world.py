@@ -10,8 +10,8 @@ from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.read_committed import read_committed
-from raftkafka.storage.cleaner import CleanerSettings
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
+from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.partition_log import AppendResult, PartitionLog

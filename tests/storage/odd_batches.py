@@ -5,7 +5,7 @@ from __future__ import annotations
 import gzip
 from collections.abc import Sequence
 
-from raftkafka.storage.compression import Compression, compress
+from raftkafka.storage.batches.compression import Compression, compress
 from raftkafka.storage.record_batch import (
     HEADER,
     HEADER_SIZE,

@@ -11,8 +11,8 @@ from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, TopicPartition
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.disk import SimDisk
+from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
-from raftkafka.storage.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import decode_records
 from tests.storage.log_world import SMALL, execute_effects, produced

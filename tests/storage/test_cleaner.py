@@ -6,8 +6,8 @@ import attrs
 import pytest
 
 from raftkafka.base.errors import ApiError
-from raftkafka.storage.cleaner import CleanerSettings
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
+from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
 from raftkafka.storage.record_batch import DELETE_HORIZON_FLAG, ControlType
 from tests.storage.compact_world import DELETE_RETENTION_MS, SMALL, CompactWorld, PowerFailure
 

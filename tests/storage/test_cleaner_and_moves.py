@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.ids import DirectoryId, NodeId, TopicPartition
+from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
-from raftkafka.storage.meta_properties import MetaProperties, write_meta_properties
 from tests.storage.compact_world import DELETE_RETENTION_MS, KEY, CompactWorld
 
 
@@ -26,7 +26,7 @@ def world_with_two_directories() -> CompactWorld:
 
 def test_key_that_is_deleted_during_a_slow_move_stays_deleted(monkeypatch: pytest.MonkeyPatch) -> None:
     """The copy has the old value, so it must also get the tombstone, however long the move takes."""
-    monkeypatch.setattr("raftkafka.storage.log_moves.CHUNK_BYTES", 1)
+    monkeypatch.setattr("raftkafka.storage.directories.moves.CHUNK_BYTES", 1)
     world = world_with_two_directories()
     world.append((b"deleted", b"old"))
     world.append((b"kept", b"0"))

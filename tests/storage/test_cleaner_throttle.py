@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from raftkafka.storage.cleaner import CleanerSettings
+from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
 from tests.storage.compact_world import CompactWorld
 
 

@@ -13,7 +13,7 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from raftkafka.storage.cleaner import CleanerSettings
+from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
 from raftkafka.storage.record_batch import ControlType
 from tests.storage.compact_world import DELETE_RETENTION_MS, CompactWorld, PowerFailure
 

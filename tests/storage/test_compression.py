@@ -12,7 +12,7 @@ import pytest
 import zstandard
 
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.compression import LZ4_HEADER, XERIAL_HEADER, Compression, compress, decompress, inflate
+from raftkafka.storage.batches.compression import LZ4_HEADER, XERIAL_HEADER, Compression, compress, decompress, inflate
 
 CODECS = [codec for codec in Compression if codec is not Compression.NONE]
 TEXT = b"".join(b"record %d," % number for number in range(7_000))
@@ -87,7 +87,7 @@ def test_the_limit_is_exact(codec: Compression) -> None:
 
 MEASURE_BOMBS = """
 import pathlib, sys, cramjam
-from raftkafka.storage.compression import Compression, inflate
+from raftkafka.storage.batches.compression import Compression, inflate
 
 def peak_kilobytes():
     return int(pathlib.Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0])

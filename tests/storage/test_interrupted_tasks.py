@@ -13,8 +13,8 @@ import pytest
 from raftkafka.base.disk import Persist, write_new_file
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.scheduler import run_to_completion
-from raftkafka.storage import cleaner
-from raftkafka.storage.cleaner import CleanerSettings
+from raftkafka.storage.cleaner import log_cleaner as cleaner
+from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
 from raftkafka.storage.record_batch import ControlType
 from tests.storage.compact_world import SMALL, CompactWorld, PowerFailure

@@ -7,8 +7,8 @@ import pytest
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import LOST_DIRECTORY_ID, DirectoryId, NodeId, PartitionKey, TopicPartition
 from raftkafka.simulation.disk import SimDisk
+from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
-from raftkafka.storage.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.partition_log import PartitionLog
 from tests.storage.log_world import KEY, SMALL, produced
 from tests.storage.test_log_manager import OTHER_KEY, persists

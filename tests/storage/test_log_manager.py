@@ -12,9 +12,14 @@ from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, Topic
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.checkpoints import checkpoint_line, decode_offsets, encode_checkpoint_lines
 from raftkafka.storage.config import LogConfig
+from raftkafka.storage.directories.meta_properties import (
+    MetaProperties,
+    decode_meta_properties,
+    read_meta_properties,
+    write_meta_properties,
+)
+from raftkafka.storage.lifecycle.removal import DELETIONS_PER_TICK
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
-from raftkafka.storage.log_removal import DELETIONS_PER_TICK
-from raftkafka.storage.meta_properties import MetaProperties, decode_meta_properties, read_meta_properties, write_meta_properties
 from tests.storage.log_world import KEY, SMALL, LogWorld, execute_effects, produced, replicated
 
 OTHER_KEY = PartitionKey(TopicId(b"another-topic-id"), 0)

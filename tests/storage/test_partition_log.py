@@ -6,7 +6,7 @@ import attrs
 import pytest
 
 from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.config import LogConfig, TimestampType
 from raftkafka.storage.record_batch import ControlType, Record, batches, build_batch, decode_records, read_header, validate
 from tests.storage.log_world import SMALL, LogWorld, produced, replicated

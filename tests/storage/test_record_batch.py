@@ -12,7 +12,7 @@ from kafka.codec import has_lz4
 from kafka.record import MemoryRecords, MemoryRecordsBuilder  # type: ignore[import-untyped]
 
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.compression import XERIAL_MAGIC, Compression, compress, decompress
+from raftkafka.storage.batches.compression import XERIAL_MAGIC, Compression, compress, decompress
 from raftkafka.storage.record_batch import (
     HEADER_SIZE,
     ControlType,

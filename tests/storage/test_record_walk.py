@@ -9,8 +9,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftkafka.base.errors import CorruptRecord
+from raftkafka.storage.batches.record_walk import WalkedRecords, time_deltas, walk_records
 from raftkafka.storage.record_batch import HEADER_SIZE, Record, build_batch, write_varint
-from raftkafka.storage.record_walk import WalkedRecords, time_deltas, walk_records
 
 TIME = 1_700_000_000_000
 

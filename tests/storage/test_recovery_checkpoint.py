@@ -7,9 +7,9 @@ import random
 import msgpack
 import pytest
 
-from raftkafka.storage import recovery_checkpoint
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.record_batch import ControlType
+from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from tests.storage.log_world import DIRECTORY, LogWorld
 
 CONFIG = LogConfig(index_interval_bytes=100, retention_ms=-1)

@@ -7,7 +7,7 @@ import pytest
 
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.storage.config import LogConfig
-from raftkafka.storage.log_retention import SEGMENTS_PER_STEP
+from raftkafka.storage.lifecycle.retention import SEGMENTS_PER_STEP
 from tests.storage.log_world import DIRECTORY, SMALL, LogWorld, produced
 
 DAY_MS = 24 * 3_600_000

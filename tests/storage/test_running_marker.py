@@ -13,7 +13,7 @@ from raftkafka.base.errors import DiskError
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.log_manager import LogManager, LogManagerSettings
-from raftkafka.storage.running_marker import RUNNING_FILE
+from raftkafka.storage.recovery.running_marker import RUNNING_FILE
 from tests.storage.log_world import DIRECTORY, LogWorld
 
 MARKER = f"data/{RUNNING_FILE}"

@@ -9,7 +9,7 @@ from pathlib import Path
 from raftkafka.base.disk import Persist
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.server.disk import PosixDisk
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.producers import AppendOrigin

@@ -24,7 +24,7 @@ from raftkafka.broker.bootstrap.initial_voters import InitialVoters
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.metadata.records import ScramRecord, encode_batch
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
-from raftkafka.storage.meta_properties import (
+from raftkafka.storage.directories.meta_properties import (
     META_PROPERTIES_FILE,
     METADATA_DIRECTORY,
     MetaProperties,

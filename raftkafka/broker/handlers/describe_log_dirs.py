@@ -21,7 +21,7 @@ from raftkafka.protocol.messages.describe_log_dirs import (
     DescribeLogDirsResult,
     DescribeLogDirsTopic,
 )
-from raftkafka.storage.log_directory import LogDirectory
+from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.partition_log import PartitionLog
 
 API_KEY = ApiKey.DESCRIBE_LOG_DIRS

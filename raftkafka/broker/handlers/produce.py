@@ -39,7 +39,7 @@ from raftkafka.protocol.produce_codec import (
     encode_produce_response,
 )
 from raftkafka.replication.values import ProduceEntry, ProducerTransaction
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import COMPRESSION_MASK, CRC_START, HEADER_SIZE, TRANSACTIONAL_FLAG
 
 API_KEY = PRODUCE_KEY

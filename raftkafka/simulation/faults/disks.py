@@ -16,8 +16,8 @@ from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.values import Fault
 from raftkafka.simulation.world import World
-from raftkafka.storage import recovery_checkpoint
 from raftkafka.storage.record_batch import CRC_START, batches
+from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.segment import LOG_SUFFIX
 
 Undo = Callable[[], None]

@@ -9,7 +9,7 @@ import attrs
 
 from raftkafka.simulation.events import Promise
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import CRC_START, Record, build_batch, crc_matches, decode_records, read_header
 
 SEPARATOR = b" "

@@ -6,7 +6,7 @@ import random
 
 import attrs
 
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
 
 TIMEOUT_MS = 2_000
 """How long a broker may hold a Produce or DeleteRecords request."""

@@ -15,7 +15,7 @@ from raftkafka.simulation.workload.partition_queue import Identity, PartitionQue
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import ProducerStyle, WorkloadSettings
 from raftkafka.simulation.workload.table import TABLE_TOPIC, Table
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
 
 
 class TableWriter:

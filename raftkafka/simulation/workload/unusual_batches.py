@@ -18,7 +18,7 @@ from collections.abc import MutableMapping, Sequence
 
 from raftkafka.simulation.codecs import snappy_block
 from raftkafka.simulation.workload.batch import SEPARATOR
-from raftkafka.storage.compression import Compression, compress
+from raftkafka.storage.batches.compression import Compression, compress
 from raftkafka.storage.record_batch import HEADER, HEADER_SIZE, LENGTH_OVERHEAD, MAGIC, NO_EPOCH, NO_TIMESTAMP, seal, write_varint
 
 MS_PER_DAY = 86_400_000

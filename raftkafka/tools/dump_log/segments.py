@@ -19,7 +19,7 @@ import attrs
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.compression import Compression
+from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import (
     DELETE_HORIZON_FLAG,
     HEADER_SIZE,

@@ -23,10 +23,10 @@ import attrs
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.rules import Rule, Rules
-from raftkafka.storage.cleaned_transactions import CleanedTransactions
-from raftkafka.storage.cleaner_filter import BatchFilter, OffsetMap, StepCost, gather_keys
-from raftkafka.storage.cleaner_plan import CleaningPlan, groups
-from raftkafka.storage.cleaner_swap import finish_cleaned_segment, new_cleaned_segment, replaced_paths
+from raftkafka.storage.cleaner.filter import BatchFilter, OffsetMap, StepCost, gather_keys
+from raftkafka.storage.cleaner.plan import CleaningPlan, groups
+from raftkafka.storage.cleaner.swap import finish_cleaned_segment, new_cleaned_segment, replaced_paths
+from raftkafka.storage.cleaner.transactions import CleanedTransactions
 from raftkafka.storage.record_batch import BatchHeader, batches, read_header, validate
 from raftkafka.storage.segment import Extent, LogSegment
 

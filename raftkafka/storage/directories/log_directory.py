@@ -31,7 +31,7 @@ from raftkafka.storage.checkpoints import (
     decoding_offsets,
     encode_checkpoint_lines,
 )
-from raftkafka.storage.meta_properties import read_meta_properties
+from raftkafka.storage.directories.meta_properties import read_meta_properties
 from raftkafka.storage.partition_log import PartitionLog
 
 CHECKPOINTS = (RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, CLEANER_OFFSET_FILE)

@@ -19,10 +19,10 @@ from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import PartitionKey, TopicPartition
 from raftkafka.base.never import NEVER_MS
 from raftkafka.storage.checkpoints import RECOVERY_POINT_FILE
-from raftkafka.storage.log_directory import CHECKPOINTS, LogDirectory
-from raftkafka.storage.log_flushes import Flush, LogFlushes
-from raftkafka.storage.log_placement import LogPlacement
-from raftkafka.storage.log_retention import LogRetention
+from raftkafka.storage.directories.log_directory import CHECKPOINTS, LogDirectory
+from raftkafka.storage.directories.placement import LogPlacement
+from raftkafka.storage.lifecycle.flushes import Flush, LogFlushes
+from raftkafka.storage.lifecycle.retention import LogRetention
 from raftkafka.storage.partition_log import PartitionLog
 
 LOGS_PER_STEP = 500

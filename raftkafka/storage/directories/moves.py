@@ -25,9 +25,9 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.storage.checkpoints import PARTITION_METADATA_FILE, encode_partition_metadata
 from raftkafka.storage.config import LONG_MAX
-from raftkafka.storage.log_directory import LogDirectory
-from raftkafka.storage.log_loading import FUTURE_SUFFIX, Generation, read_generation, write_generation
-from raftkafka.storage.log_removal import unique_name
+from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.lifecycle.loading import FUTURE_SUFFIX, Generation, read_generation, write_generation
+from raftkafka.storage.lifecycle.removal import unique_name
 from raftkafka.storage.partition_log import PartitionLog
 
 CHUNK_BYTES = 1 << 20

@@ -13,8 +13,8 @@ from collections.abc import Callable, Generator, Sequence
 
 from raftkafka.base.errors import ApiError
 from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.storage.log_directory import LogDirectory
-from raftkafka.storage.log_flushes import Flush, LogFlushes
+from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.lifecycle.flushes import Flush, LogFlushes
 from raftkafka.storage.partition_log import PartitionLog
 
 STOPPING = "the broker is stopping"

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.compression import Compression, inflate
+from raftkafka.storage.batches.compression import Compression, inflate
 from raftkafka.storage.record_batch import (
     DELETE_HORIZON_FLAG,
     HEADER_SIZE,

@@ -19,8 +19,7 @@ from collections.abc import Generator
 from typing import NamedTuple
 
 from raftkafka.base.rules import Rule, Rules
-from raftkafka.storage.cleaned_transactions import CleanedTransactions
-from raftkafka.storage.keyed_records import (
+from raftkafka.storage.batches.keyed_records import (
     KeyedRecord,
     batch_of,
     delete_horizon_ms,
@@ -29,6 +28,7 @@ from raftkafka.storage.keyed_records import (
     plain_records,
     readable_records,
 )
+from raftkafka.storage.cleaner.transactions import CleanedTransactions
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import CONTROL_FLAG, BatchHeader, EndTransactionMarker, read_end_transaction_marker
 

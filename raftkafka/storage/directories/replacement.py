@@ -16,10 +16,10 @@ from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import Rules
-from raftkafka.storage.log_loading import replace_generation
-from raftkafka.storage.log_moves import LogMove
+from raftkafka.storage.directories.moves import LogMove
+from raftkafka.storage.lifecycle.loading import replace_generation
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.recovery import open_log
+from raftkafka.storage.recovery.log_recovery import open_log
 
 
 def replace_log(

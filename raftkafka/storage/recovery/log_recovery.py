@@ -26,16 +26,17 @@ from raftkafka.base.ids import TopicId
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.scheduler import run_to_completion
-from raftkafka.storage import producer_snapshots, recovery_checkpoint
+from raftkafka.storage import producer_snapshots
 from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, decode_leader_epochs
-from raftkafka.storage.cleaner_swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
+from raftkafka.storage.cleaner.swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
 from raftkafka.storage.config import LogConfig
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import HEADER_SIZE, NO_EPOCH, check_header, read_header
-from raftkafka.storage.recovery_checkpoint import RecoveryCheckpoint
+from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
+from raftkafka.storage.recovery.checkpoint import RecoveryCheckpoint
+from raftkafka.storage.recovery.segment_scan import SegmentScan, scan_segment
 from raftkafka.storage.segment import DELETED_SUFFIX, LOG_SUFFIX, SUFFIXES, LogSegment
-from raftkafka.storage.segment_scan import SegmentScan, scan_segment
 
 OPEN_LOG_US = 80
 """The estimated time to list a log's directory and create its objects."""

@@ -16,7 +16,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.storage.log_removal import LogRemoval
+from raftkafka.storage.lifecycle.removal import LogRemoval
 from raftkafka.storage.partition_log import PartitionLog
 
 LOGS_PER_STEP = 200

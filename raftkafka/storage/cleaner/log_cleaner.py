@@ -24,8 +24,8 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rules
-from raftkafka.storage.cleaner_plan import CleaningPlan, plan_cleaning
-from raftkafka.storage.cleaner_round import CleaningRound, Step, Sync
+from raftkafka.storage.cleaner.plan import CleaningPlan, plan_cleaning
+from raftkafka.storage.cleaner.round import CleaningRound, Step, Sync
 from raftkafka.storage.partition_log import PartitionLog
 
 TICK_BUDGET_US = 2_500

@@ -16,7 +16,8 @@ from typing import NamedTuple
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.compression import DEFAULT_LIMIT_BYTES, Compression, compress, decompress, inflate
+from raftkafka.storage.batches.compression import DEFAULT_LIMIT_BYTES, Compression, compress, decompress, inflate
+from raftkafka.storage.batches.record_walk import walk_records
 from raftkafka.storage.record_batch import (
     COMPRESSION_MASK,
     DELETE_HORIZON_FLAG,
@@ -28,7 +29,6 @@ from raftkafka.storage.record_batch import (
     with_header,
     write_varint,
 )
-from raftkafka.storage.record_walk import walk_records
 
 
 class KeyedRecord(NamedTuple):

@@ -24,7 +24,7 @@ from collections.abc import Callable, Iterable
 from raftkafka.base.disk import Disk, write_new_file
 from raftkafka.base.errors import DiskError
 from raftkafka.base.rules import Rule, Rules
-from raftkafka.storage.log_directory import LogDirectory
+from raftkafka.storage.directories.log_directory import LogDirectory
 
 RUNNING_FILE = "running-broker"
 VERSION = 1

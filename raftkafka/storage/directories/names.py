@@ -14,7 +14,7 @@ import zlib
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import TopicPartition
-from raftkafka.storage.log_directory import LogDirectory
+from raftkafka.storage.directories.log_directory import LogDirectory
 
 MAX_NAME_LENGTH = 255
 _CHECKSUM_MARK = "~"

@@ -23,11 +23,11 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rules
 from raftkafka.storage.checkpoints import GENERATION_FILE, PARTITION_METADATA_FILE, decode_partition_metadata
 from raftkafka.storage.config import LogConfig
-from raftkafka.storage.log_directory import LogDirectory
-from raftkafka.storage.log_names import partition_of
-from raftkafka.storage.log_removal import DELETE_SUFFIX
+from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.directories.names import partition_of
+from raftkafka.storage.lifecycle.removal import DELETE_SUFFIX
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.recovery import opening_log
+from raftkafka.storage.recovery.log_recovery import opening_log
 from raftkafka.storage.segment import LOG_SUFFIX
 
 FUTURE_SUFFIX = "-future"

@@ -17,7 +17,7 @@ from raftkafka.base.disk import FileWrite, Persist
 from raftkafka.base.errors import ApiError, DiskError
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
-from raftkafka.storage.log_directory import LogDirectory
+from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.partition_log import PartitionLog
 
 

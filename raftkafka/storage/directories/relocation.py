@@ -23,14 +23,14 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rules
 from raftkafka.storage.checkpoints import PARTITION_METADATA_FILE
-from raftkafka.storage.log_directory import LogDirectory
-from raftkafka.storage.log_flushes import Flush, LogFlushes
-from raftkafka.storage.log_loading import DELETE_US, FoundLog
-from raftkafka.storage.log_moves import LogMove, LogMoves
-from raftkafka.storage.log_names import existing_names, free_name
-from raftkafka.storage.log_placement import LogPlacement
-from raftkafka.storage.log_removal import LogRemoval
-from raftkafka.storage.log_replacement import replace_log
+from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.directories.moves import LogMove, LogMoves
+from raftkafka.storage.directories.names import existing_names, free_name
+from raftkafka.storage.directories.placement import LogPlacement
+from raftkafka.storage.directories.replacement import replace_log
+from raftkafka.storage.lifecycle.flushes import Flush, LogFlushes
+from raftkafka.storage.lifecycle.loading import DELETE_US, FoundLog
+from raftkafka.storage.lifecycle.removal import LogRemoval
 from raftkafka.storage.partition_log import PartitionLog
 
 MOVED = "it was moved to another log directory"

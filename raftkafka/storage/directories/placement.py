@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicPartition
-from raftkafka.storage.log_directory import LogDirectory
+from raftkafka.storage.directories.log_directory import LogDirectory
 
 ALL_CORDONED = "*"
 

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 import attrs
 
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.batch_times import with_max_timestamp
+from raftkafka.storage.batches.times import with_max_timestamp
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET
 from raftkafka.storage.record_batch import LENGTH_OVERHEAD, BatchHeader, batches, crc_matches
 from raftkafka.storage.segment import Extent

@@ -22,8 +22,8 @@ from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.storage.log_directory import LogDirectory
-from raftkafka.storage.log_names import MAX_NAME_LENGTH
+from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.directories.names import MAX_NAME_LENGTH
 
 DELETIONS_PER_TICK = 20
 DELETE_SUFFIX = "-delete"

@@ -16,7 +16,7 @@ from typing import NamedTuple
 import attrs
 
 from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.batch_times import with_max_timestamp
+from raftkafka.storage.batches.times import with_max_timestamp
 from raftkafka.storage.record_batch import HEADER_SIZE, NO_EPOCH, NO_TIMESTAMP, BatchHeader, check_header, crc_matches, read_header
 from raftkafka.storage.segment import LogSegment
 

@@ -16,9 +16,10 @@ from __future__ import annotations
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ApiError, BatchDefect, CorruptRecord, ErrorCode, RecordError
-from raftkafka.storage.compression import COMPRESSION_BY_NAME, Compression, compress, inflate
+from raftkafka.storage.batches.compression import COMPRESSION_BY_NAME, Compression, compress, inflate
+from raftkafka.storage.batches.keyed_records import keyed_records, with_consecutive_offsets
+from raftkafka.storage.batches.record_walk import WalkedRecords, time_deltas, walk_records
 from raftkafka.storage.config import LONG_MAX, LogConfig, TimestampType
-from raftkafka.storage.keyed_records import keyed_records, with_consecutive_offsets
 from raftkafka.storage.producers import AppendOrigin
 from raftkafka.storage.record_batch import (
     COMPRESSION_MASK,
@@ -37,7 +38,6 @@ from raftkafka.storage.record_batch import (
     record_time,
     with_header,
 )
-from raftkafka.storage.record_walk import WalkedRecords, time_deltas, walk_records
 
 MIN_INFLATED_BYTES = 16 << 20
 INFLATED_TO_MESSAGE = 4

@@ -19,7 +19,7 @@ from raftkafka.cluster.layout import ClusterError, ClusterLayout
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.securing import security_of
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView, parse_partitions, parse_quorum, quorum_request
-from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition
+from raftkafka.controller.balancing.replica_plan import PlacedBroker, PlacedPartition
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
 from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest

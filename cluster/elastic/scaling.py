@@ -41,8 +41,8 @@ from raftkafka.cluster.port_numbers import HIGHEST_PORT
 from raftkafka.cluster.ports import Reservation, node_ports
 from raftkafka.cluster.processes import ProcessState, process_state
 from raftkafka.cluster.snapshot import ClusterView
-from raftkafka.controller.replica_balance import drain, fair_share
-from raftkafka.controller.replica_plan import ReplicaPlan
+from raftkafka.controller.balancing.replica_balance import drain, fair_share
+from raftkafka.controller.balancing.replica_plan import ReplicaPlan
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 

@@ -29,9 +29,14 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
-from raftkafka.controller.acl_control import decide_create_acls, decide_delete_acls
-from raftkafka.controller.balance_report import decide_balance
-from raftkafka.controller.balancer import Balancer
+from raftkafka.controller.admin.acl_control import decide_create_acls, decide_delete_acls
+from raftkafka.controller.admin.config_control import decide_alter_configs, decide_incremental_alter_configs
+from raftkafka.controller.admin.feature_control import decide_update_features
+from raftkafka.controller.admin.quota_control import decide_alter_client_quotas
+from raftkafka.controller.admin.scram_control import decide_alter_scram, decide_decoy_key
+from raftkafka.controller.balancing.balancer import Balancer
+from raftkafka.controller.balancing.load_reports import LoadReports
+from raftkafka.controller.balancing.report import decide_balance
 from raftkafka.controller.cluster_control import (
     current_registration,
     decide_fence,
@@ -40,26 +45,21 @@ from raftkafka.controller.cluster_control import (
     unregister_records,
     unsafe_decide_delayed_moves,
 )
-from raftkafka.controller.config_control import decide_alter_configs, decide_incremental_alter_configs
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.directory_control import decide_assign_replicas
-from raftkafka.controller.elect_leaders import decide_elect_leaders
 from raftkafka.controller.election_counts import ElectionCounts
-from raftkafka.controller.feature_control import decide_update_features
 from raftkafka.controller.isr_control import decide_alter_partition
 from raftkafka.controller.leader_changes import unsafe_without_epoch_bumps
-from raftkafka.controller.load_reports import LoadReports
 from raftkafka.controller.pending_responses import PendingResponse, PendingResponses
 from raftkafka.controller.policy import MIN_INSYNC_REPLICAS
 from raftkafka.controller.producer_ids import decide_allocate_producer_ids
-from raftkafka.controller.quota_control import decide_alter_client_quotas
-from raftkafka.controller.reassignment import decide_alter_reassignments, list_reassignments
 from raftkafka.controller.requests import ControllerReply, ControllerRequest, error_reply
-from raftkafka.controller.scram_control import decide_alter_scram, decide_decoy_key
 from raftkafka.controller.sessions import BrokerSessions
 from raftkafka.controller.settings import ControllerSettings
-from raftkafka.controller.topic_control import decide_create_partitions, decide_create_topics
-from raftkafka.controller.topic_deletion import decide_delete_topics
+from raftkafka.controller.topics.creation import decide_create_partitions, decide_create_topics
+from raftkafka.controller.topics.deletion import decide_delete_topics
+from raftkafka.controller.topics.elect_leaders import decide_elect_leaders
+from raftkafka.controller.topics.reassignment import decide_alter_reassignments, list_reassignments
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, assert_never
 
 from raftkafka.base.errors import ApiError
-from raftkafka.controller.feature_control import update_features_error
+from raftkafka.controller.admin.feature_control import update_features_error
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,
     AllocateProducerIdsReply,

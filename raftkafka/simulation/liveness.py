@@ -18,8 +18,8 @@ from collections.abc import Callable
 
 import attrs
 
-from raftkafka.controller.auto_reassignment import current_auto_move
-from raftkafka.controller.reassignment import is_reassigning
+from raftkafka.controller.balancing.auto_reassignment import current_auto_move
+from raftkafka.controller.topics.reassignment import is_reassigning
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
 from raftkafka.simulation.cluster_queries import (
     controller_of,

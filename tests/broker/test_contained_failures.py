@@ -262,7 +262,7 @@ def test_controller_exception_returns_an_error_and_leaves_no_partial_change(
 
 def test_balancer_is_retried_after_an_exception(node: OneNode, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
-        patch.setattr("raftkafka.controller.balancer.Balancer.decide", fail)
+        patch.setattr("raftkafka.controller.balancing.balancer.Balancer.decide", fail)
         node.run(10_000)
     assert 1 <= len(logged_failures(node)) <= 20
     assert node.create_topic("later")

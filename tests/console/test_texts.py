@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.controller import auto_reassignment, balance_round, load_balance, replica_offloading
+from raftkafka.controller.balancing import auto_reassignment, load_balance, replica_offloading
+from raftkafka.controller.balancing import round as balance_round
 from raftkafka.tools.balance.pages import HOW_TO_MOVE, balance_page
 from tests.tools.test_balance import ONE_MOVE
 

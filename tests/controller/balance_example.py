@@ -8,7 +8,7 @@ from pathlib import Path
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
-from raftkafka.controller.load_balance import BalanceLimits, LoadedPartition, PartitionLoad, broker_loads, plan_leaders
+from raftkafka.controller.balancing.load_balance import BalanceLimits, LoadedPartition, PartitionLoad, broker_loads, plan_leaders
 
 PAGE = Path(__file__).parents[2] / "docs" / "operate" / "balancing.md"
 BEGIN, END = "<!-- example -->\n", "<!-- end of example -->\n"

@@ -8,7 +8,7 @@ from typing import Any
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.observed import ObservedEvent
-from raftkafka.controller.load_balance import PartitionLoad
+from raftkafka.controller.balancing.load_balance import PartitionLoad
 from raftkafka.controller.settings import BalanceSettings
 from raftkafka.metadata.control_messages import PartitionTraffic
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterRequest, BalanceClusterResponse

@@ -9,7 +9,7 @@ import pytest
 
 from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import ObservedEvent
-from raftkafka.controller.auto_reassignment import FOLLOWER_RATE, FOLLOWER_REPLICAS, MARKER_CONFIG
+from raftkafka.controller.balancing.auto_reassignment import FOLLOWER_RATE, FOLLOWER_REPLICAS, MARKER_CONFIG
 from raftkafka.controller.controller import QuorumController
 from raftkafka.controller.settings import BalanceSettings, ControllerSettings
 from raftkafka.metadata.configs import ResourceType

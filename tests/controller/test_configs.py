@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.controller.config_control import Operation
+from raftkafka.controller.admin.config_control import Operation
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.messages import alter_configs as legacy
 from raftkafka.protocol.messages import incremental_alter_configs as incremental

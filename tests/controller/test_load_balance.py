@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
-from raftkafka.controller.load_balance import (
+from raftkafka.controller.balancing.load_balance import (
     BalanceLimits,
     BalancePlan,
     LoadedPartition,

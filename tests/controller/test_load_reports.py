@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
-from raftkafka.controller.load_balance import PartitionLoad
-from raftkafka.controller.load_reports import HALF_LIFE_MS, LoadReports
+from raftkafka.controller.balancing.load_balance import PartitionLoad
+from raftkafka.controller.balancing.load_reports import HALF_LIFE_MS, LoadReports
 from raftkafka.metadata.control_messages import PartitionTraffic
 from tests.controller.balance_world import BalanceWorld
 

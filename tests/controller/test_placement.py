@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId
-from raftkafka.controller.placement import UsableBroker, place
+from raftkafka.controller.topics.placement import UsableBroker, place
 
 
 def broker(node_id: int, rack: str | None = None, *, live: bool = True) -> UsableBroker:

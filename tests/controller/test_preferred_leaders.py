@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.ids import NodeId
-from raftkafka.controller import balance_round
-from raftkafka.controller.preferred_leaders import displaced_leaders
+from raftkafka.controller.balancing import round as balance_round
+from raftkafka.controller.balancing.preferred_leaders import displaced_leaders
 from raftkafka.controller.settings import BalanceSettings, BalanceStrategy
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from tests.controller.balance_world import BalanceWorld

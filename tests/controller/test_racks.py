@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from raftkafka.base.ids import NodeId
-from raftkafka.controller.load_balance import BalanceLimits, plan_leaders
+from raftkafka.controller.balancing.load_balance import BalanceLimits, plan_leaders
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.controller.balance_world import MB, BalanceWorld
 from tests.controller.test_load_balance import partition

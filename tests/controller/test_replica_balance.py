@@ -11,10 +11,18 @@ from hypothesis import strategies as st
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
-from raftkafka.controller.load_balance import BalanceLimits, PartitionLoad
-from raftkafka.controller.replica_balance import drain, fair_share
-from raftkafka.controller.replica_offloading import plan_offloading
-from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition, Racks, ReplicaPlan, eligible_targets, moved, shares_of
+from raftkafka.controller.balancing.load_balance import BalanceLimits, PartitionLoad
+from raftkafka.controller.balancing.replica_balance import drain, fair_share
+from raftkafka.controller.balancing.replica_offloading import plan_offloading
+from raftkafka.controller.balancing.replica_plan import (
+    PlacedBroker,
+    PlacedPartition,
+    Racks,
+    ReplicaPlan,
+    eligible_targets,
+    moved,
+    shares_of,
+)
 
 MB = 1_000_000
 

@@ -10,7 +10,7 @@ from itertools import product
 import pytest
 
 from raftkafka.base.persistent_map import PersistentMap
-from raftkafka.controller.acl_control import decide_delete_acls, matches, matching_acls
+from raftkafka.controller.admin.acl_control import decide_delete_acls, matches, matching_acls
 from raftkafka.metadata.acls import AclResource, AclSet, AclsImage, Operation, Pattern, Permission
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import Acl, AclRecord

@@ -16,7 +16,7 @@ from raftkafka.base.log_levels import LEVELS, LOGGERS, ROOT, LogLevels
 from raftkafka.base.repeated import repeated
 from raftkafka.broker.config.security_checks import NodeSecurity, dynamic_change_error, is_security_setting
 from raftkafka.broker.services import Services
-from raftkafka.controller.config_control import ConfigChange, Operation, changed_configs
+from raftkafka.controller.admin.config_control import ConfigChange, Operation, changed_configs
 from raftkafka.metadata.config_checks import check_broker_configs, check_group_bounds, check_group_configs, check_thread_counts
 from raftkafka.metadata.config_defs import LISTENER_PREFIX
 from raftkafka.metadata.config_layers import BrokerLayers, effective_broker_value

@@ -18,7 +18,7 @@ from raftkafka.broker.handlers import SUPPORTED_APIS
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.controller.feature_control import SUPPORTED_FEATURES
+from raftkafka.controller.admin.feature_control import SUPPORTED_FEATURES
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.api_versions import (
     ApiVersion,

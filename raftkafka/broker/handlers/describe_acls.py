@@ -6,7 +6,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.controller.acl_control import check_filter, matching_acls
+from raftkafka.controller.admin.acl_control import check_filter, matching_acls
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_acls import AclDescription, DescribeAclsRequest, DescribeAclsResource, DescribeAclsResponse
 

@@ -15,7 +15,7 @@ from raftkafka.broker.config.alter_validation import broker_layers, describe_log
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.controller.topic_control import validate_topic_name
+from raftkafka.controller.topics.creation import validate_topic_name
 from raftkafka.metadata.config_defs import ConfigType
 from raftkafka.metadata.config_layers import (
     ConfigSource,

@@ -7,7 +7,7 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.controller.topic_control import validate_topic_name
+from raftkafka.controller.topics.creation import validate_topic_name
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.describe_producers import (
     DescribeProducersRequest,

@@ -15,7 +15,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.controller.config_control import ConfigChange
+from raftkafka.controller.admin.config_control import ConfigChange
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.incremental_alter_configs import (

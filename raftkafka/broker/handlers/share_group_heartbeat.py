@@ -10,7 +10,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
-from raftkafka.controller.feature_control import SHARE_VERSION
+from raftkafka.controller.admin.feature_control import SHARE_VERSION
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
 

@@ -11,7 +11,7 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.controller.feature_control import KRAFT_VERSION, update_features_error
+from raftkafka.controller.admin.feature_control import KRAFT_VERSION, update_features_error
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.update_features import UpdateFeaturesRequest, UpdateFeaturesResponse
 

@@ -14,7 +14,7 @@ from raftkafka.base.ids import INTERNAL_TOPICS, NodeId
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.quorum.control_frames import NODE, ControlReply, Forward, ForwardReply
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
-from raftkafka.controller.topic_control import validate_topic_name
+from raftkafka.controller.topics.creation import validate_topic_name
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.protocol.api_keys import ApiKey

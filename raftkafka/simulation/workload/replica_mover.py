@@ -15,8 +15,8 @@ from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
-from raftkafka.controller.replica_balance import drain, fair_share
-from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
+from raftkafka.controller.balancing.replica_balance import drain, fair_share
+from raftkafka.controller.balancing.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

@@ -125,7 +125,7 @@ async def _exists(cluster: ClusterClient, entity_type: str, name: str) -> bool:
 
 
 def _check_topic_name(name: str) -> None:
-    from raftkafka.controller.topic_control import validate_topic_name
+    from raftkafka.controller.topics.creation import validate_topic_name
 
     try:
         validate_topic_name(name)

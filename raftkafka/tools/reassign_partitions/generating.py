@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NodeId, TopicPartition
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.controller.placement import UsableBroker, place
+from raftkafka.controller.topics.placement import UsableBroker, place
 from raftkafka.tools.options import Options
 from raftkafka.tools.reassign_partitions.cluster_state import current_directories, replicas_of_topics
 from raftkafka.tools.reassign_partitions.failure import Failed

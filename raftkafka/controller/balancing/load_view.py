@@ -13,10 +13,10 @@ from typing import Protocol
 
 from raftkafka.base.ids import INTERNAL_TOPICS, NO_NODE, NodeId, PartitionKey
 from raftkafka.base.rules import NO_RULES, Rules
+from raftkafka.controller.balancing.load_balance import LoadedPartition, PartitionLoad, broker_loads, hottest, mean_load
+from raftkafka.controller.balancing.preferred_leaders import candidates
 from raftkafka.controller.leader_changes import active_brokers, may_lead
-from raftkafka.controller.load_balance import LoadedPartition, PartitionLoad, broker_loads, hottest, mean_load
-from raftkafka.controller.preferred_leaders import candidates
-from raftkafka.controller.reassignment import is_reassigning
+from raftkafka.controller.topics.reassignment import is_reassigning
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.topics import PartitionRegistration
 

@@ -19,8 +19,8 @@ from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.repeated import repeated
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.leader_changes import is_active
-from raftkafka.controller.placement import UsableBroker, place
 from raftkafka.controller.settings import ControllerSettings
+from raftkafka.controller.topics.placement import UsableBroker, place
 from raftkafka.metadata.config_checks import check_topic_configs
 from raftkafka.metadata.config_defs import TOPIC_DEFS, canonical_text
 from raftkafka.metadata.config_layers import BrokerLayers, describe_topic

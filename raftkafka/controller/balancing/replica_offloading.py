@@ -20,8 +20,8 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.base.ids import NodeId
-from raftkafka.controller.load_balance import BalanceLimits, hottest, mean_load, why_balanced
-from raftkafka.controller.replica_plan import (
+from raftkafka.controller.balancing.load_balance import BalanceLimits, hottest, mean_load, why_balanced
+from raftkafka.controller.balancing.replica_plan import (
     PlacedBroker,
     PlacedPartition,
     Racks,

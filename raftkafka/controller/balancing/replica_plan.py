@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
-from raftkafka.controller.load_balance import PartitionLoad
+from raftkafka.controller.balancing.load_balance import PartitionLoad
 from raftkafka.metadata.records import NodeIds
 
 

@@ -21,8 +21,8 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
-from raftkafka.controller.auto_reassignment import throttle_conflict, why_no_move
-from raftkafka.controller.load_balance import (
+from raftkafka.controller.balancing.auto_reassignment import throttle_conflict, why_no_move
+from raftkafka.controller.balancing.load_balance import (
     HYSTERESIS,
     BalanceLimits,
     LeaderMove,
@@ -31,10 +31,10 @@ from raftkafka.controller.load_balance import (
     mean_load,
     plan_leaders,
 )
-from raftkafka.controller.load_view import LoadView
-from raftkafka.controller.preferred_leaders import DisplacedLeader
-from raftkafka.controller.replica_offloading import plan_offloading
-from raftkafka.controller.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
+from raftkafka.controller.balancing.load_view import LoadView
+from raftkafka.controller.balancing.preferred_leaders import DisplacedLeader
+from raftkafka.controller.balancing.replica_offloading import plan_offloading
+from raftkafka.controller.balancing.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
 
 MAX_PREFERRED_ELECTIONS = 1_000
 """The maximum number of preferred leader elections for idle partitions in one decision."""

@@ -26,7 +26,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
-from raftkafka.controller.replica_plan import (
+from raftkafka.controller.balancing.replica_plan import (
     PlacedBroker,
     PlacedPartition,
     Racks,

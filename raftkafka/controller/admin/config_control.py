@@ -20,7 +20,7 @@ from raftkafka.controller.decision import Decision
 from raftkafka.controller.leader_changes import changes_of_policy, observe_changes
 from raftkafka.controller.policy import MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION
 from raftkafka.controller.settings import ControllerSettings
-from raftkafka.controller.topic_control import validate_topic_name
+from raftkafka.controller.topics.creation import validate_topic_name
 from raftkafka.metadata.config_checks import (
     check_broker_configs,
     check_client_metrics_configs,

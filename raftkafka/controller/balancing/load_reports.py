@@ -24,7 +24,7 @@ from collections.abc import Collection, Iterator, Sequence
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
-from raftkafka.controller.load_balance import PartitionLoad
+from raftkafka.controller.balancing.load_balance import PartitionLoad
 from raftkafka.metadata.control_messages import PartitionTraffic
 
 HALF_LIFE_MS = 2_000

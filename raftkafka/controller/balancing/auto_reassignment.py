@@ -19,10 +19,10 @@ import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId, id_from_text, id_to_text
 from raftkafka.base.observed import observed
+from raftkafka.controller.balancing.replica_plan import ReplicaMove
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.reassignment import decide_alter_reassignments, is_reassigning
-from raftkafka.controller.replica_plan import ReplicaMove
 from raftkafka.controller.settings import ControllerSettings
+from raftkafka.controller.topics.reassignment import decide_alter_reassignments, is_reassigning
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import ConfigRecord, NodeIds

@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from raftkafka.base.ids import NodeId
-from raftkafka.controller.balance_round import BalanceRound, PlannedMove
-from raftkafka.controller.balancer import Balancer
+from raftkafka.controller.balancing.balancer import Balancer
+from raftkafka.controller.balancing.load_balance import LoadedPartition
+from raftkafka.controller.balancing.load_view import LoadView
+from raftkafka.controller.balancing.round import BalanceRound, PlannedMove
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.load_balance import LoadedPartition
-from raftkafka.controller.load_view import LoadView
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.protocol.messages.balance_cluster import (

@@ -34,7 +34,7 @@ from raftkafka.controller.election import Election, PartitionTarget, change_part
 from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
 from raftkafka.controller.policy import TopicPolicy
 from raftkafka.controller.settings import ControllerSettings
-from raftkafka.controller.topic_control import validate_replicas
+from raftkafka.controller.topics.creation import validate_replicas
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import NodeIds, PartitionChangeRecord
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage

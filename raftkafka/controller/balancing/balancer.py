@@ -31,8 +31,12 @@ import attrs
 from raftkafka.base.ids import INTERNAL_TOPICS, PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.controller.auto_reassignment import current_auto_move, decide_begin, decide_end
-from raftkafka.controller.balance_round import (
+from raftkafka.controller.balancing.auto_reassignment import current_auto_move, decide_begin, decide_end
+from raftkafka.controller.balancing.leader_moves import WantedLeader, decide_leader_moves
+from raftkafka.controller.balancing.load_balance import MORE, BalanceLimits, broker_loads, hottest, why_balanced
+from raftkafka.controller.balancing.load_view import Loads, LoadView
+from raftkafka.controller.balancing.preferred_leaders import DisplacedLeader, PreferredLeaderElections, displaced_leaders
+from raftkafka.controller.balancing.round import (
     BalanceRound,
     PlannedMove,
     displaced_with_traffic,
@@ -41,10 +45,6 @@ from raftkafka.controller.balance_round import (
     plan_round,
 )
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.leader_moves import WantedLeader, decide_leader_moves
-from raftkafka.controller.load_balance import MORE, BalanceLimits, broker_loads, hottest, why_balanced
-from raftkafka.controller.load_view import Loads, LoadView
-from raftkafka.controller.preferred_leaders import DisplacedLeader, PreferredLeaderElections, displaced_leaders
 from raftkafka.controller.settings import BalanceStrategy, ControllerSettings
 from raftkafka.metadata.image import MetadataImage
 

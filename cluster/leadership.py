@@ -16,7 +16,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
-from raftkafka.tools.java_errors import raise_for_error
+from raftkafka.tools.java.errors import raise_for_error
 
 CHANGE_TIMEOUT_MS = 10_000
 _UNCLEAN = 1

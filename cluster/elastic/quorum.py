@@ -14,8 +14,8 @@ from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.snapshot import ClusterView
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
+from raftkafka.tools.command_line.properties_file import read_properties
 from raftkafka.tools.controller_file import read_controller_file
-from raftkafka.tools.properties_file import read_properties
 
 VOTE_TIMEOUT_S = 30.0
 _POLL_S = 0.1

@@ -23,7 +23,7 @@ from raftkafka.cluster.processes import pid_of, send_signal, start_node
 from raftkafka.cluster.securing import admin_properties_file
 from raftkafka.cluster.settings import is_like_kafka
 from raftkafka.cluster.systems import Node, System
-from raftkafka.tools.properties_file import librdkafka_settings, read_properties
+from raftkafka.tools.command_line.properties_file import librdkafka_settings, read_properties
 
 _POLL_S = 0.01
 

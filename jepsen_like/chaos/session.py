@@ -23,7 +23,7 @@ from jepsen_like.chaos.recording import OperationLog
 from jepsen_like.chaos.results import class_of, class_of_all
 from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
-from raftkafka.tools.clients import retry_offset_fetch
+from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 
 SEND_TIMEOUT_S = 10.0
 POLL_TIMEOUT_S = 0.05

@@ -29,7 +29,7 @@ from jepsen_like.chaos.results import unwrap_fatal_error
 from jepsen_like.chaos.session import CLOSING_THREAD, SILENT, key_of, partition_of, record_of, topic_of
 from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
-from raftkafka.tools.clients import records_of
+from raftkafka.tools.librdkafka.clients import records_of
 
 GROUP = "copiers"
 _MAX_CONSUMED = 100

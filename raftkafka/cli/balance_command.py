@@ -81,7 +81,7 @@ def balance(
     was_named = click.get_current_context().get_parameter_source("name") is not ParameterSource.DEFAULT
 
     def run() -> int:
-        from raftkafka.tools.properties_file import read_properties
+        from raftkafka.tools.command_line.properties_file import read_properties
 
         addresses, own_file = (bootstrap, "") if bootstrap else _cluster_of(name, was_named=was_named)
         client_file = command_config or own_file

@@ -113,8 +113,8 @@ def console(
 def _security(path: str | None) -> ClientSecurity:
     from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity, SecurityError
     from raftkafka.cluster.layout import ClusterError
+    from raftkafka.tools.command_line.properties_file import read_properties
     from raftkafka.tools.errors import ToolError
-    from raftkafka.tools.properties_file import read_properties
 
     try:
         return PLAINTEXT_SECURITY if path is None else ClientSecurity.of(read_properties(path))

@@ -18,7 +18,7 @@ from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsReque
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from raftkafka.protocol.messages.describe_acls import DescribeAclsRequest
 from raftkafka.tools.acls import OPERATIONS
-from raftkafka.tools.java_errors import raise_for_error
+from raftkafka.tools.java.errors import raise_for_error
 
 Member = TypeVar("Member", bound=enum.Enum)
 

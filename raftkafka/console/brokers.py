@@ -12,7 +12,7 @@ from raftkafka.client.connection import RequestFailed
 from raftkafka.console.console import Console
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResult
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import default_message, raise_for_error
+from raftkafka.tools.java.errors import default_message, raise_for_error
 
 _TIMEOUT_S = 2.0
 

@@ -30,8 +30,8 @@ from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from raftkafka.tools.clients import end_on_sigterm, open_consumer, open_producer
-from raftkafka.tools.properties_file import librdkafka_settings, read_properties
+from raftkafka.tools.command_line.properties_file import librdkafka_settings, read_properties
+from raftkafka.tools.librdkafka.clients import end_on_sigterm, open_consumer, open_producer
 
 REPORT_INTERVAL_S = 0.1
 PARTITIONS = 6

@@ -20,9 +20,9 @@ from raftkafka.console.schemas import SchemaRegistry
 from raftkafka.console.search import Filter, Search
 from raftkafka.console.topic_stats import Offsets, log_offsets
 from raftkafka.protocol.messages.metadata import MetadataResponseTopic
+from raftkafka.tools.command_line.properties_file import read_properties
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST
-from raftkafka.tools.java_errors import raise_for_error
-from raftkafka.tools.properties_file import read_properties
+from raftkafka.tools.java.errors import raise_for_error
 
 LIMIT = 500
 WRITE_TIMEOUT_MS = 8_000
@@ -135,7 +135,7 @@ def _write(
 ) -> dict[str, Any]:
     from confluent_kafka import KafkaException
 
-    from raftkafka.tools.clients import flush, open_producer
+    from raftkafka.tools.librdkafka.clients import flush, open_producer
 
     deliveries: list[dict[str, Any]] = []
 

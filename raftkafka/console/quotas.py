@@ -16,7 +16,7 @@ from raftkafka.console.console import Console
 from raftkafka.console.handlers import BadRequest, object_field, string_field
 from raftkafka.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, EntityData, EntryData, OpData
 from raftkafka.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
-from raftkafka.tools.java_errors import raise_for_error
+from raftkafka.tools.java.errors import raise_for_error
 
 
 def routes(console: Console) -> list[Route]:

@@ -20,7 +20,7 @@ from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, D
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import default_message, raise_for_error
+from raftkafka.tools.java.errors import default_message, raise_for_error
 from raftkafka.tools.reassign_partitions.cluster_state import Reassignment, partition_reassignments
 from raftkafka.tools.reassign_partitions.executing import alter_reassignments
 

@@ -17,7 +17,7 @@ from raftkafka.protocol.messages.describe_user_scram_credentials import Describe
 from raftkafka.security.scram import MECHANISM_CODES
 from raftkafka.tools.configs.settings_text import Change
 from raftkafka.tools.configs.user_credentials import alter_credentials
-from raftkafka.tools.java_errors import raise_for_error
+from raftkafka.tools.java.errors import raise_for_error
 
 _MECHANISM_NAMES = {code: name for name, code in MECHANISM_CODES.items()}
 

@@ -17,9 +17,9 @@ from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsReque
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
 from raftkafka.protocol.messages.describe_acls import DescribeAclsRequest
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java_errors import raise_for_error
-from raftkafka.tools.options import OptionParser, Options, flag, value
+from raftkafka.tools.java.errors import raise_for_error
 
 ACTIONS = ("list", "add", "remove")
 _RESOURCES: Mapping[str, AclResource] = {

@@ -17,9 +17,9 @@ import trio
 from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.client.security import ClientSecurity
+from raftkafka.tools.command_line.properties_file import read_properties, resolved
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java_errors import log_time
-from raftkafka.tools.properties_file import read_properties, resolved
+from raftkafka.tools.java.errors import log_time
 
 T = TypeVar("T")
 

@@ -13,8 +13,8 @@ from raftkafka.client.connection import RequestFailed
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.api_table import CLIENT_APIS
-from raftkafka.tools.java_errors import raise_for_error
-from raftkafka.tools.options import OptionParser, value
+from raftkafka.tools.command_line.options import OptionParser, value
+from raftkafka.tools.java.errors import raise_for_error
 
 PARSER = OptionParser(
     script="kafka-broker-api-versions",

@@ -11,10 +11,10 @@ from raftkafka.client.cluster import ClusterClient, Unsupported
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.subcommands import CommandParser
+from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java_errors import JavaError, raise_for_error
-from raftkafka.tools.subcommands import CommandParser
-from raftkafka.tools.tables import padded
+from raftkafka.tools.java.errors import JavaError, raise_for_error
 
 _BROKERS = 1
 _CONTROLLERS = 2

@@ -13,13 +13,13 @@ from collections.abc import Sequence
 
 from confluent_kafka import AcknowledgeType, KafkaError, Message, ShareConsumer
 
-from raftkafka.tools.clients import check_bootstrap, end_on_sigterm, java_error, log, open_share_consumer, startup_error
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 from raftkafka.tools.console_consumer.command_line import FORMATTER_PROPERTIES
 from raftkafka.tools.console_consumer.errors import FormatError
 from raftkafka.tools.console_consumer.formatters import DEFAULT_FORMATTER, Formatter, make_formatter
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
+from raftkafka.tools.librdkafka.clients import check_bootstrap, end_on_sigterm, java_error, log, open_share_consumer, startup_error
 
 WAKE_S = 0.1
 DEFAULT_GROUP = "console-share-consumer"

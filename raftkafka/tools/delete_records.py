@@ -17,10 +17,10 @@ from raftkafka.base.text_files import UnreadableText, parse_json, read_text_file
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.options import OptionParser, value
 from raftkafka.tools.errors import ToolError, with_reason
-from raftkafka.tools.java_errors import response_error
-from raftkafka.tools.java_order import in_hash_map_order, partition_hash
-from raftkafka.tools.options import OptionParser, value
+from raftkafka.tools.java.errors import response_error
+from raftkafka.tools.java.order import in_hash_map_order, partition_hash
 
 REQUEST_TIMEOUT_MS = 30_000
 

@@ -13,6 +13,7 @@ from raftkafka.client.cluster import ClusterClient, Unsupported
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
 from raftkafka.protocol.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.subcommands import CommandParser
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.feature_levels import (
     METADATA_VERSION,
@@ -23,8 +24,7 @@ from raftkafka.tools.feature_levels import (
     print_dependencies,
     print_version_mapping,
 )
-from raftkafka.tools.java_errors import default_message, raise_for_error
-from raftkafka.tools.subcommands import CommandParser
+from raftkafka.tools.java.errors import default_message, raise_for_error
 
 UPGRADE = 1
 SAFE_DOWNGRADE = 2

@@ -18,10 +18,10 @@ from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java_errors import as_java_error, response_error
-from raftkafka.tools.java_lists import split
-from raftkafka.tools.options import OptionParser, Options, flag, value
+from raftkafka.tools.java.errors import as_java_error, response_error
+from raftkafka.tools.java.lists import split
 from raftkafka.tools.topic_filter import TopicFilter
 
 UNKNOWN_OFFSET = -1

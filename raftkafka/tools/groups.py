@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.list_groups import ListedGroup
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.groups import all_groups
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.tables import padded
 
 TYPES = {"classic": "Classic", "consumer": "Consumer", "share": "Share", "streams": "Streams"}
 _FILTERS = ("consumer", "share", "streams")

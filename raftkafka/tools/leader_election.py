@@ -16,10 +16,10 @@ from raftkafka.base.text_files import UnreadableText, parse_json, read_text_file
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.errors import ToolError, UsageError, with_reason
-from raftkafka.tools.java_errors import JavaError, errors_by_name, raise_for_error, response_error
-from raftkafka.tools.java_order import in_hash_map_order, partition_hash
-from raftkafka.tools.options import OptionParser, Options, flag, value
+from raftkafka.tools.java.errors import JavaError, errors_by_name, raise_for_error, response_error
+from raftkafka.tools.java.order import in_hash_map_order, partition_hash
 
 _ELECTION_TYPES = {"PREFERRED": 0, "UNCLEAN": 1}
 _SCOPES = ("topic", "all-topic-partitions", "path-to-json-file")

@@ -16,10 +16,10 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResult
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.options import OptionParser, flag, value
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import errors_by_name, exception_name, raise_for_error
-from raftkafka.tools.java_order import in_hash_map_order, integer_hash, partition_hash, string_hash
-from raftkafka.tools.options import OptionParser, flag, value
+from raftkafka.tools.java.errors import errors_by_name, exception_name, raise_for_error
+from raftkafka.tools.java.order import in_hash_map_order, integer_hash, partition_hash, string_hash
 
 PARSER = OptionParser(
     script="kafka-log-dirs",

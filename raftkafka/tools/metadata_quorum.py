@@ -27,12 +27,12 @@ from raftkafka.protocol.messages.describe_quorum import (
 )
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.tools.admin import run_admin
+from raftkafka.tools.command_line.properties_file import read_properties
+from raftkafka.tools.command_line.subcommands import CommandParser
+from raftkafka.tools.command_line.tables import aligned
 from raftkafka.tools.controller_file import ControllerFile, read_controller_file
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import errors_by_name, raise_for_error
-from raftkafka.tools.properties_file import read_properties
-from raftkafka.tools.subcommands import CommandParser
-from raftkafka.tools.tables import aligned
+from raftkafka.tools.java.errors import errors_by_name, raise_for_error
 
 _METADATA_TOPIC = "__cluster_metadata"
 _TIMEOUT_MS = 30_000

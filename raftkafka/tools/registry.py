@@ -38,10 +38,10 @@ TOOLS: Mapping[str, ToolEntry] = MappingProxyType(
         "consumer-groups": ToolEntry(
             "kafka-consumer-groups", "raftkafka.tools.consumer_groups", "Manage consumer groups and their offsets."
         ),
-        "consumer-perf-test": ToolEntry("kafka-consumer-perf-test", "raftkafka.tools.consumer_perf", "Measure consumer throughput."),
+        "consumer-perf-test": ToolEntry("kafka-consumer-perf-test", "raftkafka.tools.perf.consumer", "Measure consumer throughput."),
         "delete-records": ToolEntry("kafka-delete-records", "raftkafka.tools.delete_records", "Delete records before given offsets."),
         "dump-log": ToolEntry("kafka-dump-log", "raftkafka.tools.dump_log", "Print log segments, indexes and snapshots."),
-        "e2e-latency": ToolEntry("kafka-e2e-latency", "raftkafka.tools.e2e_latency", "Measure end-to-end latency."),
+        "e2e-latency": ToolEntry("kafka-e2e-latency", "raftkafka.tools.perf.e2e_latency", "Measure end-to-end latency."),
         "features": ToolEntry("kafka-features", "raftkafka.tools.features", "Describe and change feature levels."),
         "get-offsets": ToolEntry("kafka-get-offsets", "raftkafka.tools.get_offsets", "Print the offsets of partitions."),
         "groups": ToolEntry("kafka-groups", "raftkafka.tools.groups", "List groups of all types."),
@@ -51,19 +51,19 @@ TOOLS: Mapping[str, ToolEntry] = MappingProxyType(
             "kafka-metadata-quorum", "raftkafka.tools.metadata_quorum", "Describe and change the metadata quorum."
         ),
         "producer-perf-test": ToolEntry(
-            "kafka-producer-perf-test", "raftkafka.tools.producer_perf", "Measure producer throughput and latency."
+            "kafka-producer-perf-test", "raftkafka.tools.perf.producer", "Measure producer throughput and latency."
         ),
         "reassign-partitions": ToolEntry(
             "kafka-reassign-partitions", "raftkafka.tools.reassign_partitions", "Move replicas between brokers and log directories."
         ),
-        "server-start": ToolEntry("kafka-server-start", "raftkafka.tools.server_start", "Run a node."),
-        "server-stop": ToolEntry("kafka-server-stop", "raftkafka.tools.server_stop", "Stop the nodes that run on this machine."),
+        "server-start": ToolEntry("kafka-server-start", "raftkafka.tools.node.server_start", "Run a node."),
+        "server-stop": ToolEntry("kafka-server-stop", "raftkafka.tools.node.server_stop", "Stop the nodes that run on this machine."),
         "share-consumer-perf-test": ToolEntry(
-            "kafka-share-consumer-perf-test", "raftkafka.tools.share_consumer_perf", "Measure share consumer throughput."
+            "kafka-share-consumer-perf-test", "raftkafka.tools.perf.share_consumer", "Measure share consumer throughput."
         ),
         "share-groups": ToolEntry("kafka-share-groups", "raftkafka.tools.share_groups", "Manage share groups and their offsets."),
-        "storage": ToolEntry("kafka-storage", "raftkafka.tools.storage", "Format or describe a node's directories."),
-        "topics": ToolEntry("kafka-topics", "raftkafka.tools.topics", "Create, list, describe, alter and delete topics."),
+        "storage": ToolEntry("kafka-storage", "raftkafka.tools.node.storage", "Format or describe a node's directories."),
+        "topics": ToolEntry("kafka-topics", "raftkafka.tools.topics.command", "Create, list, describe, alter and delete topics."),
         "transactions": ToolEntry("kafka-transactions", "raftkafka.tools.transactions", "List, describe and abort transactions."),
     }
 )

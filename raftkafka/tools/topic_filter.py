@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 
 from raftkafka.base.ids import INTERNAL_TOPICS
-from raftkafka.tools.java_errors import JavaError
+from raftkafka.tools.java.errors import JavaError
 
 
 class TopicFilter:

@@ -13,7 +13,7 @@ from confluent_kafka.admin import AdminClient
 
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
-from raftkafka.tools.clients import retry_offset_fetch
+from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.java import apache_kafka
 

@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from raftkafka.testing import Cluster
-from raftkafka.tools.clients import retry_offset_fetch
+from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 from tests.balancing import NO_BALANCING
 from tests.testing.test_cluster import eventually, send
 from tests.tools.compare import run_ours

@@ -19,7 +19,7 @@ from raftkafka.cluster.processes import send_signal
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
-from raftkafka.tools.clients import records_of
+from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.java.tool_server import run_tool
 

@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewPartitions
 
-from raftkafka.tools.clients import records_of
+from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.workload import end_offset
 

@@ -50,7 +50,7 @@ from raftkafka.protocol.messages.alter_user_scram_credentials import AlterUserSc
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.security.scram import MECHANISM_CODES, salted_password
-from raftkafka.tools.clients import records_of
+from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster, eventually
 from tests.cluster.secured_system import allow
 from tests.java.tool_server import run_tool

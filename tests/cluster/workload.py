@@ -17,7 +17,7 @@ from itertools import pairwise
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from raftkafka.tools.clients import retry_offset_fetch
+from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 from tests.cluster.real_cluster import RealCluster, eventually
 
 PARTITIONS = 3

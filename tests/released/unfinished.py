@@ -12,7 +12,7 @@ from confluent_kafka import Consumer, Message, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient
 
 from raftkafka.protocol.messages.end_txn import EndTxnRequest
-from raftkafka.tools.clients import records_of
+from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import eventually
 from tests.released.requests import TRANSACTION, coordinator_request, describe_transaction
 from tests.released.version2 import committed_offsets, read_values

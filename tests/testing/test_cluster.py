@@ -18,7 +18,7 @@ from raftkafka.cluster.process_table import command_line_of
 from raftkafka.operating_system import can_fork_brokers
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
-from raftkafka.tools.clients import records_of
+from raftkafka.tools.librdkafka.clients import records_of
 from tests.balancing import NO_BALANCING
 
 pytestmark = pytest.mark.cluster

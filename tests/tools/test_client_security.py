@@ -29,8 +29,8 @@ from raftkafka.cluster import systems
 from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.ports import free_range
 from raftkafka.security.jaas import module_of
+from raftkafka.tools.command_line.properties_file import librdkafka_settings, read_untrimmed_properties
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.properties_file import librdkafka_settings, read_untrimmed_properties
 from tests.cluster import secured_system
 from tests.cluster.secured_system import ADMIN, PASSWORDS
 from tests.tools.compare import run_ours
@@ -182,7 +182,7 @@ def test_both_clients_reject_a_setting_that_they_cannot_honour(key: str, value: 
 TLS_CLIENT = """
 import json, sys
 from confluent_kafka import Producer
-from raftkafka.tools.properties_file import librdkafka_settings
+from raftkafka.tools.command_line.properties_file import librdkafka_settings
 producer = Producer(librdkafka_settings(json.loads(sys.argv[1])) | {"bootstrap.servers": sys.argv[2]})
 sys.stdin.read()
 """

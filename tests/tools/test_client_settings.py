@@ -8,9 +8,9 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.tools.command_line.properties_file import librdkafka_settings, parse_settings, read_properties
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java_errors import as_java_error, default_message, exception_name, response_error
-from raftkafka.tools.properties_file import librdkafka_settings, parse_settings, read_properties
+from raftkafka.tools.java.errors import as_java_error, default_message, exception_name, response_error
 
 
 def test_a_file_is_read_as_java_reads_it(tmp_path: Path) -> None:

@@ -145,7 +145,7 @@ def test_unexpected_exception_gives_a_short_error(monkeypatch: pytest.MonkeyPatc
     def broken(_: object) -> int:
         raise KeyError("x")
 
-    monkeypatch.setattr("raftkafka.tools.topics.main", broken)
+    monkeypatch.setattr("raftkafka.tools.topics.command.main", broken)
     assert run_program("topics", []) == 1
     assert capsys.readouterr().err == "Bug in kafka-topics: KeyError: 'x'. Set RAFTKAFKA_TRACEBACK=1 for a traceback.\n"
     with pytest.raises(KeyError):
@@ -156,7 +156,7 @@ def test_interrupt_exits_with_130(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(_: object) -> int:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("raftkafka.tools.topics.main", interrupted)
+    monkeypatch.setattr("raftkafka.tools.topics.command.main", interrupted)
     assert run_tool("topics", []) == 130
 
 

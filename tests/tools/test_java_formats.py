@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.ids import TopicPartition
-from raftkafka.tools.java_numbers import double_text
-from raftkafka.tools.java_order import in_hash_map_order, partition_hash, string_hash, string_map_hash
+from raftkafka.tools.java.numbers import double_text
+from raftkafka.tools.java.order import in_hash_map_order, partition_hash, string_hash, string_map_hash
 
 
 def test_groups_come_in_the_order_of_a_transcript() -> None:

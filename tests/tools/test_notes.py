@@ -24,7 +24,7 @@ from confluent_kafka.admin import AdminClient
 from raftkafka.base.program import program
 from raftkafka.cluster import apache_kafka
 from raftkafka.cluster.ports import unused_ports
-from raftkafka.tools.server_stop import running_nodes
+from raftkafka.tools.node.server_stop import running_nodes
 from tests.cluster.real_cluster import eventually
 from tests.java.apache_kafka import kafka_home
 from tests.java.tool_server import run_tool

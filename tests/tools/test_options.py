@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.subcommands import CommandParser
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.subcommands import CommandParser
 
 PARSER = OptionParser(
     script="kafka-sample",

@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.tools.consumer_perf import date_format
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.producer_perf.command_line import make_parser, read_command_line
-from raftkafka.tools.producer_perf.stats import MAX_SAMPLES, Stats
+from raftkafka.tools.perf.consumer import date_format
+from raftkafka.tools.perf.producer.command_line import make_parser, read_command_line
+from raftkafka.tools.perf.producer.stats import MAX_SAMPLES, Stats
 
 TOTAL = re.compile(
     r"\d+ records sent, \d+\.\d{6} records/sec \(\d+\.\d\d MB/sec\), \d+\.\d\d ms avg latency, \d+\.\d\d ms max latency,"

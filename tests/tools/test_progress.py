@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from raftkafka.tools.progress import progress
+from raftkafka.tools.command_line.progress import progress
 
 
 class Terminal(io.StringIO):

@@ -146,7 +146,7 @@ def test_node_is_formatted_started_and_stopped(scripts: Path, tmp_path: Path) ->
 
 def test_only_processes_that_run_a_node_are_stopped() -> None:
     """A process that merely has a node's command among its arguments is not a node."""
-    from raftkafka.tools.server_stop import running_nodes
+    from raftkafka.tools.node.server_stop import running_nodes
 
     bystander = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(20)", "kafka.Kafka", "raftkafka", "broker", "x"])
     try:

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.topic_pattern import subscription_of
+from raftkafka.tools.librdkafka.topic_pattern import subscription_of
 
 
 @pytest.mark.parametrize(

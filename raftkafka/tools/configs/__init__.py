@@ -22,6 +22,7 @@ from raftkafka.base.errors import PeerError
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.properties_file import without_secrets
 from raftkafka.tools.configs.entities import CLIENTS, IPS, USERS, Entities, named_entities
 from raftkafka.tools.configs.key_list import key_list
 from raftkafka.tools.configs.options import PARSER, check
@@ -30,8 +31,7 @@ from raftkafka.tools.configs.resources import alter_resource, describe_resources
 from raftkafka.tools.configs.settings_text import Change, change_of
 from raftkafka.tools.configs.user_credentials import alter_credentials, changes_credentials, describe_credentials
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import JavaError, as_java_error
-from raftkafka.tools.properties_file import without_secrets
+from raftkafka.tools.java.errors import JavaError, as_java_error
 
 
 def main(arguments: Sequence[str]) -> int:

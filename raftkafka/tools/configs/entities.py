@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 import attrs
 
-from raftkafka.tools.options import Options
+from raftkafka.tools.command_line.options import Options
 
 TOPICS, CLIENTS, USERS, BROKERS, IPS = "topics", "clients", "users", "brokers", "ips"
 CLIENT_METRICS, GROUPS, BROKER_LOGGERS = "client-metrics", "groups", "broker-loggers"

@@ -6,6 +6,7 @@ import ipaddress
 import socket
 
 from raftkafka.base.repeated import repeated
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.configs.entities import (
     BROKER_LOGGERS,
     BROKERS,
@@ -18,7 +19,6 @@ from raftkafka.tools.configs.entities import (
     Entities,
 )
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.options import OptionParser, Options, flag, value
 
 PARSER = OptionParser(
     script="kafka-configs",

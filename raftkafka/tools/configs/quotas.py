@@ -12,9 +12,9 @@ from raftkafka.protocol.messages.describe_client_quotas import ComponentData, De
 from raftkafka.tools.configs.entities import CLIENTS, IPS, USERS, Entities
 from raftkafka.tools.configs.settings_text import Change
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import raise_for_error
-from raftkafka.tools.java_numbers import double_text
-from raftkafka.tools.java_order import in_hash_map_order, string_hash, string_map_hash
+from raftkafka.tools.java.errors import raise_for_error
+from raftkafka.tools.java.numbers import double_text
+from raftkafka.tools.java.order import in_hash_map_order, string_hash, string_map_hash
 
 _QUOTA_TYPES = {USERS: "user", CLIENTS: "client-id", IPS: "ip"}
 _WORDS = {"user": "user-principal", "client-id": "client-id", "ip": "ip"}

@@ -13,8 +13,8 @@ from raftkafka.protocol.messages.list_groups import ListGroupsRequest
 from raftkafka.tools.configs.entities import BROKER_LOGGERS, BROKERS, CLIENT_METRICS, GROUPS, TOPICS, Entities
 from raftkafka.tools.configs.settings_text import Change
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import raise_for_error
-from raftkafka.tools.java_order import in_hash_map_order, string_hash
+from raftkafka.tools.java.errors import raise_for_error
+from raftkafka.tools.java.order import in_hash_map_order, string_hash
 
 _RESOURCE_TYPES = {TOPICS: 2, BROKERS: 4, BROKER_LOGGERS: 8, CLIENT_METRICS: 16, GROUPS: 32}
 _SOURCES = (

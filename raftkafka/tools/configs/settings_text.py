@@ -9,10 +9,10 @@ import re
 
 import attrs
 
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.command_line.properties_file import read_properties
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import JavaError
-from raftkafka.tools.options import Options
-from raftkafka.tools.properties_file import read_properties
+from raftkafka.tools.java.errors import JavaError
 
 _KEY = re.compile(r"[$a-zA-Z0-9._-]*", re.ASCII)
 

@@ -23,7 +23,7 @@ from raftkafka.security.scram import MECHANISM_CODES, MIN_ITERATIONS, salted_pas
 from raftkafka.tools.configs.entities import CLIENTS, IPS, USERS, Entities
 from raftkafka.tools.configs.settings_text import Change
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import raise_for_error
+from raftkafka.tools.java.errors import raise_for_error
 
 _MECHANISM_NAMES = {number: name for name, number in MECHANISM_CODES.items()}
 _CREDENTIAL = re.compile(r"(?:iterations=(-?[0-9]*),)?password=(.*)")

@@ -17,7 +17,11 @@ from collections.abc import Callable, Iterable, Sequence
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
-from raftkafka.tools.clients import (
+from raftkafka.tools.console_consumer.command_line import PARSER, CommandLine, read_command_line
+from raftkafka.tools.console_consumer.errors import FormatError
+from raftkafka.tools.console_consumer.formatters import Formatter, make_formatter, null_literal, shows_only_values
+from raftkafka.tools.errors import UsageError
+from raftkafka.tools.librdkafka.clients import (
     check_bootstrap,
     end_on_sigterm,
     java_error,
@@ -27,11 +31,7 @@ from raftkafka.tools.clients import (
     retry_offset_fetch,
     startup_error,
 )
-from raftkafka.tools.console_consumer.command_line import PARSER, CommandLine, read_command_line
-from raftkafka.tools.console_consumer.errors import FormatError
-from raftkafka.tools.console_consumer.formatters import Formatter, make_formatter, null_literal, shows_only_values
-from raftkafka.tools.errors import UsageError
-from raftkafka.tools.topic_pattern import subscription_of
+from raftkafka.tools.librdkafka.topic_pattern import subscription_of
 
 WAKE_S = 0.1
 BATCH_RECORDS = 1000

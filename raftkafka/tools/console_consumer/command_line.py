@@ -7,10 +7,10 @@ import random
 import attrs
 from confluent_kafka import OFFSET_BEGINNING, OFFSET_END
 
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 from raftkafka.tools.console_consumer.formatters import DEFAULT_FORMATTER
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 
 FORMATTER_PROPERTIES = """A formatter property, as key=value. The properties are:
  print.timestamp, print.key, print.offset, print.epoch, print.partition, print.headers, print.value: true or false

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import attrs
 
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
 
 LINE_READER = "org.apache.kafka.tools.LineMessageReader"
 

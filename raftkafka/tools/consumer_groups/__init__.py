@@ -18,6 +18,7 @@ from raftkafka.base.errors import PeerError
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.consumer_groups.deleting import delete_groups, delete_offsets
 from raftkafka.tools.consumer_groups.describing import describe
 from raftkafka.tools.consumer_groups.failure import CommandFailed, print_error
@@ -26,8 +27,7 @@ from raftkafka.tools.consumer_groups.options import PARSER, check, long_value
 from raftkafka.tools.consumer_groups.regex import describe_regex
 from raftkafka.tools.consumer_groups.resetting import reset_offsets
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import as_java_error
-from raftkafka.tools.options import Options
+from raftkafka.tools.java.errors import as_java_error
 
 
 def main(arguments: Sequence[str]) -> int:

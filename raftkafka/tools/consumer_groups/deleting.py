@@ -9,13 +9,13 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient, FindCoordinatorFailed
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import print_error
 from raftkafka.tools.consumer_groups.groups import listed_groups
 from raftkafka.tools.consumer_groups.scopes import known_topics, split_topics
-from raftkafka.tools.java_errors import default_message, response_error
-from raftkafka.tools.java_order import in_hash_map_order, string_hash
-from raftkafka.tools.options import Options
-from raftkafka.tools.tables import padded
+from raftkafka.tools.java.errors import default_message, response_error
+from raftkafka.tools.java.order import in_hash_map_order, string_hash
 
 _WIDTH = 15
 _WHOLE_REQUEST = (

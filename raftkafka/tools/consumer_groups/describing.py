@@ -10,11 +10,11 @@ import attrs
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import print_error, raise_for
 from raftkafka.tools.consumer_groups.groups import DEAD, EMPTY, Committed, Group, Member, committed_offsets, listed_groups, required_group
 from raftkafka.tools.consumer_groups.log_offsets import LATEST, leaderless_partitions, log_offsets
-from raftkafka.tools.options import Options
-from raftkafka.tools.tables import padded
 
 MISSING = "-"
 _WIDTH = 15

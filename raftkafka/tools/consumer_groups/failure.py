@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.tools.java_errors import response_error
+from raftkafka.tools.java.errors import response_error
 
 WRAPPED = "java.util.concurrent.ExecutionException: "
 """The prefix of an error that Apache Kafka's tool gets from a future."""

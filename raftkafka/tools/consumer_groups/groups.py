@@ -24,7 +24,7 @@ from raftkafka.protocol.messages.describe_groups import DescribedGroup, Describe
 from raftkafka.protocol.messages.list_groups import ListedGroup, ListGroupsRequest
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup
 from raftkafka.tools.consumer_groups.failure import raise_for, request_failure
-from raftkafka.tools.java_order import in_hash_map_order, string_hash
+from raftkafka.tools.java.order import in_hash_map_order, string_hash
 
 DEAD = "Dead"
 EMPTY = "Empty"

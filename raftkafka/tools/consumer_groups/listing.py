@@ -5,10 +5,10 @@ from __future__ import annotations
 import attrs
 
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.groups import listed_groups
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.options import Options
-from raftkafka.tools.tables import padded
 
 _STATES = ("Empty", "Reconciling", "CompletingRebalance", "Assigning", "Dead", "PreparingRebalance", "Stable")
 _TYPES = ("Consumer", "Classic")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import sys
 
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.consumer_groups.failure import CommandFailed
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.options import OptionParser, Options, flag, value
 
 ACTIONS = ("list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex")
 SCENARIOS = ("shift-by", "to-offset", "to-earliest", "to-current", "to-latest", "by-duration", "to-datetime", "from-file")

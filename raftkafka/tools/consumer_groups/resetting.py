@@ -14,6 +14,8 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import BACKOFF_S, ClusterClient
 from raftkafka.protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import print_error, request_failure
 from raftkafka.tools.consumer_groups.groups import EMPTY, Committed, committed_offsets, described_group, listed_groups
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, log_offsets
@@ -22,10 +24,8 @@ from raftkafka.tools.consumer_groups.options import SCENARIOS, long_value
 from raftkafka.tools.consumer_groups.scopes import check_partitions, named_partitions
 from raftkafka.tools.consumer_groups.times import duration_ms, timestamp_ms
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.java_errors import log_warning
-from raftkafka.tools.java_order import in_hash_map_order, partition_hash, string_hash
-from raftkafka.tools.options import Options
-from raftkafka.tools.tables import padded
+from raftkafka.tools.java.errors import log_warning
+from raftkafka.tools.java.order import in_hash_map_order, partition_hash, string_hash
 
 _LAST_OFFSET_COMMIT_WITH_NAMES = 9
 _LOGGER = "org.apache.kafka.tools.OffsetsUtils"

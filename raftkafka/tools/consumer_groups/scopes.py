@@ -10,7 +10,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.metadata import MetadataResponseTopic
 from raftkafka.tools.consumer_groups.failure import CommandFailed, raise_for
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.java_errors import default_message
+from raftkafka.tools.java.errors import default_message
 
 
 def split_topics(arguments: Sequence[str]) -> tuple[list[TopicPartition], list[str]]:

@@ -15,11 +15,11 @@ from collections.abc import Sequence
 
 from raftkafka.base.errors import CorruptRecord, DecodeError
 from raftkafka.base.formats import NewerFormat
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.dump_log import decoders
 from raftkafka.tools.dump_log.dump import DEFAULT_MAX_MESSAGE_BYTES, DumpPlan, dump_files
 from raftkafka.tools.dump_log.segments import NO_LIMIT, SegmentView
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.options import OptionParser, Options, flag, value
 
 PARSER = OptionParser(
     script="kafka-dump-log",

@@ -19,9 +19,9 @@ from raftkafka.base.errors import PeerError
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import as_java_error
-from raftkafka.tools.options import Options
+from raftkafka.tools.java.errors import as_java_error
 from raftkafka.tools.reassign_partitions.cancelling import cancel
 from raftkafka.tools.reassign_partitions.executing import execute
 from raftkafka.tools.reassign_partitions.failure import Failed, Terse

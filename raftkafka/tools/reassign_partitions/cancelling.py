@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.tools.options import Options
+from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.reassign_partitions.cluster_state import partition_reassignments
 from raftkafka.tools.reassign_partitions.directory_moves import Progress, directory_moves, start_directory_moves
 from raftkafka.tools.reassign_partitions.executing import alter_reassignments

@@ -11,8 +11,8 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.describe_log_dirs import DescribableLogDirTopic, DescribeLogDirsRequest
 from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
-from raftkafka.tools.java_errors import JavaError, exception_name, raise_for_error
-from raftkafka.tools.java_order import in_hash_map_order, partition_hash
+from raftkafka.tools.java.errors import JavaError, exception_name, raise_for_error
+from raftkafka.tools.java.order import in_hash_map_order, partition_hash
 from raftkafka.tools.reassign_partitions.plan_json import Replica
 
 

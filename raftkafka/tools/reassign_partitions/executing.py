@@ -12,9 +12,9 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
     ReassignablePartition,
     ReassignableTopic,
 )
-from raftkafka.tools.java_errors import default_message, raise_for_error
-from raftkafka.tools.java_order import in_hash_map_order, integer_hash
-from raftkafka.tools.options import Options
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.java.errors import default_message, raise_for_error
+from raftkafka.tools.java.order import in_hash_map_order, integer_hash
 from raftkafka.tools.reassign_partitions.cluster_state import (
     current_directories,
     live_brokers,

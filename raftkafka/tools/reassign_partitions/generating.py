@@ -9,7 +9,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NodeId, TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.controller.topics.placement import UsableBroker, place
-from raftkafka.tools.options import Options
+from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.reassign_partitions.cluster_state import current_directories, replicas_of_topics
 from raftkafka.tools.reassign_partitions.failure import Failed
 from raftkafka.tools.reassign_partitions.plan_json import Replica, parse_brokers, parse_topics, plan_as_json, read_json_file

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.tools.options import Options
+from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.reassign_partitions.cluster_state import partition_reassignments
 
 

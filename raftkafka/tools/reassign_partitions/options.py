@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.options import OptionParser, Options, flag, value
 from raftkafka.tools.reassign_partitions.failure import Failed
 
 ACTIONS = ("generate", "execute", "verify", "cancel", "list")

@@ -16,7 +16,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.base.repeated import repeated
 from raftkafka.base.text_files import UnreadableText, parse_json, read_text_file
 from raftkafka.tools.errors import with_reason
-from raftkafka.tools.java_order import in_hash_map_order, integer_hash, partition_hash, string_hash
+from raftkafka.tools.java.order import in_hash_map_order, integer_hash, partition_hash, string_hash
 from raftkafka.tools.reassign_partitions.failure import Failed
 
 ANY_LOG_DIR = "any"

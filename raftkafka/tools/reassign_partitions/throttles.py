@@ -13,8 +13,8 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
-from raftkafka.tools.java_errors import raise_for_error, response_error
-from raftkafka.tools.java_order import in_hash_map_order, integer_hash, string_hash
+from raftkafka.tools.java.errors import raise_for_error, response_error
+from raftkafka.tools.java.order import in_hash_map_order, integer_hash, string_hash
 from raftkafka.tools.reassign_partitions.cluster_state import Reassignment, live_brokers
 
 _LEADER_RATE, _FOLLOWER_RATE = "leader.replication.throttled.rate", "follower.replication.throttled.rate"

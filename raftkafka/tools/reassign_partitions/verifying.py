@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.tools.options import Options
+from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.reassign_partitions.cluster_state import Reassignment, known_replicas, partition_reassignments
 from raftkafka.tools.reassign_partitions.directory_moves import directory_moves
 from raftkafka.tools.reassign_partitions.plan_json import Plan, parse_plan, read_json_file

@@ -20,7 +20,7 @@ from raftkafka.client.connection import RequestFailed
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.consumer_groups.failure import CommandFailed, print_error
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import as_java_error
+from raftkafka.tools.java.errors import as_java_error
 from raftkafka.tools.share_groups.deleting import delete_groups, delete_offsets
 from raftkafka.tools.share_groups.describing import describe
 from raftkafka.tools.share_groups.groups import list_groups, wanted_states

@@ -6,12 +6,12 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import print_error
-from raftkafka.tools.java_errors import default_message, response_error
-from raftkafka.tools.java_order import in_hash_map_order, string_hash
-from raftkafka.tools.options import Options
+from raftkafka.tools.java.errors import default_message, response_error
+from raftkafka.tools.java.order import in_hash_map_order, string_hash
 from raftkafka.tools.share_groups.groups import EMPTY, WIDTH, share_groups
-from raftkafka.tools.tables import padded
 
 
 async def delete_groups(cluster: ClusterClient, options: Options) -> None:

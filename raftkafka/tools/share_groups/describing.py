@@ -12,10 +12,10 @@ from raftkafka.protocol.messages.describe_share_group_offsets import (
     DescribeShareGroupOffsetsResponseGroup,
 )
 from raftkafka.protocol.messages.share_group_describe import DescribedGroup
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import raise_for
-from raftkafka.tools.options import Options
 from raftkafka.tools.share_groups.groups import EMPTY, WIDTH, described_group, share_groups
-from raftkafka.tools.tables import padded
 
 MISSING = "-"
 _COORDINATOR_WIDTH = 25

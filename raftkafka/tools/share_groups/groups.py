@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.list_groups import ListedGroup
 from raftkafka.protocol.messages.share_group_describe import DescribedGroup, ShareGroupDescribeRequest
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import raise_for
 from raftkafka.tools.consumer_groups.groups import all_groups
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.options import Options
-from raftkafka.tools.tables import padded
 
 EMPTY = "Empty"
 STATES = ("Stable", "Empty", "Dead")

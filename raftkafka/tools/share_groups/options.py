@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.options import OptionParser, Options, flag, value
 
 ACTIONS = ("list", "describe", "delete", "reset-offsets", "delete-offsets")
 SCENARIOS = ("to-datetime", "to-earliest", "to-latest")

@@ -12,15 +12,15 @@ from raftkafka.protocol.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsRequestPartition,
     AlterShareGroupOffsetsRequestTopic,
 )
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import raise_for
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, log_offsets
 from raftkafka.tools.consumer_groups.scopes import named_partitions
 from raftkafka.tools.consumer_groups.times import timestamp_ms
-from raftkafka.tools.java_order import in_hash_map_order, partition_hash
-from raftkafka.tools.options import Options
+from raftkafka.tools.java.order import in_hash_map_order, partition_hash
 from raftkafka.tools.share_groups.describing import group_offsets
 from raftkafka.tools.share_groups.groups import EMPTY, WIDTH, share_groups
-from raftkafka.tools.tables import padded
 
 
 class GroupHasMembers(Exception):

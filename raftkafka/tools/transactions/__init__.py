@@ -15,9 +15,9 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.options import KAFKA_VERSION
+from raftkafka.tools.command_line.subcommands import CommandParser
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.options import KAFKA_VERSION
-from raftkafka.tools.subcommands import CommandParser
 from raftkafka.tools.transactions.aborting import abort, abort_spec, force_terminate
 from raftkafka.tools.transactions.describing import describe_producers, describe_transaction, list_transactions
 from raftkafka.tools.transactions.hanging import DEFAULT_TIMEOUT_MIN, HangingSearch, find_hanging

@@ -18,7 +18,7 @@ from raftkafka.client.cluster import BACKOFF_S, TRANSACTION_COORDINATOR, Cluster
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.protocol.messages.write_txn_markers import WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import response_error
+from raftkafka.tools.java.errors import response_error
 from raftkafka.tools.transactions.queries import on_failure, producers_of
 
 FENCE_TIMEOUT_MS = 30_000

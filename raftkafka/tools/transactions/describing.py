@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.tools.java_order import in_hash_map_order, partition_hash
-from raftkafka.tools.tables import aligned
+from raftkafka.tools.command_line.tables import aligned
+from raftkafka.tools.java.order import in_hash_map_order, partition_hash
 from raftkafka.tools.transactions.queries import list_by_coordinator, on_failure, producers_of, transaction_state_of
 
 

@@ -15,8 +15,8 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.describe_producers import ProducerState
-from raftkafka.tools.java_errors import JavaError, exception_name, response_error
-from raftkafka.tools.java_order import in_hash_map_order, long_hash, partition_hash
+from raftkafka.tools.java.errors import JavaError, exception_name, response_error
+from raftkafka.tools.java.order import in_hash_map_order, long_hash, partition_hash
 from raftkafka.tools.transactions.describing import print_rows
 from raftkafka.tools.transactions.queries import list_by_coordinator, on_failure, producers_of, transaction_state_of
 

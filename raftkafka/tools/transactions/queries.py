@@ -17,8 +17,8 @@ from raftkafka.protocol.messages.describe_transactions import DescribeTransactio
 from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest
 from raftkafka.protocol.messages.list_transactions import TransactionState as Listing
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_errors import JavaError, as_java_error, response_error
-from raftkafka.tools.java_order import in_hash_map_order, integer_hash
+from raftkafka.tools.java.errors import JavaError, as_java_error, response_error
+from raftkafka.tools.java.order import in_hash_map_order, integer_hash
 
 _LOADING = frozenset({ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, ErrorCode.COORDINATOR_NOT_AVAILABLE})
 

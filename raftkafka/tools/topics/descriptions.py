@@ -22,9 +22,9 @@ from raftkafka.protocol.messages.list_partition_reassignments import (
     ListPartitionReassignmentsTopics,
     OngoingPartitionReassignment,
 )
-from raftkafka.tools.java_errors import ILLEGAL_ARGUMENT, JavaError, raise_for_error
-from raftkafka.tools.java_order import in_hash_map_order, string_hash
-from raftkafka.tools.options import Options
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.java.errors import ILLEGAL_ARGUMENT, JavaError, raise_for_error
+from raftkafka.tools.java.order import in_hash_map_order, string_hash
 from raftkafka.tools.topic_filter import TopicFilter
 
 DEFAULT_PARTITION_LIMIT = 2000

@@ -29,8 +29,8 @@ from typing import TypeVar
 
 import attrs
 
+from raftkafka.tools.command_line.help_text import help_text
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.help_text import help_text
 
 __all__ = ["Option", "OptionParser", "Options", "ToolError", "UsageError", "flag", "value"]
 

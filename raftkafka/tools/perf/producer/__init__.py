@@ -18,11 +18,11 @@ from typing import Any
 
 from confluent_kafka import KafkaError, Message, Producer
 
-from raftkafka.tools.clients import check_bootstrap, java_error, open_producer
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.metrics_table import LastStatistics
-from raftkafka.tools.producer_perf.command_line import Workload, make_parser, read_command_line
-from raftkafka.tools.producer_perf.stats import Stats
+from raftkafka.tools.librdkafka.clients import check_bootstrap, java_error, open_producer
+from raftkafka.tools.perf.metrics_table import LastStatistics
+from raftkafka.tools.perf.producer.command_line import Workload, make_parser, read_command_line
+from raftkafka.tools.perf.producer.stats import Stats
 
 BATCH_RECORDS = 1000
 BATCHES_PER_SECOND = 100

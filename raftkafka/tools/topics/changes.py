@@ -18,10 +18,10 @@ from raftkafka.protocol.messages.create_topics import (
     CreateTopicsRequest,
 )
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
-from raftkafka.tools.java_errors import ILLEGAL_ARGUMENT, JavaError, exception_name, raise_for_error, response_error
-from raftkafka.tools.java_lists import split
-from raftkafka.tools.options import Options
-from raftkafka.tools.topic_descriptions import descriptions_of, matching_topics
+from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.java.errors import ILLEGAL_ARGUMENT, JavaError, exception_name, raise_for_error, response_error
+from raftkafka.tools.java.lists import split
+from raftkafka.tools.topics.descriptions import descriptions_of, matching_topics
 
 REQUEST_TIMEOUT_MS = 30_000
 _MAX_REPLICATION_FACTOR = 2**15 - 1

@@ -14,7 +14,7 @@ from raftkafka.security.stores import PEM, StoreError, key_pem, trusted_pem
 from raftkafka.security.tls import TlsSettings
 from raftkafka.security.tls_versions import TLS_1_2, TLS_1_3, TLS_1_3_SUITES
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.librdkafka_tls13 import restrict_tls_1_3
+from raftkafka.tools.librdkafka.tls13 import restrict_tls_1_3
 
 _NATIVE_TLS_KEYS = frozenset(
     """

@@ -23,10 +23,10 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Produ
 
 from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.tools.command_line.properties_file import librdkafka_settings, resolved
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java_errors import PACKAGE, default_message, exception_name
-from raftkafka.tools.java_settings import check_producer, check_values, may_be_idempotent
-from raftkafka.tools.properties_file import librdkafka_settings, resolved
+from raftkafka.tools.java.errors import PACKAGE, default_message, exception_name
+from raftkafka.tools.java.settings import check_producer, check_values, may_be_idempotent
 
 if TYPE_CHECKING:
     from raftkafka.client.cluster import ClusterClient

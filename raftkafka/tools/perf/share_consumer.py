@@ -12,12 +12,12 @@ from typing import NamedTuple
 import attrs
 from confluent_kafka import Message, ShareConsumer
 
-from raftkafka.tools.clients import check_bootstrap, java_error, open_share_consumer, startup_error
-from raftkafka.tools.consumer_perf import date_format
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, resolved
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.metrics_table import LastStatistics
-from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.properties_file import parse_settings, read_properties, resolved
+from raftkafka.tools.librdkafka.clients import check_bootstrap, java_error, open_share_consumer, startup_error
+from raftkafka.tools.perf.consumer import date_format
+from raftkafka.tools.perf.metrics_table import LastStatistics
 
 POLL_S = 0.1
 DEFAULT_GROUP = "perf-share-consumer"

@@ -119,7 +119,7 @@ def librdkafka_settings(settings: Mapping[str, str]) -> dict[str, Any]:
     A security setting that librdkafka cannot honour raises `ToolError`. Any other setting that it lacks is left out with a warning.
     """
     from raftkafka.client.security_keys import SECURITY_PREFIXES
-    from raftkafka.tools.librdkafka_security import librdkafka_security
+    from raftkafka.tools.librdkafka.security import librdkafka_security
 
     settings = resolved(settings)
     translated = librdkafka_security(settings)

@@ -11,11 +11,11 @@ from collections.abc import Awaitable, Callable, Sequence
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.metadata.config_defs import TOPIC_DEFS
 from raftkafka.tools.admin import command_config, run_admin
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.errors import UsageError
-from raftkafka.tools.java_errors import as_java_error, log_error
-from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.topic_changes import alter_topics, create_topic, delete_topics, new_topic
-from raftkafka.tools.topic_descriptions import describe_topics, list_topics
+from raftkafka.tools.java.errors import as_java_error, log_error
+from raftkafka.tools.topics.changes import alter_topics, create_topic, delete_topics, new_topic
+from raftkafka.tools.topics.descriptions import describe_topics, list_topics
 
 LOGGER = "org.apache.kafka.tools.TopicCommand"
 _ACTIONS = ("create", "list", "alter", "describe", "delete")

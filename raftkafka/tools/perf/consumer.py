@@ -17,13 +17,13 @@ from datetime import datetime
 import attrs
 from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
 
-from raftkafka.tools.clients import check_bootstrap, java_error, open_consumer, retry_offset_fetch, startup_error
+from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.command_line.progress import progress
+from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, resolved
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.metrics_table import LastStatistics
-from raftkafka.tools.options import OptionParser, Options, flag, value
-from raftkafka.tools.progress import progress
-from raftkafka.tools.properties_file import parse_settings, read_properties, resolved
-from raftkafka.tools.topic_pattern import subscription_of
+from raftkafka.tools.librdkafka.clients import check_bootstrap, java_error, open_consumer, retry_offset_fetch, startup_error
+from raftkafka.tools.librdkafka.topic_pattern import subscription_of
+from raftkafka.tools.perf.metrics_table import LastStatistics
 
 BATCH_RECORDS = 10_000
 POLL_S = 0.1

@@ -11,9 +11,9 @@ from typing import NoReturn
 import attrs
 
 from raftkafka.base.text_files import UnreadableText, read_text_file
+from raftkafka.tools.command_line.properties_file import read_properties, resolved, without_secrets
+from raftkafka.tools.command_line.subcommands import CommandParser
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.properties_file import read_properties, resolved, without_secrets
-from raftkafka.tools.subcommands import CommandParser
 
 SCRIPT = "kafka-producer-perf-test"
 DEFAULT_TRANSACTION_MS = 3000

@@ -14,7 +14,7 @@ from datetime import datetime
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java_error_table import ERRORS
+from raftkafka.tools.java.error_table import ERRORS
 
 PACKAGE = "org.apache.kafka.common.errors."
 ILLEGAL_ARGUMENT = "java.lang.IllegalArgumentException"

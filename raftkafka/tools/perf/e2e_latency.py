@@ -13,10 +13,10 @@ from collections.abc import Sequence
 import attrs
 from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from raftkafka.tools.clients import check_bootstrap, flush, java_error, open_consumer, open_producer
+from raftkafka.tools.command_line.options import OptionParser, Options, value
+from raftkafka.tools.command_line.properties_file import librdkafka_settings, read_properties, resolved
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.options import OptionParser, Options, value
-from raftkafka.tools.properties_file import librdkafka_settings, read_properties, resolved
+from raftkafka.tools.librdkafka.clients import check_bootstrap, flush, java_error, open_consumer, open_producer
 
 POLL_TIMEOUT_S = 60.0
 REPORT_EVERY = 1000

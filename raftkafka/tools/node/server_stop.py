@@ -18,8 +18,8 @@ import psutil
 
 from raftkafka.base.java_properties import read_properties_text
 from raftkafka.base.text_files import UnreadableText
+from raftkafka.tools.command_line.options import OptionParser, value
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.options import OptionParser, value
 
 PARSER = OptionParser(
     script="kafka-server-stop",

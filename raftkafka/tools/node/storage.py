@@ -15,9 +15,9 @@ import random
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from raftkafka.tools.command_line.subcommands import CommandParser
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.feature_levels import LATEST_STABLE, metadata_level, print_dependencies, print_version_mapping
-from raftkafka.tools.subcommands import CommandParser
 
 if TYPE_CHECKING:
     from raftkafka.broker.bootstrap.initial_voters import InitialVoters

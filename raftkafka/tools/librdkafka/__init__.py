@@ -1,0 +1,1 @@
+"""Creates confluent-kafka producers and consumers from the configs of Java clients. Start with `clients`."""

@@ -1,0 +1,1 @@
+"""The tools that measure throughput and latency. Start with `producer/` and `consumer`."""

@@ -70,7 +70,7 @@ def console(
     from raftkafka.cluster.console_process import PORTS, address_of, listen_on_first
     from raftkafka.cluster.layout import ClusterError
     from raftkafka.cluster.repair import current_layout
-    from raftkafka.console.registry_option import open_registry
+    from raftkafka.console.records.registry_option import open_registry
     from raftkafka.console.server import Options, run
     from raftkafka.console.target import Target
 

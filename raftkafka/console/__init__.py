@@ -3,10 +3,8 @@
 Read the modules in this order:
 1. `server` starts the process, `guard` does access control, and `app` collects the routes.
 2. `console` holds the shared state, `target` connects to the cluster, and `handlers` has the helpers for HTTP handlers.
-3. `watcher` polls the nodes while a page is open (`open_pages`). `health`, `event_log`, `topic_stats` and `latencies` derive more
-   data, and `live_state` pushes all of it to the pages.
-4. Each feature has one module: `topics`, `messages`, `settings`, `groups`, `transactions`, `brokers`, `acls`, `users`, `quotas`, `faults`,
-   `workload`, `trace`, `balance` and `exporter`. `messages` builds on `search`, `records`, `record_formats` and `schemas`.
+3. `polling/` collects the state of the cluster and pushes it to the pages.
+4. `routes/` has one module for each feature. The message browser builds on `records/`.
 
 The page itself is in `pages/`, starting with `main.js`. Its English and Korean texts are in `pages/texts/`.
 """

@@ -7,7 +7,10 @@ from importlib import resources
 from starlette.applications import Starlette
 from starlette.routing import Route
 
-from raftkafka.console import (
+from raftkafka.console.console import Console
+from raftkafka.console.handlers import json_handler
+from raftkafka.console.page_files import PageFiles, own_pages
+from raftkafka.console.routes import (
     acls,
     balance,
     brokers,
@@ -23,9 +26,6 @@ from raftkafka.console import (
     users,
     workload,
 )
-from raftkafka.console.console import Console
-from raftkafka.console.handlers import json_handler
-from raftkafka.console.page_files import PageFiles, own_pages
 
 MODULES = (topics, messages, settings, groups, transactions, brokers, acls, users, quotas, faults, workload, trace, balance, exporter)
 """Each of these modules has a function `routes(console)`."""

@@ -15,16 +15,16 @@ from starlette.routing import Route
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.console.commands import command_prefixes
-from raftkafka.console.event_log import EventLog
 from raftkafka.console.handlers import json_handler, read_json_body
-from raftkafka.console.health import effective_min_isr, node_state, partition_state, serving_nodes
-from raftkafka.console.latencies import LatencyPoller
-from raftkafka.console.live_state import LiveState
-from raftkafka.console.open_pages import OpenPages
-from raftkafka.console.schemas import SchemaRegistry
+from raftkafka.console.polling.event_log import EventLog
+from raftkafka.console.polling.health import effective_min_isr, node_state, partition_state, serving_nodes
+from raftkafka.console.polling.latencies import LatencyPoller
+from raftkafka.console.polling.live_state import LiveState
+from raftkafka.console.polling.open_pages import OpenPages
+from raftkafka.console.polling.topic_stats import TopicStats
+from raftkafka.console.polling.watcher import Snapshot, Watcher
+from raftkafka.console.records.schemas import SchemaRegistry
 from raftkafka.console.target import Target
-from raftkafka.console.topic_stats import TopicStats
-from raftkafka.console.watcher import Snapshot, Watcher
 
 Query = Callable[[ClusterClient, Request], Awaitable[object]]
 Change = Callable[[ClusterClient, dict[str, Any]], Awaitable[object]]

@@ -22,7 +22,7 @@ from hypercorn.trio import serve
 from raftkafka.console.app import application
 from raftkafka.console.console import Console
 from raftkafka.console.guard import LOOPBACK_NAMES, AccessPolicy, Guard
-from raftkafka.console.schemas import SchemaRegistry
+from raftkafka.console.records.schemas import SchemaRegistry
 from raftkafka.console.target import Target
 
 _CLUSTER_CHECK_S = 3.0

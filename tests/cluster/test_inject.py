@@ -12,7 +12,7 @@ import pytest
 
 from raftkafka.base.program import program
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
-from raftkafka.console.faults import command_of
+from raftkafka.console.routes.faults import command_of
 from tests.cluster.real_cluster import RealCluster, eventually
 
 pytestmark = pytest.mark.cluster

@@ -10,9 +10,9 @@ import pytest
 
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.cluster.snapshot import PartitionView, QuorumView
-from raftkafka.console.event_log import MERGE_WINDOW_MS, EventLog
 from raftkafka.console.handlers import BadRequest
-from raftkafka.console.watcher import NodeSnapshot, Snapshot
+from raftkafka.console.polling.event_log import MERGE_WINDOW_MS, EventLog
+from raftkafka.console.polling.watcher import NodeSnapshot, Snapshot
 
 NODES = tuple(
     NodeSnapshot(node_id=node_id, host="127.0.0.1", port=9091 + node_id, process=ProcessState.RUNNING, is_responsive=True, fenced=False)

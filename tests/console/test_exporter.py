@@ -12,7 +12,7 @@ from starlette.requests import Request
 from raftkafka.client.cluster import open_cluster
 from raftkafka.client.connection import RequestFailed
 from raftkafka.console.console import Console
-from raftkafka.console.exporter import Page, routes, scrape
+from raftkafka.console.routes.exporter import Page, routes, scrape
 from raftkafka.console.target import Target
 from tests.cluster.conftest import fresh_name, shared_cluster
 from tests.cluster.real_cluster import RealCluster

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from raftkafka.broker.metrics.page import metrics_page
 from raftkafka.broker.metrics.text import filter_families
-from raftkafka.console.latencies import METRIC, slowest
+from raftkafka.console.polling.latencies import METRIC, slowest
 from tests.broker.one_node import OneNode
 from tests.broker.records import produce_values
 from tests.broker.test_metric_values import fetch_later

@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 
 from raftkafka.base.program import program
 from raftkafka.cluster.ports import unused_ports
-from raftkafka.console.record_formats import SHOWN_CHARACTERS
+from raftkafka.console.records.formats import SHOWN_CHARACTERS
 from tests.console.browser import MARKUP, NAME, NEEDS_BROWSER, TIMEOUT_S, Running, click, expect, row_of
 
 pytestmark = NEEDS_BROWSER

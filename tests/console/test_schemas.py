@@ -17,8 +17,8 @@ from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, text_format, timestamp_pb2
 
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.console.registry_option import open_registry
-from raftkafka.console.schemas import Decoded, schema_id_of
+from raftkafka.console.records.registry_option import open_registry
+from raftkafka.console.records.schemas import Decoded, schema_id_of
 from tests.console.mock_registry import CONTEXT, avro_order, mock_registry
 
 pytestmark = pytest.mark.slow
@@ -94,6 +94,6 @@ def test_invalid_url_and_missing_extra_are_explained(monkeypatch: pytest.MonkeyP
     for url in ("registry:8081", "http://", "http://registry:port"):
         with pytest.raises(ClusterError, match="http or https URL"):
             open_registry(url)
-    monkeypatch.setitem(sys.modules, "raftkafka.console.schema_decoders", None)
+    monkeypatch.setitem(sys.modules, "raftkafka.console.records.schema_decoders", None)
     with mock_registry() as url, pytest.raises(ClusterError, match=r"pip install 'raftkafka\[schema-registry\]'"):
         open_registry(url)

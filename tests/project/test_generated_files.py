@@ -13,7 +13,7 @@ from grafana_foundation_sdk.models.dashboard import Dashboard
 
 from raftkafka.broker.metrics.page import metrics_page
 from raftkafka.cluster import monitoring
-from raftkafka.console import exporter
+from raftkafka.console.routes import exporter
 from raftkafka.server.metrics_page import process_metrics
 from tests.broker.one_node import OneNode
 

@@ -17,9 +17,9 @@ from starlette.routing import Route
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.console.console import Console
-from raftkafka.console.groups import oldest_unread
 from raftkafka.console.handlers import json_handler
-from raftkafka.console.topic_stats import Offsets, log_offsets
+from raftkafka.console.polling.topic_stats import Offsets, log_offsets
+from raftkafka.console.routes.groups import oldest_unread
 from raftkafka.protocol.messages.metadata import MetadataResponse
 from raftkafka.tools.consumer_groups.groups import committed_offsets, described_group, listed_groups
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST

@@ -19,8 +19,8 @@ from typing import Any
 import attrs
 
 from raftkafka.cluster.processes import ProcessState
-from raftkafka.console.topic_stats import is_internal
-from raftkafka.console.watcher import NodeSnapshot, Snapshot
+from raftkafka.console.polling.topic_stats import is_internal
+from raftkafka.console.polling.watcher import NodeSnapshot, Snapshot
 
 KEPT = 300
 MERGE_WINDOW_MS = 1_500

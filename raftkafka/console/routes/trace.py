@@ -17,9 +17,9 @@ from starlette.routing import Route
 from raftkafka.cluster.node_files import http_address
 from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.console.console import Console, event_stream
-from raftkafka.console.node_http import read_page
+from raftkafka.console.polling.node_http import read_page
+from raftkafka.console.polling.watcher import Snapshot
 from raftkafka.console.target import CLIENT_ID, Target
-from raftkafka.console.watcher import Snapshot
 from raftkafka.trace.messages import Kind
 from raftkafka.trace.page import empty_page, live_page
 

@@ -21,7 +21,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.client.connection import RequestFailed
 from raftkafka.cluster.snapshot import PartitionView
-from raftkafka.console.live_state import LiveState
+from raftkafka.console.polling.live_state import LiveState
 from raftkafka.console.target import Target
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest
 from raftkafka.protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse

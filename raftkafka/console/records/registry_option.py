@@ -5,7 +5,7 @@ from __future__ import annotations
 from urllib.parse import urlsplit
 
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.console.schemas import SchemaRegistry
+from raftkafka.console.records.schemas import SchemaRegistry
 
 
 def open_registry(url: str) -> SchemaRegistry:
@@ -18,7 +18,7 @@ def open_registry(url: str) -> SchemaRegistry:
     if not is_valid:
         raise ClusterError("--schema-registry needs an http or https URL, such as http://localhost:8081.")
     try:
-        from raftkafka.console.schema_decoders import DecoderLoader
+        from raftkafka.console.records.schema_decoders import DecoderLoader
     except ImportError as error:
         raise ClusterError(
             f"--schema-registry needs an optional extra ({error}). Install it with: pip install 'raftkafka[schema-registry]'"

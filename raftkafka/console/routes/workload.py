@@ -15,9 +15,9 @@ from raftkafka.base.program import module
 from raftkafka.client.connection import RequestFailed
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.console.console import Console
-from raftkafka.console.event_log import EventLog
 from raftkafka.console.handlers import BadRequest, integer_field, json_handler, read_json_body
-from raftkafka.console.live_state import LiveState
+from raftkafka.console.polling.event_log import EventLog
+from raftkafka.console.polling.live_state import LiveState
 from raftkafka.console.target import Target
 
 TOPIC = "console-demo"

@@ -15,10 +15,10 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import BadRequest, integer_field, string_field
-from raftkafka.console.record_formats import as_json_line, for_page
-from raftkafka.console.schemas import SchemaRegistry
-from raftkafka.console.search import Filter, Search
-from raftkafka.console.topic_stats import Offsets, log_offsets
+from raftkafka.console.polling.topic_stats import Offsets, log_offsets
+from raftkafka.console.records.formats import as_json_line, for_page
+from raftkafka.console.records.schemas import SchemaRegistry
+from raftkafka.console.records.search import Filter, Search
 from raftkafka.protocol.messages.metadata import MetadataResponseTopic
 from raftkafka.tools.command_line.properties_file import read_properties
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST

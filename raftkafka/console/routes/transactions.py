@@ -19,7 +19,7 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
 from raftkafka.console.console import Console
-from raftkafka.console.topic_stats import Offsets, is_internal, log_offsets
+from raftkafka.console.polling.topic_stats import Offsets, is_internal, log_offsets
 from raftkafka.protocol.messages.describe_producers import ProducerState
 from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest, TransactionState
 from raftkafka.tools.consumer_groups.groups import committed_offsets, described_group, listed_groups

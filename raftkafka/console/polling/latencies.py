@@ -12,8 +12,8 @@ from urllib.parse import urlencode
 
 import trio
 
-from raftkafka.console.live_state import LiveState
-from raftkafka.console.node_http import read_page
+from raftkafka.console.polling.live_state import LiveState
+from raftkafka.console.polling.node_http import read_page
 from raftkafka.console.target import Target
 
 INTERVAL_S = 5.0

@@ -14,7 +14,7 @@ from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.schema_registry.serde import SchemaId
 from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
 
-from raftkafka.console.schemas import PREFIX_BYTES, Decoder
+from raftkafka.console.records.schemas import PREFIX_BYTES, Decoder
 
 _TIMEOUT_S = 3
 _SERIALIZED = "serialized"

@@ -12,7 +12,7 @@ import enum
 from raftkafka.cluster.node_health import NodeHealth, node_health
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.cluster.snapshot import PartitionView
-from raftkafka.console.watcher import NodeSnapshot, Snapshot
+from raftkafka.console.polling.watcher import NodeSnapshot, Snapshot
 
 
 class PartitionState(enum.StrEnum):

@@ -13,7 +13,7 @@ from raftkafka.base.ids import TopicPartition, id_to_text
 from raftkafka.client.cluster import ClusterClient, PartitionsUnavailable
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import BadRequest, integer_field, integers_field, object_field, string_field
-from raftkafka.console.topic_stats import disk_sizes, log_offsets
+from raftkafka.console.polling.topic_stats import disk_sizes, log_offsets
 from raftkafka.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic

@@ -14,8 +14,8 @@ from typing import Any
 
 import attrs
 
-from raftkafka.console.records import Outcome
-from raftkafka.console.schemas import Decoded, schema_id_of
+from raftkafka.console.records.fetching import Outcome
+from raftkafka.console.records.schemas import Decoded, schema_id_of
 from raftkafka.storage.record_batch import Record
 
 SHOWN_CHARACTERS = 20_000

@@ -19,8 +19,8 @@ from raftkafka.simulation.cluster_queries import controller_of, newest_image
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.run import Run
-from raftkafka.simulation.workload.batch import values_in
 from raftkafka.simulation.workload.clients import TOPIC_NAMES
+from raftkafka.simulation.workload.producers.batch import values_in
 from raftkafka.storage.record_batch import read_header
 
 TOPIC = TOPIC_NAMES[0]

@@ -11,7 +11,7 @@ from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.share.state_records import ShareState
 from raftkafka.simulation.invariants import shares
 from raftkafka.simulation.network import Side
-from raftkafka.simulation.workload.share_deliveries import AcquiredRecords
+from raftkafka.simulation.workload.share.deliveries import AcquiredRecords
 
 PARTITION = ("jobs", 0)
 KEY = ShareKey("workers", PartitionKey(TopicId(bytes(16)), 0))

@@ -13,7 +13,7 @@ from raftkafka.simulation.events import US_PER_MS, EventHeap
 from raftkafka.simulation.invariants.balance_checker import BalanceChecker
 from raftkafka.simulation.profiles import Profile, load_profile
 from raftkafka.simulation.run import Run, run_seed
-from raftkafka.simulation.workload.skew import Skew
+from raftkafka.simulation.workload.producers.skew import Skew
 from raftkafka.simulation.world import Violation
 
 

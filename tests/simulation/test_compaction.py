@@ -13,10 +13,10 @@ from raftkafka.simulation.invariants.compaction_checker import CommittedValues
 from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.trace import Trace
-from raftkafka.simulation.workload.changelog import check_table
-from raftkafka.simulation.workload.ledger import Ledger, Outcome
+from raftkafka.simulation.workload.compaction.changelog import check_table
+from raftkafka.simulation.workload.compaction.table import Table, TableWrite
 from raftkafka.simulation.workload.recording import Recording
-from raftkafka.simulation.workload.table import Table, TableWrite
+from raftkafka.simulation.workload.transactions.ledger import Ledger, Outcome
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.cleaner.transactions import CleanedTransactions
 from raftkafka.storage.record_batch import ControlType, Record, decode_records

@@ -34,7 +34,7 @@ from raftkafka.simulation.invariants import (
 from raftkafka.simulation.invariants.memory import ClusterMemory, ProcessMemory, RaftMemory
 from raftkafka.simulation.invariants.mirror import Producer
 from raftkafka.simulation.invariants.producers import LastWrite
-from raftkafka.simulation.workload.intended_transactions import IntendedTransaction
+from raftkafka.simulation.workload.transactions.intended import IntendedTransaction
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.record_batch import BatchHeader, Record, build_batch, read_header
 from raftkafka.transaction.records import transaction_record

@@ -9,7 +9,7 @@ import pytest
 
 from raftkafka.simulation.profiles import Profile, load_profile
 from raftkafka.simulation.run import run_seed
-from raftkafka.simulation.workload.scaler import Scaler
+from raftkafka.simulation.workload.admin.scaler import Scaler
 
 
 def fault_free_profile() -> Profile:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.simulation.invariants import shares
-from raftkafka.simulation.workload.share_deliveries import NO_LEADERSHIP, ShareDeliveries
+from raftkafka.simulation.workload.share.deliveries import NO_LEADERSHIP, ShareDeliveries
 from tests.simulation.share_cases import PARTITION, acquired
 
 

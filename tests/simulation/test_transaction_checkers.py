@@ -13,7 +13,7 @@ from raftkafka.simulation.invariants.memory import PartitionMemory
 from raftkafka.simulation.invariants.mirror import Batch
 from raftkafka.simulation.invariants.producer_checker import ProducerChecker
 from raftkafka.simulation.invariants.transaction_checker import TransactionChecker
-from raftkafka.simulation.workload.intended_transactions import IntendedTransactions
+from raftkafka.simulation.workload.transactions.intended import IntendedTransactions
 from raftkafka.simulation.world import Violation
 from raftkafka.storage.record_batch import (
     ControlType,

@@ -7,7 +7,7 @@ import pytest
 
 from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed
-from raftkafka.simulation.workload.upgrader import FEATURE, LEVELS
+from raftkafka.simulation.workload.transactions.upgrader import FEATURE, LEVELS
 
 
 @pytest.mark.slow

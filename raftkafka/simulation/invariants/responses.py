@@ -16,7 +16,7 @@ from raftkafka.share.state_records import ShareState, decode_state, state_record
 from raftkafka.simulation.invariants.history import CommittedHistory
 from raftkafka.simulation.invariants.registry import Breach, invariant
 from raftkafka.simulation.invariants.transactions import Marker
-from raftkafka.simulation.workload.batch import identity_of
+from raftkafka.simulation.workload.producers.batch import identity_of
 from raftkafka.storage.record_batch import decode_records, read_header
 from raftkafka.transaction.records import decode_transaction, transaction_record
 from raftkafka.transaction.values import Transaction

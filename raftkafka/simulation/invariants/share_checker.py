@@ -13,7 +13,7 @@ from raftkafka.simulation.invariants.client_checker import ClientChecker
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import LogMirror
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
-from raftkafka.simulation.workload.share_deliveries import NO_LEADERSHIP, AcquiredRecords
+from raftkafka.simulation.workload.share.deliveries import NO_LEADERSHIP, AcquiredRecords
 
 
 class ShareStateChecker:

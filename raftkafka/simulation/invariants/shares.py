@@ -9,7 +9,7 @@ from raftkafka.share.state_records import ShareState
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.invariants.registry import Breach, invariant
 from raftkafka.simulation.workload.metadata_cache import partition_name
-from raftkafka.simulation.workload.share_deliveries import NO_LEADERSHIP, AcquiredRecords
+from raftkafka.simulation.workload.share.deliveries import NO_LEADERSHIP, AcquiredRecords
 
 
 @invariant("S1", "one-holder-of-a-record")

@@ -13,8 +13,8 @@ from raftkafka.simulation.invariants import coordinators, responses, transaction
 from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import Batch, LogMirror
 from raftkafka.simulation.invariants.transactions import Marker
-from raftkafka.simulation.workload.intended_transactions import IntendedTransaction, IntendedTransactions
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
+from raftkafka.simulation.workload.transactions.intended import IntendedTransaction, IntendedTransactions
 from raftkafka.storage.record_batch import BatchHeader, ControlType, batches, read_end_transaction_marker
 from raftkafka.transaction.coordinator import TransactionCoordinator
 from raftkafka.transaction.records import read_key

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.simulation.invariants.registry import Breach, invariant
-from raftkafka.simulation.workload.intended_transactions import IntendedTransaction
+from raftkafka.simulation.workload.transactions.intended import IntendedTransaction
 from raftkafka.storage.record_batch import BatchHeader
 from raftkafka.transaction.state import TransactionStates
 from raftkafka.transaction.values import Transaction

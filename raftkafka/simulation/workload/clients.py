@@ -24,34 +24,34 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
 )
 from raftkafka.simulation.client import GUEST, RequestLost, SimClient
 from raftkafka.simulation.preload import ARCHIVE, UNUSED_TOPIC_ID, PreloadSettings
-from raftkafka.simulation.workload.acl_client import AclClient
-from raftkafka.simulation.workload.admin import Admin
-from raftkafka.simulation.workload.batch import build_payload
-from raftkafka.simulation.workload.changelog import CHANGELOG_TOPIC, ChangelogClients
-from raftkafka.simulation.workload.consumer import Consumer, FinalReader
-from raftkafka.simulation.workload.consumer_member import ConsumerMember
+from raftkafka.simulation.workload.admin.acl_client import AclClient
+from raftkafka.simulation.workload.admin.deleter import Deleter
+from raftkafka.simulation.workload.admin.directory_mover import DirectoryMover
+from raftkafka.simulation.workload.admin.quota_admin import QuotaAdmin
+from raftkafka.simulation.workload.admin.reassigner import Reassigner
+from raftkafka.simulation.workload.admin.scaler import Scaler
+from raftkafka.simulation.workload.admin.topic_admin import Admin
+from raftkafka.simulation.workload.compaction.changelog import CHANGELOG_TOPIC, ChangelogClients
+from raftkafka.simulation.workload.compaction.table import TABLE_TOPIC
+from raftkafka.simulation.workload.compaction.table_clients import TableClients
+from raftkafka.simulation.workload.consumers.consumer import Consumer, FinalReader
+from raftkafka.simulation.workload.consumers.list_offsets_client import ListOffsetsClient
+from raftkafka.simulation.workload.consumers.slow_consumer import SlowConsumer
 from raftkafka.simulation.workload.coordinator_link import SHARE, TRANSACTION, CoordinatorLink
 from raftkafka.simulation.workload.dead_clients import DeadClients
-from raftkafka.simulation.workload.deleter import Deleter
-from raftkafka.simulation.workload.directory_mover import DirectoryMover
-from raftkafka.simulation.workload.group_member import COOPERATIVE, RANGE, GroupMember
-from raftkafka.simulation.workload.lag_watcher import LagWatcher
-from raftkafka.simulation.workload.ledger_clients import LedgerClients
-from raftkafka.simulation.workload.list_offsets_client import ListOffsetsClient
+from raftkafka.simulation.workload.groups.classic_member import COOPERATIVE, RANGE, GroupMember
+from raftkafka.simulation.workload.groups.consumer_member import ConsumerMember
+from raftkafka.simulation.workload.groups.lag_watcher import LagWatcher
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
-from raftkafka.simulation.workload.producer import Producer
-from raftkafka.simulation.workload.quota_admin import QuotaAdmin
-from raftkafka.simulation.workload.reassigner import Reassigner
+from raftkafka.simulation.workload.producers.batch import build_payload
+from raftkafka.simulation.workload.producers.producer import Producer
+from raftkafka.simulation.workload.producers.skew import Skew
+from raftkafka.simulation.workload.producers.unusual_batches import UnusualBatches
 from raftkafka.simulation.workload.recording import Recording, error_name
-from raftkafka.simulation.workload.scaler import Scaler
 from raftkafka.simulation.workload.settings import TIMEOUT_MS, VARIED_TIMEOUTS_MS, Style, WorkloadSettings, draw_producer_style, draw_style
-from raftkafka.simulation.workload.share_clients import ShareClients
-from raftkafka.simulation.workload.skew import Skew
-from raftkafka.simulation.workload.slow_consumer import SlowConsumer
-from raftkafka.simulation.workload.table import TABLE_TOPIC
-from raftkafka.simulation.workload.table_clients import TableClients
-from raftkafka.simulation.workload.unusual_batches import UnusualBatches
-from raftkafka.simulation.workload.upgrader import Upgrader
+from raftkafka.simulation.workload.share.clients import ShareClients
+from raftkafka.simulation.workload.transactions.ledger_clients import LedgerClients
+from raftkafka.simulation.workload.transactions.upgrader import Upgrader
 from raftkafka.simulation.world import World
 
 GROUP = "readers"

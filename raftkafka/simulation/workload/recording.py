@@ -21,8 +21,8 @@ from jepsen_like.history import History, HistoryRecorder, OpType
 from raftkafka.base.errors import ErrorCode
 from raftkafka.simulation.events import EventHeap
 from raftkafka.simulation.trace import Trace
-from raftkafka.simulation.workload.intended_transactions import IntendedTransactions
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
+from raftkafka.simulation.workload.transactions.intended import IntendedTransactions
 
 NS_PER_US = 1_000
 NEMESIS = "nemesis"

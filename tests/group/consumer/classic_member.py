@@ -8,7 +8,7 @@ from raftkafka.protocol.framing import write_versioned
 from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscription, OwnedTopicPartition
 from raftkafka.protocol.messages.join_group import JoinGroupResponse
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
-from raftkafka.simulation.workload.assignor import assign_cooperative, assign_range, encode_assignment
+from raftkafka.simulation.workload.groups.assignor import assign_cooperative, assign_range, encode_assignment
 from tests.group.harness import CapturedResponse, World
 
 

@@ -13,12 +13,12 @@ from functools import partial
 from raftkafka.protocol.messages.create_topics import CreatableTopicConfig
 from raftkafka.simulation.cluster_queries import stable_ends
 from raftkafka.simulation.invariants import compaction
-from raftkafka.simulation.workload.committed_reader import CommittedReader
-from raftkafka.simulation.workload.ledger import Ledger, Outcome
-from raftkafka.simulation.workload.ledger_writer import LedgerWriter
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
+from raftkafka.simulation.workload.transactions.committed_reader import CommittedReader
+from raftkafka.simulation.workload.transactions.ledger import Ledger, Outcome
+from raftkafka.simulation.workload.transactions.ledger_writer import LedgerWriter
 from raftkafka.simulation.world import World
 
 CHANGELOG_TOPIC = "changelog"

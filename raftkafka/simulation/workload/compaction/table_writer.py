@@ -9,12 +9,12 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.workload.batch import Batch
+from raftkafka.simulation.workload.compaction.table import TABLE_TOPIC, Table
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
-from raftkafka.simulation.workload.partition_queue import Identity, PartitionQueue
+from raftkafka.simulation.workload.producers.batch import Batch
+from raftkafka.simulation.workload.producers.partition_queue import Identity, PartitionQueue
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import ProducerStyle, WorkloadSettings
-from raftkafka.simulation.workload.table import TABLE_TOPIC, Table
 from raftkafka.storage.batches.compression import Compression
 
 

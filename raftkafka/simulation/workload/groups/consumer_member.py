@@ -17,8 +17,8 @@ from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
-from raftkafka.simulation.workload.group_offsets import Membership
-from raftkafka.simulation.workload.group_reader import GroupReader
+from raftkafka.simulation.workload.groups.offsets import Membership
+from raftkafka.simulation.workload.groups.reader import GroupReader
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from jepsen_like.history import OpType
 from raftkafka.simulation.client import SimClient
-from raftkafka.simulation.workload.fetcher import EARLIEST, LATEST, Fetcher, Position
+from raftkafka.simulation.workload.consumers.fetcher import EARLIEST, LATEST, Fetcher, Position
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, partitions_text
 from raftkafka.simulation.workload.settings import WorkloadSettings

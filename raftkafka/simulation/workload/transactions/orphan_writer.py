@@ -15,11 +15,11 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.write_txn_markers import WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest
 from raftkafka.simulation.client import RequestLost
-from raftkafka.simulation.workload.ledger import Ledger
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
-from raftkafka.simulation.workload.transactional_client import TransactionalClient, TransactionFailed
+from raftkafka.simulation.workload.transactions.ledger import Ledger
+from raftkafka.simulation.workload.transactions.transactional_client import TransactionalClient, TransactionFailed
 from raftkafka.simulation.world import World
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from raftkafka.protocol.messages.create_topics import CreatableTopicConfig
 from raftkafka.simulation.cluster_queries import running_nodes
+from raftkafka.simulation.workload.compaction.table import TABLE_TOPIC, Table
+from raftkafka.simulation.workload.compaction.table_reader import TableReader
+from raftkafka.simulation.workload.compaction.table_writer import TableWriter
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
-from raftkafka.simulation.workload.table import TABLE_TOPIC, Table
-from raftkafka.simulation.workload.table_reader import TableReader
-from raftkafka.simulation.workload.table_writer import TableWriter
 from raftkafka.simulation.world import World
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import batches, decode_records

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
 from raftkafka.simulation.client import SimClient
-from raftkafka.simulation.workload.fetcher import MAX_BYTES, MAX_WAIT_MS
+from raftkafka.simulation.workload.consumers.fetcher import MAX_BYTES, MAX_WAIT_MS
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
 
 FETCH_VERSION = 12

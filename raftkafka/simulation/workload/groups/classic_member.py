@@ -21,16 +21,16 @@ from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRe
 from raftkafka.protocol.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from raftkafka.protocol.messages.sync_group import SyncGroupRequest, SyncGroupRequestAssignment
 from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.workload.assignor import (
+from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
+from raftkafka.simulation.workload.groups.assignor import (
     assign_cooperative,
     assign_range,
     decode_assignment,
     encode_assignment,
     encode_subscription,
 )
-from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
-from raftkafka.simulation.workload.group_offsets import Membership
-from raftkafka.simulation.workload.group_reader import GroupReader
+from raftkafka.simulation.workload.groups.offsets import Membership
+from raftkafka.simulation.workload.groups.reader import GroupReader
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings

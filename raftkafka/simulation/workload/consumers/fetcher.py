@@ -28,9 +28,9 @@ from raftkafka.protocol.messages.offset_for_leader_epoch import (
 )
 from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.events import US_PER_MS, Promise
-from raftkafka.simulation.workload.batch import identity_of, values_in
-from raftkafka.simulation.workload.fetch_session import FetchSession
+from raftkafka.simulation.workload.consumers.fetch_session import FetchSession
 from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
+from raftkafka.simulation.workload.producers.batch import identity_of, values_in
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.storage.record_batch import batches
 

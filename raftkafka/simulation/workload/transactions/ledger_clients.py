@@ -6,14 +6,14 @@ from collections.abc import Sequence
 
 from raftkafka.simulation.cluster_queries import stable_ends
 from raftkafka.simulation.invariants import transactions
-from raftkafka.simulation.workload.committed_reader import CommittedReader
-from raftkafka.simulation.workload.ledger import Ledger
-from raftkafka.simulation.workload.ledger_writer import LedgerWriter
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
-from raftkafka.simulation.workload.orphan_writer import OrphanWriter
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
-from raftkafka.simulation.workload.transformer import Transformer
+from raftkafka.simulation.workload.transactions.committed_reader import CommittedReader
+from raftkafka.simulation.workload.transactions.ledger import Ledger
+from raftkafka.simulation.workload.transactions.ledger_writer import LedgerWriter
+from raftkafka.simulation.workload.transactions.orphan_writer import OrphanWriter
+from raftkafka.simulation.workload.transactions.transformer import Transformer
 from raftkafka.simulation.world import World
 
 LEDGER, TRANSFORMED = "ledger", "transformed"

@@ -30,8 +30,8 @@ from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceReq
 from raftkafka.simulation.client import RETRY_MS, Address, RequestLost, SimClient
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS, Promise
-from raftkafka.simulation.workload.batch import Batch, BatchState, Delivery, build_payload, identity_of
 from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
+from raftkafka.simulation.workload.producers.batch import Batch, BatchState, Delivery, build_payload, identity_of
 from raftkafka.simulation.workload.recording import Recording, SentBatch, SentBytes, error_name
 from raftkafka.simulation.workload.settings import RESPONSE_GRACE_MS, ProducerStyle
 

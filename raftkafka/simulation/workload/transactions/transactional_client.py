@@ -32,9 +32,9 @@ from raftkafka.simulation.client import REQUEST_TIMEOUT_MS, RequestLost, SimClie
 from raftkafka.simulation.clock import EPOCH_MS
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.workload.coordinator_link import TRANSACTION, WRONG_COORDINATOR, CoordinatorLink
-from raftkafka.simulation.workload.intended_transactions import IntendedTransaction, IntendedTransactions
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition
 from raftkafka.simulation.workload.recording import error_name
+from raftkafka.simulation.workload.transactions.intended import IntendedTransaction, IntendedTransactions
 from raftkafka.storage.record_batch import Record, build_batch
 
 PRODUCE_TIMEOUT_MS = 2_000

@@ -17,9 +17,9 @@ from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult,
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.events import US_PER_MS
+from raftkafka.simulation.workload.compaction.table import TABLE_TOPIC, Table
 from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
-from raftkafka.simulation.workload.table import TABLE_TOPIC, Table
 from raftkafka.storage.record_batch import batches, decode_records, validate
 
 EARLIEST, LATEST = -2, -1

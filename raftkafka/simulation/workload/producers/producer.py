@@ -20,12 +20,12 @@ from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.events import US_PER_MS
-from raftkafka.simulation.workload.batch import Batch, Delivery, build_payload
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
-from raftkafka.simulation.workload.partition_queue import Identity, PartitionQueue
+from raftkafka.simulation.workload.producers.batch import Batch, Delivery, build_payload
+from raftkafka.simulation.workload.producers.partition_queue import Identity, PartitionQueue
+from raftkafka.simulation.workload.producers.skew import Skew
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import ProducerStyle, WorkloadSettings
-from raftkafka.simulation.workload.skew import Skew
 
 BURST_SHARE = 0.05
 LAST_EPOCH = 2**15 - 1

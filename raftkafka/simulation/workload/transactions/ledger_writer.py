@@ -12,11 +12,17 @@ from collections.abc import Sequence
 import attrs
 
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
-from raftkafka.simulation.workload.ledger import Ledger, LedgerTransaction, Outcome
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
-from raftkafka.simulation.workload.transactional_client import EndUnknown, KeyAndValue, TransactionalClient, TransactionFailed, without_key
+from raftkafka.simulation.workload.transactions.ledger import Ledger, LedgerTransaction, Outcome
+from raftkafka.simulation.workload.transactions.transactional_client import (
+    EndUnknown,
+    KeyAndValue,
+    TransactionalClient,
+    TransactionFailed,
+    without_key,
+)
 from raftkafka.simulation.world import World
 
 

@@ -17,7 +17,7 @@ import random
 from collections.abc import MutableMapping, Sequence
 
 from raftkafka.simulation.codecs import snappy_block
-from raftkafka.simulation.workload.batch import SEPARATOR
+from raftkafka.simulation.workload.producers.batch import SEPARATOR
 from raftkafka.storage.batches.compression import Compression, compress
 from raftkafka.storage.record_batch import HEADER, HEADER_SIZE, LENGTH_OVERHEAD, MAGIC, NO_EPOCH, NO_TIMESTAMP, seal, write_varint
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
-from raftkafka.simulation.workload.group_offsets import GroupOffsets
+from raftkafka.simulation.workload.groups.offsets import GroupOffsets
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 

@@ -10,10 +10,10 @@ from collections.abc import Collection, Mapping, Sequence
 
 from jepsen_like.history import OpType
 from raftkafka.simulation.client import SimClient
-from raftkafka.simulation.workload.consumer import Records, record_poll
+from raftkafka.simulation.workload.consumers.consumer import Records, record_poll
+from raftkafka.simulation.workload.consumers.fetcher import EARLIEST, Fetcher, Position
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
-from raftkafka.simulation.workload.fetcher import EARLIEST, Fetcher, Position
-from raftkafka.simulation.workload.group_offsets import GroupOffsets, Membership
+from raftkafka.simulation.workload.groups.offsets import GroupOffsets, Membership
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, partitions_text
 

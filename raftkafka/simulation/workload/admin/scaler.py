@@ -21,8 +21,8 @@ from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from raftkafka.simulation.client import RequestLost, SimClient
 from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records
+from raftkafka.simulation.workload.admin.replica_mover import ReplicaMover
 from raftkafka.simulation.workload.recording import Recording, error_name
-from raftkafka.simulation.workload.replica_mover import ReplicaMover
 from raftkafka.simulation.world import CONTROLLER_LISTENER, CONTROLLER_PORT, World
 
 METADATA_TOPIC = "__cluster_metadata"

@@ -13,13 +13,13 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.workload.committed_reader import CommittedReader
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
-from raftkafka.simulation.workload.intended_transactions import IntendedTransaction
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
-from raftkafka.simulation.workload.transactional_client import EndUnknown, TransactionalClient, TransactionFailed
+from raftkafka.simulation.workload.transactions.committed_reader import CommittedReader
+from raftkafka.simulation.workload.transactions.intended import IntendedTransaction
+from raftkafka.simulation.workload.transactions.transactional_client import EndUnknown, TransactionalClient, TransactionFailed
 from raftkafka.simulation.world import World
 
 GROUP = "transformers"

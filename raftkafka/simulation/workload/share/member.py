@@ -21,12 +21,12 @@ from raftkafka.protocol.messages import share_acknowledge, share_fetch
 from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from raftkafka.simulation.client import Address, RequestLost, SimClient
 from raftkafka.simulation.events import US_PER_MS
-from raftkafka.simulation.workload.batch import values_in
 from raftkafka.simulation.workload.coordinator_link import WRONG_COORDINATOR, CoordinatorLink
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
+from raftkafka.simulation.workload.producers.batch import values_in
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.workload.settings import WorkloadSettings
-from raftkafka.simulation.workload.share_deliveries import AcquiredRecords, ShareDeliveries
+from raftkafka.simulation.workload.share.deliveries import AcquiredRecords, ShareDeliveries
 from raftkafka.storage.record_batch import batches
 
 JOIN, LEAVE = 0, -1

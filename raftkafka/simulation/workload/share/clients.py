@@ -16,8 +16,8 @@ from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
-from raftkafka.simulation.workload.share_deliveries import ShareDeliveries
-from raftkafka.simulation.workload.share_member import ShareMember
+from raftkafka.simulation.workload.share.deliveries import ShareDeliveries
+from raftkafka.simulation.workload.share.member import ShareMember
 from raftkafka.simulation.world import World
 
 GROUP = "workers"

@@ -27,7 +27,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import IncrementalAlt
 from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.simulation.client import Address, RequestLost, SimClient
-from raftkafka.simulation.workload.reassigner import throttle_resources
+from raftkafka.simulation.workload.admin.reassigner import throttle_resources
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.world import CLIENT_PORT
 

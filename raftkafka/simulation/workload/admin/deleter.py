@@ -16,7 +16,7 @@ from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.workload.fetcher import EARLIEST, LATEST
+from raftkafka.simulation.workload.consumers.fetcher import EARLIEST, LATEST
 from raftkafka.simulation.workload.metadata_cache import Leader, MetadataCache, TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.workload.settings import RESPONSE_GRACE_MS

@@ -1,0 +1,1 @@
+"""Simulated clients of compacted topics. Start with `table`. `changelog` adds transactions."""

@@ -1,0 +1,1 @@
+"""Simulated producers. Read `producer`, `partition_queue` and `batch`, in this order."""

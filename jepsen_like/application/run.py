@@ -30,8 +30,8 @@ from jepsen_like.application.process import BOOTSTRAP_VARIABLE, Command
 from jepsen_like.application.report import Report, printable
 from jepsen_like.application.text_report import report_text
 from jepsen_like.chaos.nemesis import Nemesis
-from jepsen_like.chaos.progress import ProgressLine
 from jepsen_like.chaos.reaper import Reaper
+from jepsen_like.chaos.reporting.progress import ProgressLine
 from jepsen_like.chaos.run import (
     HEALTHY_TIMEOUT_S,
     READY_TIMEOUT_S,

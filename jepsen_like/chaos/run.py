@@ -26,22 +26,22 @@ from pathlib import Path
 
 import attrs
 
-from jepsen_like.chaos.availability_monitor import AvailabilityMonitor, sampled_outages
 from jepsen_like.chaos.busy_loops import busy_loops
+from jepsen_like.chaos.clients.load import ClientFailed, Load
+from jepsen_like.chaos.clients.session import TOPIC
+from jepsen_like.chaos.clients.share_worker import RECORD_LOCK_MS
+from jepsen_like.chaos.clients.steady import history_options, record_counts
+from jepsen_like.chaos.clients.worker import Consumers, Target, WorkloadSettings
 from jepsen_like.chaos.faults import require_supported
-from jepsen_like.chaos.load import ClientFailed, Load
 from jepsen_like.chaos.nemesis import Nemesis
-from jepsen_like.chaos.node_events import event_counts, late_fencings, node_events
-from jepsen_like.chaos.progress import ProgressLine
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.report import write_report
-from jepsen_like.chaos.session import TOPIC
-from jepsen_like.chaos.share_worker import RECORD_LOCK_MS
-from jepsen_like.chaos.steady import history_options, record_counts
+from jepsen_like.chaos.reporting.availability_monitor import AvailabilityMonitor, sampled_outages
+from jepsen_like.chaos.reporting.node_events import event_counts, late_fencings, node_events
+from jepsen_like.chaos.reporting.progress import ProgressLine
+from jepsen_like.chaos.reporting.report import write_report
+from jepsen_like.chaos.reporting.verdicts import Report, Verdicts, verdicts_of
 from jepsen_like.chaos.systems import SYSTEMS, Cluster, KafkaUnavailable, make_cluster, wait_until
-from jepsen_like.chaos.verdicts import Report, Verdicts, verdicts_of
-from jepsen_like.chaos.worker import Consumers, Target, WorkloadSettings
 from jepsen_like.checker import check
 from jepsen_like.checker.availability import fault_spans
 from jepsen_like.checker.operations import index_history

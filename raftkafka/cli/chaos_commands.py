@@ -140,8 +140,8 @@ def chaos(
             err=True,
         )
         sys.exit(BAD_INPUT)
+    from jepsen_like.chaos.clients.worker import Consumers, WorkloadSettings
     from jepsen_like.chaos.run import ChaosError, InvalidOptions, Options, run_chaos
-    from jepsen_like.chaos.worker import Consumers, WorkloadSettings
     from raftkafka.base.rules import UnknownRule, rules_named
     from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, plan_length_s
 

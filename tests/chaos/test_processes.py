@@ -13,10 +13,10 @@ from pathlib import Path
 import psutil
 import pytest
 
-from jepsen_like.chaos.load import FROZEN_AFTER_S, Load
+from jepsen_like.chaos.clients.load import FROZEN_AFTER_S, Load
+from jepsen_like.chaos.clients.worker import Target, WorkloadSettings
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.worker import Target, WorkloadSettings
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.testing import Cluster
@@ -58,7 +58,7 @@ def is_running(process: psutil.Process) -> bool:
 
 
 def test_killed_run_leaves_no_process_and_no_data(tmp_path: Path) -> None:
-    with frozen_run(tmp_path, "jepsen_like.chaos.client_main", "broker") as (run, children):
+    with frozen_run(tmp_path, "jepsen_like.chaos.clients.main", "broker") as (run, children):
         run.kill()
         eventually(lambda: not any(map(is_running, children)), what="the end of all processes")
     assert list((tmp_path / "data").iterdir()) == []
@@ -66,7 +66,7 @@ def test_killed_run_leaves_no_process_and_no_data(tmp_path: Path) -> None:
 
 @pytest.mark.usefixtures("interruptible")
 def test_ctrl_c_ends_a_run_whose_clients_are_frozen(tmp_path: Path) -> None:
-    with frozen_run(tmp_path, "jepsen_like.chaos.client_main") as (run, children):
+    with frozen_run(tmp_path, "jepsen_like.chaos.clients.main") as (run, children):
         run.send_signal(signal.SIGINT)
         read_until(run, "Reading everything back")
         run.send_signal(signal.SIGINT)

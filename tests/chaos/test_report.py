@@ -8,10 +8,10 @@ from html.parser import HTMLParser
 from pathlib import Path
 from typing import Any
 
-from jepsen_like.chaos.grouping import fault_of, grouped
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.report import report_page, report_text, write_report
-from jepsen_like.chaos.verdicts import Report
+from jepsen_like.chaos.reporting.grouping import fault_of, grouped
+from jepsen_like.chaos.reporting.report import report_page, report_text, write_report
+from jepsen_like.chaos.reporting.verdicts import Report
 from jepsen_like.checker import check
 from jepsen_like.checker.availability import FaultSpan
 from jepsen_like.history import History, Op, OpType, read_history

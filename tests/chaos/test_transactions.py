@@ -10,10 +10,10 @@ from unittest import mock
 
 import pytest
 
+from jepsen_like.chaos.clients.session import CLOSING_THREAD, key_of
+from jepsen_like.chaos.clients.transactions import TransactionalSession
+from jepsen_like.chaos.clients.tuning import DEFAULT_TIMEOUTS
 from jepsen_like.chaos.recording import OperationLog
-from jepsen_like.chaos.session import CLOSING_THREAD, key_of
-from jepsen_like.chaos.transactions import TransactionalSession
-from jepsen_like.chaos.tuning import DEFAULT_TIMEOUTS
 from jepsen_like.history import OpType
 from raftkafka.testing import Cluster
 from tests.balancing import NO_BALANCING

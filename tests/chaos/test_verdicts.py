@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
-from jepsen_like.chaos.availability_monitor import Sample, sampled_outages
 from jepsen_like.chaos.comparison import Impact, impacts
-from jepsen_like.chaos.verdicts import Report, Status, Verdicts, verdicts_of
+from jepsen_like.chaos.reporting.availability_monitor import Sample, sampled_outages
+from jepsen_like.chaos.reporting.verdicts import Report, Status, Verdicts, verdicts_of
 from jepsen_like.checker import Outage
 from jepsen_like.history import OpType
 from raftkafka.cli.chaos_commands import chaos

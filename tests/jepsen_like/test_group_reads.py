@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from jepsen_like.chaos.steady import record_counts
-from jepsen_like.chaos.workload import FINAL_GROUP
+from jepsen_like.chaos.clients.steady import record_counts
+from jepsen_like.chaos.clients.workload import FINAL_GROUP
 from tests.jepsen_like.build import Script
 
 

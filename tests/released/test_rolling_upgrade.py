@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from jepsen_like.chaos.load import Load as ChaosLoad
+from jepsen_like.chaos.clients.load import Load as ChaosLoad
+from jepsen_like.chaos.clients.session import TOPIC
+from jepsen_like.chaos.clients.steady import history_options
+from jepsen_like.chaos.clients.worker import Target, WorkloadSettings
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.session import TOPIC
-from jepsen_like.chaos.steady import history_options
-from jepsen_like.chaos.worker import Target, WorkloadSettings
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.cluster.layout import NodeLayout

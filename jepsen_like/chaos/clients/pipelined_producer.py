@@ -15,8 +15,8 @@ from typing import Any
 import attrs
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
-from jepsen_like.chaos.session import SILENT, partition_of
-from jepsen_like.chaos.worker import Worker
+from jepsen_like.chaos.clients.session import SILENT, partition_of
+from jepsen_like.chaos.clients.worker import Worker
 from jepsen_like.history import OpType
 
 RECORDS_PER_SEND = 5

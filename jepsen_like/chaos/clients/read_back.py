@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from jepsen_like.chaos.share_worker import drain_share_group
-from jepsen_like.chaos.transactional_worker import COPY_KEYS, end_transactions
-from jepsen_like.chaos.worker import Consumers, WorkerContext
-from jepsen_like.chaos.workload import final_reads
+from jepsen_like.chaos.clients.share_worker import drain_share_group
+from jepsen_like.chaos.clients.transactional_worker import COPY_KEYS, end_transactions
+from jepsen_like.chaos.clients.worker import Consumers, WorkerContext
+from jepsen_like.chaos.clients.workload import final_reads
 
 
 def read_back(context: WorkerContext) -> Iterator[str]:

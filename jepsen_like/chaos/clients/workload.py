@@ -14,9 +14,9 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
+from jepsen_like.chaos.clients.session import Session
+from jepsen_like.chaos.clients.worker import Worker, WorkerContext
 from jepsen_like.chaos.recording import record_join
-from jepsen_like.chaos.session import Session
-from jepsen_like.chaos.worker import Worker, WorkerContext
 
 ASSIGN_ONE_IN = 64
 CRASH_EVERY_S = 30.0

@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from typing import ClassVar
 
+from jepsen_like.chaos.clients.session import Session
+from jepsen_like.chaos.clients.worker import Worker
 from jepsen_like.chaos.recording import record_join
-from jepsen_like.chaos.session import Session
-from jepsen_like.chaos.worker import Worker
 
 _COMMIT_INTERVAL_S = 1.0
 

@@ -24,10 +24,10 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 
+from jepsen_like.chaos.clients.results import unwrap_fatal_error
+from jepsen_like.chaos.clients.session import CLOSING_THREAD, SILENT, key_of, partition_of, record_of, topic_of
+from jepsen_like.chaos.clients.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.chaos.recording import OperationLog
-from jepsen_like.chaos.results import unwrap_fatal_error
-from jepsen_like.chaos.session import CLOSING_THREAD, SILENT, key_of, partition_of, record_of, topic_of
-from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
 from raftkafka.tools.librdkafka.clients import records_of
 

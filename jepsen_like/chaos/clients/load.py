@@ -13,13 +13,13 @@ from pathlib import Path
 
 import attrs
 
-from jepsen_like.chaos.client_process import ClientProcess
+from jepsen_like.chaos.clients.process import ClientProcess
+from jepsen_like.chaos.clients.share_worker import MEMBERS
+from jepsen_like.chaos.clients.worker import ClientKind, ClientTask, Consumers, Target, WorkloadSettings
+from jepsen_like.chaos.clients.workload import FINAL_GROUP
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.share_worker import MEMBERS
 from jepsen_like.chaos.systems import wait_until
-from jepsen_like.chaos.worker import ClientKind, ClientTask, Consumers, Target, WorkloadSettings
-from jepsen_like.chaos.workload import FINAL_GROUP
 
 FROZEN_AFTER_S = 30.0
 """A client process that has sent no heartbeat for this long is replaced."""

@@ -19,10 +19,10 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
     ResourceType,
 )
 
+from jepsen_like.chaos.clients.session import CLOSING_THREAD, SILENT, key_of, record_of
+from jepsen_like.chaos.clients.tuning import Tuning
+from jepsen_like.chaos.clients.worker import Worker, WorkerContext
 from jepsen_like.chaos.recording import OperationLog, record_join
-from jepsen_like.chaos.session import CLOSING_THREAD, SILENT, key_of, record_of
-from jepsen_like.chaos.tuning import Tuning
-from jepsen_like.chaos.worker import Worker, WorkerContext
 from jepsen_like.history import OpType
 
 MEMBERS = 3

@@ -10,9 +10,9 @@ from typing import Any
 
 import attrs
 
+from jepsen_like.chaos.clients.session import key_of
+from jepsen_like.chaos.clients.tuning import DEFAULT_TIMEOUTS, SHORT_TIMEOUTS, Tuning
 from jepsen_like.chaos.recording import OperationLog
-from jepsen_like.chaos.session import key_of
-from jepsen_like.chaos.tuning import DEFAULT_TIMEOUTS, SHORT_TIMEOUTS, Tuning
 
 STEADY_OPERATIONS_PER_S = 4.0
 

@@ -14,9 +14,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from urllib.parse import quote
 
-from jepsen_like.chaos.availability_monitor import fault_impacts
-from jepsen_like.chaos.grouping import Group, grouped
-from jepsen_like.chaos.verdicts import Finding, Report, Status, Verdicts, verdicts_of
+from jepsen_like.chaos.reporting.availability_monitor import fault_impacts
+from jepsen_like.chaos.reporting.grouping import Group, grouped
+from jepsen_like.chaos.reporting.verdicts import Finding, Report, Status, Verdicts, verdicts_of
 from jepsen_like.checker import Anomaly, Availability, Verdict
 from jepsen_like.checker.availability import fault_spans
 from jepsen_like.history import History, Op, op_as_json

@@ -9,9 +9,9 @@ from __future__ import annotations
 import time
 from collections.abc import Sequence
 
-from jepsen_like.chaos.session import COPIES
-from jepsen_like.chaos.transactions import TransactionalSession
-from jepsen_like.chaos.worker import Worker, WorkerContext
+from jepsen_like.chaos.clients.session import COPIES
+from jepsen_like.chaos.clients.transactions import TransactionalSession
+from jepsen_like.chaos.clients.worker import Worker, WorkerContext
 
 CRASH_EVERY_S = 20.0
 COPY_KEYS = tuple(f"{COPIES}-{partition}" for partition in range(2))

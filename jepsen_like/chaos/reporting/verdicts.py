@@ -10,8 +10,8 @@ from collections.abc import Mapping
 
 import attrs
 
-from jepsen_like.chaos.availability_monitor import Sample
-from jepsen_like.chaos.node_events import NodeEvent
+from jepsen_like.chaos.reporting.availability_monitor import Sample
+from jepsen_like.chaos.reporting.node_events import NodeEvent
 from jepsen_like.checker import Outage, Outcome, Verdict
 from jepsen_like.checker.verdict import ONLY_AFTER_FINAL_READS
 

@@ -12,15 +12,15 @@ import traceback
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
-from jepsen_like.chaos.group_members import ClassicMember, ConsumerMember
-from jepsen_like.chaos.pipelined_producer import PipelinedProducer, ProducerWithoutRetries
-from jepsen_like.chaos.read_back import read_back
-from jepsen_like.chaos.session import CLOSING_THREAD
-from jepsen_like.chaos.share_worker import ShareWorker
-from jepsen_like.chaos.topics import create_topics, delete_topics, warm_up
-from jepsen_like.chaos.transactional_worker import TransactionalWorker
-from jepsen_like.chaos.worker import ClientKind, ClientTask, UniqueNumbers, WorkerContext
-from jepsen_like.chaos.workload import PlainWorker
+from jepsen_like.chaos.clients.group_members import ClassicMember, ConsumerMember
+from jepsen_like.chaos.clients.pipelined_producer import PipelinedProducer, ProducerWithoutRetries
+from jepsen_like.chaos.clients.read_back import read_back
+from jepsen_like.chaos.clients.session import CLOSING_THREAD
+from jepsen_like.chaos.clients.share_worker import ShareWorker
+from jepsen_like.chaos.clients.topics import create_topics, delete_topics, warm_up
+from jepsen_like.chaos.clients.transactional_worker import TransactionalWorker
+from jepsen_like.chaos.clients.worker import ClientKind, ClientTask, UniqueNumbers, WorkerContext
+from jepsen_like.chaos.clients.workload import PlainWorker
 from jepsen_like.history import OpType
 
 _HEARTBEAT_INTERVAL_S = 1.0
@@ -29,7 +29,7 @@ _CLOSE_TIMEOUT_S = 3.0
 
 
 def _probe_leaders(context: WorkerContext) -> None:
-    from jepsen_like.chaos.leader_probe import probe_leaders  # No other client needs Trio, which is slow to import.
+    from jepsen_like.chaos.clients.leader_probe import probe_leaders  # No other client needs Trio, which is slow to import.
 
     probe_leaders(context)
 

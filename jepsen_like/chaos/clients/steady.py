@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from jepsen_like.chaos.worker import WorkloadSettings
-from jepsen_like.chaos.workload import FINAL_GROUP
+from jepsen_like.chaos.clients.worker import WorkloadSettings
+from jepsen_like.chaos.clients.workload import FINAL_GROUP
 from jepsen_like.checker.group_reads import group_reads
 from jepsen_like.checker.operations import index_history
 from jepsen_like.checker.version_orders import version_orders

@@ -20,9 +20,9 @@ import threading
 import time
 from pathlib import Path
 
+from jepsen_like.chaos.clients.worker import ClientTask
 from jepsen_like.chaos.reaper import Reaper, kill_group
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.worker import ClientTask
 from jepsen_like.history import OpType
 from raftkafka.base.program import module
 
@@ -40,7 +40,7 @@ class ClientProcess:
         """The time of the client's last message."""
         self._recording: Recording | None = None
         with log.open("ab") as errors:
-            command = module("jepsen_like.chaos.client_main")
+            command = module("jepsen_like.chaos.clients.main")
             self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors, start_new_session=True)
         reaper.watch(self._process.pid)
         self._reader = threading.Thread(target=self._read, name=task.name, daemon=True)

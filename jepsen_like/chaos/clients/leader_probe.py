@@ -15,8 +15,8 @@ from typing import Any
 
 import trio
 
-from jepsen_like.chaos.session import key_of
-from jepsen_like.chaos.worker import WorkerContext
+from jepsen_like.chaos.clients.session import key_of
+from jepsen_like.chaos.clients.worker import WorkerContext
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode, PeerError
 from raftkafka.client.connection import BrokerConnection, RequestFailed, connect

@@ -19,9 +19,9 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 
+from jepsen_like.chaos.clients.results import class_of, class_of_all
+from jepsen_like.chaos.clients.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.chaos.recording import OperationLog
-from jepsen_like.chaos.results import class_of, class_of_all
-from jepsen_like.chaos.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.history import OpType
 from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 

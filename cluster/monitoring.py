@@ -1,7 +1,7 @@
 """Generates monitoring files: a Prometheus configuration, alerting rules and a Grafana dashboard.
 
-Invariant: the nodes (`raftkafka.broker.metrics.page`) or the console (`raftkafka.console.routes.exporter`) export every metric that these files
-use. A test checks this.
+Invariant: the nodes (`raftkafka.broker.metrics.page`) or the console (`raftkafka.console.routes.exporter`) export every metric that these
+files use. A test checks this.
 The output is JSON, which Prometheus accepts as YAML.
 """
 

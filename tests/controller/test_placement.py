@@ -1,4 +1,4 @@
-"""Placement of new replicas: the invariants of `controller.placement`."""
+"""Placement of new replicas: the invariants of `controller.topics.placement`."""
 
 from __future__ import annotations
 

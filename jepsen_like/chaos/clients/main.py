@@ -1,4 +1,4 @@
-"""The main program of a client process. `client_process` describes the messages that it exchanges with the run."""
+"""The main program of a client process. `process` describes the messages that it exchanges with the run."""
 
 from __future__ import annotations
 

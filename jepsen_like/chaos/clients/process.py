@@ -1,4 +1,4 @@
-"""The run's handle for one client process. `client_main` is the other side.
+"""The run's handle for one client process. `main` is the other side.
 
 A client library can block forever, even while it holds Python's global lock. The run therefore creates no Kafka client in its own process,
 and every wait for a client has a deadline, after which the client is killed.

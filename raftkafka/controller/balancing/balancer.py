@@ -1,4 +1,4 @@
-"""Schedules balancing rounds and keeps the state between them. `balance_round` plans each round.
+"""Schedules balancing rounds and keeps the state between them. `round` plans each round.
 
 With the `preferred` strategy, preferred leader elections run every `leader.imbalance.check.interval.seconds`, and as soon as a broker has
 rejoined its ISRs. With the `load` strategy, a round runs every `leader.rebalance.load.interval.ms`. The preferred leader elections keep

@@ -22,7 +22,7 @@ from raftkafka.metadata.topics import PartitionRegistration
 
 
 class Loads(Protocol):
-    """The interface to the reported loads (`controller.load_reports`)."""
+    """The interface to the reported loads (`load_reports`)."""
 
     def has_enough_reports(self, brokers: Collection[NodeId]) -> bool: ...
 

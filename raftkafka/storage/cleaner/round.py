@@ -10,7 +10,7 @@ Invariants
 - A record of an aborted transaction never replaces another record, whichever segment holds the abort marker.
 - A record replaces another only after the record, and the commit marker of its transaction, are durable.
 
-Sources: Apache Kafka's `Cleaner`; KIP-534. `cleaner_filter.py` decides which records survive, and `cleaner_swap.py` replaces segments.
+Sources: Apache Kafka's `Cleaner`; KIP-534. `filter.py` decides which records survive, and `swap.py` replaces segments.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Coordinates the move of a log to another directory, from the request to the deletion of the old files.
 
-    start ─▶ copy (`log_moves`) ─▶ fsync ─▶ swap (`log_replacement`) ─▶ fsync ─▶ delete the old log
+    start ─▶ copy (`moves`) ─▶ fsync ─▶ swap (`replacement`) ─▶ fsync ─▶ delete the old log
 
 Invariants
 - The old log is deleted only after the swap is durable.

@@ -2,8 +2,8 @@
 
 Invariants
 - The target directory's checkpoints include the copy before it gets its final name, so it never inherits stale offsets.
-- After a crash at any point, the log with the later generation has all records that the node has acknowledged (see `log_loading.py`). If a
-  disk error leaves the outcome of the swap unknown, the source log stays in use and gets the later generation.
+- After a crash at any point, the log with the later generation has all records that the node has acknowledged (see `lifecycle/loading.py`).
+  If a disk error leaves the outcome of the swap unknown, the source log stays in use and gets the later generation.
 
 Sources: KIP-113.
 """

@@ -1,8 +1,8 @@
 """Scans the log directories at startup for logs, unfinished copies from directory moves, and leftovers of deleted logs.
 
 Invariants
-- Each partition has one log. Two directories can hold the same partition after a crash during a move (see `log_moves.py`), or when a failed
-  directory returns after the replica was recreated elsewhere. The log with the later `Generation` wins.
+- Each partition has one log. Two directories can hold the same partition after a crash during a move (see `directories/moves.py`), or when
+  a failed directory returns after the replica was recreated elsewhere. The log with the later `Generation` wins.
 - A copy that has not yet replaced its source log is deleted if the source still exists, and the move restarts.
 
 Sources: Apache Kafka's file formats (names and suffixes).

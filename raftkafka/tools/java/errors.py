@@ -2,7 +2,7 @@
 
 Users and scripts recognize errors by these texts, such as `InvalidPartitionsException` or "This server does not host this topic-partition."
 
-Sources: `java_error_table`; the log lines of Apache Kafka 4.3.1's tools.
+Sources: `error_table`; the log lines of Apache Kafka 4.3.1's tools.
 """
 
 from __future__ import annotations

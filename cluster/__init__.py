@@ -7,7 +7,7 @@ Read in this order:
 - `layout` and `node_files`: a cluster's nodes, and their files on disk.
 - `ports`, `processes` and `fork_server`: reserving ports, and starting, finding and signalling node processes.
 - `lock`, `repair` and `start_checks`: what a command does before it changes a cluster.
-- `snapshot`: the brokers, quorum and partitions as the cluster reports them.
+- `snapshot`: the brokers, quorum and partitions as the cluster reports them. `waiting`: polling for a condition.
 - `commands`: the `raftkafka cluster` commands. `status`, `screen` and `topics_screen` format their output.
 - `faults`: fault injection. `securing`: TLS, SASL and ACLs.
 - `elastic`: scaling, rolling restarts and disk loss.

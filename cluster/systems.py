@@ -10,7 +10,6 @@ from __future__ import annotations
 import random
 import signal
 import subprocess
-import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
@@ -176,16 +175,6 @@ def apache_kafka(directory: Path, node_count: int, settings: Settings = no_setti
         properties = str(node.directory / "server.properties")
         subprocess.run(java_command("kafka-storage", "format", "-t", cluster_id, "-c", properties), check=True, capture_output=True)
     return System("Apache Kafka", nodes, lambda path: java_command("kafka-server-start", str(path), jvm_flags=jvm_flags), runs_on_jvm=True)
-
-
-def wait_until(condition: Callable[[], bool], *, timeout_s: float, what: str) -> float:
-    """Polls until the condition holds, and returns the elapsed seconds. The `TimeoutError` names `what`."""
-    begin = time.monotonic()
-    while not condition():
-        if time.monotonic() - begin > timeout_s:
-            raise TimeoutError(f"{what} did not happen within {timeout_s} s")
-        time.sleep(0.01)
-    return time.monotonic() - begin
 
 
 def _nodes(directory: Path, node_count: int, added: Settings) -> list[Node]:

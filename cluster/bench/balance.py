@@ -32,7 +32,8 @@ from raftkafka.cluster.bench.measures import (
     new_topic,
     ready,
 )
-from raftkafka.cluster.systems import Node, System, wait_until
+from raftkafka.cluster.systems import Node, System
+from raftkafka.cluster.waiting import wait_until
 
 SETTLE_S = 1.0
 AWAY_S = 5.0
@@ -157,7 +158,7 @@ def return_to_balance_s(system: System) -> float:
     wanted = leaders_of(client, topic)  # a new topic starts with its preferred leaders
     away = next(node for node in system.nodes if node.node_id != active_controller(system))
     launched = restart(system, away, away_s=AWAY_S)
-    wait_until(lambda: leaders_of(client, topic) == wanted, timeout_s=RETURN_TIMEOUT_S, what="the preferred leaders again")
+    wait_until(lambda: leaders_of(client, topic) == wanted, timeout_s=RETURN_TIMEOUT_S, what="the preferred leaders", interval_s=0.01)
     return time.monotonic() - launched
 
 

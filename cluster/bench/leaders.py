@@ -10,7 +10,8 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 from raftkafka.client.cluster import ClusterClient, open_cluster
-from raftkafka.cluster.systems import System, wait_until
+from raftkafka.cluster.systems import System
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     ReassignablePartition,

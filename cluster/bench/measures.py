@@ -21,7 +21,8 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from raftkafka.cluster.apache_kafka import run_tool
-from raftkafka.cluster.systems import Node, System, wait_until
+from raftkafka.cluster.systems import Node, System
+from raftkafka.cluster.waiting import wait_until
 
 READY_TIMEOUT_S = 120
 BATCH = 10_000
@@ -55,7 +56,7 @@ def start_and_wait(system: System) -> tuple[float, float]:
     """Starts the cluster. Returns the seconds until a client sees all brokers, and the CPU seconds that the brokers used."""
     begin = time.monotonic()
     system.start()
-    wait_until(lambda: ready(system, len(system.nodes)), timeout_s=READY_TIMEOUT_S, what=f"{system.name} ready")
+    wait_until(lambda: ready(system, len(system.nodes)), timeout_s=READY_TIMEOUT_S, what=f"{system.name} to start", interval_s=0.01)
     return time.monotonic() - begin, system.cpu_s()
 
 

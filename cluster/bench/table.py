@@ -13,6 +13,8 @@ import attrs
 import psutil
 from confluent_kafka import KafkaException
 
+from raftkafka.cluster.layout import ClusterError
+
 
 @attrs.define(eq=False)
 class Row:
@@ -50,7 +52,7 @@ class Table:
         """Reports a failure of the enclosed measurement, and lets the benchmark continue."""
         try:
             yield
-        except (KafkaException, TimeoutError, subprocess.SubprocessError, psutil.Error) as error:
+        except (KafkaException, ClusterError, TimeoutError, subprocess.SubprocessError, psutil.Error) as error:
             self.failures += 1
             log(f"{system:13} {what}: failed: {error}")
             if isinstance(error, subprocess.CalledProcessError) and error.stderr:

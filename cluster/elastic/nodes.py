@@ -15,6 +15,7 @@ from raftkafka.cluster.processes import ProcessState, pid_of, process_state, shu
 from raftkafka.cluster.repair import mark_deleted_logs
 from raftkafka.cluster.snapshot import ClusterView
 from raftkafka.cluster.start_checks import require_usable_files
+from raftkafka.cluster.waiting import async_wait_until
 
 START_TIMEOUT_S = 60.0
 FENCE_TIMEOUT_S = 30.0
@@ -32,22 +33,24 @@ def start(layout: ClusterLayout, node: NodeLayout, ports: Reservation) -> None:
 
 async def wait_until_unfenced(client: ClusterClient, node: NodeLayout) -> None:
     """Waits until the broker is unfenced. Raises `ClusterError` with the end of its log if it exits."""
-    deadline = time.monotonic() + START_TIMEOUT_S
-    while node.node_id not in (await describe_cluster(client)).live:
-        if pid_of(node) is None:
+
+    async def is_unfenced() -> bool:
+        is_live = node.node_id in (await describe_cluster(client)).live
+        if not is_live and pid_of(node) is None:
             raise startup_failure(node)
-        if time.monotonic() >= deadline:
-            raise ClusterError(f"node {node.node_id} is not unfenced after {START_TIMEOUT_S:.0f} s; its log is {node.log_path}.")
-        await trio.sleep(_POLL_S)
+        return is_live
+
+    what = f"node {node.node_id} to be unfenced; its log is {node.log_path}"
+    await async_wait_until(is_unfenced, what=what, timeout_s=START_TIMEOUT_S, interval_s=_POLL_S)
 
 
 async def wait_until_fenced(client: ClusterClient, node: NodeLayout) -> None:
     """Waits until the controller has fenced a broker that is down or paused."""
-    deadline = time.monotonic() + FENCE_TIMEOUT_S
-    while node.node_id in (await describe_cluster(client)).live:
-        if time.monotonic() >= deadline:
-            raise ClusterError(f"node {node.node_id} is down, but the controller has not fenced it after {FENCE_TIMEOUT_S:.0f} s.")
-        await trio.sleep(_POLL_S)
+
+    async def is_fenced() -> bool:
+        return node.node_id not in (await describe_cluster(client)).live
+
+    await async_wait_until(is_fenced, what=f"the controller to fence node {node.node_id}", timeout_s=FENCE_TIMEOUT_S, interval_s=_POLL_S)
 
 
 async def stop(node: NodeLayout, *, kill: bool = False) -> None:

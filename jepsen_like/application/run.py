@@ -43,11 +43,12 @@ from jepsen_like.chaos.run import (
     keep_logs,
     report_directory,
 )
-from jepsen_like.chaos.systems import Cluster, make_cluster, wait_until
+from jepsen_like.chaos.systems import Cluster, make_cluster
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.capture_file import CAPTURE_DIR_KEY
 from raftkafka.cluster.faults.plans import KAFKA_FAILOVER_S, Step
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.waiting import poll_until
 from raftkafka.operating_system import raise_open_file_limit
 
 FIRST_RECORDS_TIMEOUT_S = 120.0
@@ -174,7 +175,7 @@ class _Run:
         """Runs the application under the plan, or under the default faults, and then the check."""
         self._line.say(f"Starting {self._options.node_count} nodes of {self._cluster.version}.")
         self._cluster.start(self._cluster.node_ids)
-        if not wait_until(self._cluster.is_healthy, timeout_s=READY_TIMEOUT_S):
+        if not poll_until(self._cluster.is_healthy, timeout_s=READY_TIMEOUT_S, interval_s=0.1):
             raise ChaosError(f"the cluster was not healthy within {READY_TIMEOUT_S:.0f} s; the logs are in {self.directory}.")
         self._line.say(f"Starting the application with {BOOTSTRAP_VARIABLE}={self._cluster.bootstrap}.")
         self._start_s = time.time()
@@ -298,7 +299,7 @@ class _Run:
             for nemesis in self._nemeses[-1:]:
                 nemesis.join()
                 nemesis.heal()
-            if not wait_until(is_healthy, timeout_s=HEALTHY_TIMEOUT_S):
+            if not poll_until(is_healthy, timeout_s=HEALTHY_TIMEOUT_S, interval_s=0.1):
                 self._doubt(f"The cluster did not recover within {HEALTHY_TIMEOUT_S:.0f} s of the last fault.")
         finally:
             for nemesis in self._nemeses:
@@ -322,7 +323,7 @@ class _Run:
         self._line.say("Running the --verify command.")
         command = self._start(text, "verify.log")
         try:
-            wait_until(lambda: not command.is_running() or command.exit_code is not None, timeout_s=VERIFY_TIMEOUT_S)
+            poll_until(lambda: not command.is_running() or command.exit_code is not None, timeout_s=VERIFY_TIMEOUT_S)
             exit_code = command.exit_code
         except KeyboardInterrupt:
             self._doubt("The --verify command was interrupted.")

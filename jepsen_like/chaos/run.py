@@ -41,7 +41,7 @@ from jepsen_like.chaos.reporting.node_events import event_counts, late_fencings,
 from jepsen_like.chaos.reporting.progress import ProgressLine
 from jepsen_like.chaos.reporting.report import write_report
 from jepsen_like.chaos.reporting.verdicts import Report, Verdicts, verdicts_of
-from jepsen_like.chaos.systems import SYSTEMS, Cluster, KafkaUnavailable, make_cluster, wait_until
+from jepsen_like.chaos.systems import SYSTEMS, Cluster, KafkaUnavailable, make_cluster
 from jepsen_like.checker import check
 from jepsen_like.checker.availability import fault_spans
 from jepsen_like.checker.operations import index_history
@@ -52,6 +52,7 @@ from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, KAFKA_FAILOVER_S, Ste
 from raftkafka.cluster.faults.vocabulary import InvalidFault
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.settings import node_settings
+from raftkafka.cluster.waiting import poll_until
 from raftkafka.launcher import fault_signal_ignored
 from raftkafka.operating_system import raise_open_file_limit
 
@@ -258,11 +259,11 @@ def _prepare(options: Options, cluster: Cluster, load: Load, directory: Path, li
     else:
         line.say(f"Starting {options.node_count} nodes of {cluster.version}.")
         cluster.start(cluster.node_ids)
-    if not wait_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S):
+    if not poll_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S, interval_s=0.1):
         raise ChaosError(f"the cluster was not healthy within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
     _require_network_control(cluster)
     load.prepare(warms_up=options.system == "kafka")
-    if not wait_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S):
+    if not poll_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S, interval_s=0.1):
         raise ChaosError(f"the new topics were not healthy within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
 
 
@@ -381,7 +382,7 @@ def _heal(cluster: Cluster, nemesis: Nemesis, report: Report, line: ProgressLine
     nemesis.heal()
     line.say("All faults have ended. Waiting until every replica is in sync.")
     begin = time.monotonic()
-    report.is_healthy = wait_until(cluster.is_healthy, timeout_s=HEALTHY_TIMEOUT_S)
+    report.is_healthy = poll_until(cluster.is_healthy, timeout_s=HEALTHY_TIMEOUT_S, interval_s=0.1)
     if report.is_healthy:
         report.notes.append(f"Recovered {time.monotonic() - begin:.1f} s after the last fault ended.")
     else:

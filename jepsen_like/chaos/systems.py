@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import signal
 import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
@@ -264,16 +264,6 @@ def make_cluster(
     return raftkafka(directory, node_count, entries | ({BROKEN_RULES_KEY: broken_rules} if broken_rules else {}))
 
 
-def wait_until(condition: Callable[[], bool], *, timeout_s: float) -> bool:
-    """Polls until the condition holds. Returns false on timeout."""
-    deadline = time.monotonic() + timeout_s
-    while not condition():
-        if time.monotonic() >= deadline:
-            return False
-        time.sleep(0.1)
-    return True
-
-
 def _settings(node_count: int) -> dict[str, str]:
     """Returns the configs of both systems: acks=all needs a majority of replicas, internal topics are small, and sessions are short."""
     return {
@@ -301,4 +291,4 @@ def _layout(node: Node) -> NodeLayout:
     return NodeLayout(node_id=node.node_id, port=node.port, controller_port=0, directory=node.directory)
 
 
-__all__ = ["SYSTEMS", "Cluster", "KafkaUnavailable", "Network", "apache_kafka", "make_cluster", "raftkafka", "wait_until"]
+__all__ = ["SYSTEMS", "Cluster", "KafkaUnavailable", "Network", "apache_kafka", "make_cluster", "raftkafka"]

@@ -23,6 +23,7 @@ from raftkafka.cluster.fork_server import preload_client
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.processes import ProcessState, process_state, startup_failure
 from raftkafka.cluster.securing import allow_user, is_secured
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing.managed_faults import ManagedFaults
 from raftkafka.testing.nodes import Nodes
 from raftkafka.testing.scratch import sweep
@@ -35,7 +36,6 @@ T = TypeVar("T")
 
 READY_TIMEOUT_S = 60.0
 WAIT_TIMEOUT_S = 30.0
-_POLL_S = 0.02
 
 
 class ManagedCluster:
@@ -90,20 +90,26 @@ class ManagedCluster:
         _run(topics.delete, self._open_nodes.layout, name)
 
     def leader_of(self, *, topic: str, partition: int) -> int:
-        return _eventually(lambda: max(self._partition(topic, partition).leader_id, 0), what=f"a leader of {topic}-{partition}")
+        return wait_until(
+            lambda: max(self._partition(topic, partition).leader_id, 0), what=f"a leader of {topic}-{partition}", timeout_s=WAIT_TIMEOUT_S
+        )
 
     def isr_of(self, *, topic: str, partition: int) -> list[int]:
         return sorted(self._partition(topic, partition).isr)
 
     def controller(self) -> int:
-        return _eventually(lambda: max(view.quorum.leader_id, 0) if (view := self._view()) is not None else None, what="a controller")
+        return wait_until(
+            lambda: max(view.quorum.leader_id, 0) if (view := self._view()) is not None else None,
+            what="a controller",
+            timeout_s=WAIT_TIMEOUT_S,
+        )
 
     def wait_until_healthy(self, *, timeout_s: float) -> None:
         def is_healthy() -> bool:
             view = self._view()
             return view is not None and view.all_unfenced(self._open_nodes.node_ids) and all(each.healthy for each in view.partitions)
 
-        _eventually(is_healthy, what="every replica to be in sync", timeout_s=timeout_s)
+        wait_until(is_healthy, what="every replica to be in sync", timeout_s=timeout_s)
 
     # --- faults
 
@@ -137,7 +143,11 @@ class ManagedCluster:
         from raftkafka.testing import topics
 
         _run(topics.lead, self._open_nodes.layout, node_id, topic, partition)
-        _eventually(lambda: self.leader_of(topic=topic, partition=partition) == node_id, what=f"node {node_id} to lead {topic}-{partition}")
+        wait_until(
+            lambda: self.leader_of(topic=topic, partition=partition) == node_id,
+            what=f"node {node_id} to lead {topic}-{partition}",
+            timeout_s=WAIT_TIMEOUT_S,
+        )
 
     def restore(self) -> None:
         self._faults.remove_all()
@@ -235,15 +245,6 @@ def _run(work: Callable[..., Awaitable[T]], *arguments: object) -> T:
     import trio
 
     return trio.run(work, *arguments)
-
-
-def _eventually(probe: Callable[[], T | None], *, what: str, timeout_s: float = WAIT_TIMEOUT_S) -> T:
-    deadline = time.monotonic() + timeout_s
-    while not (result := probe()):
-        if time.monotonic() > deadline:
-            raise ClusterError(f"timed out after {timeout_s:g} s waiting for {what}.")
-        time.sleep(_POLL_S)
-    return result
 
 
 def _require_alive(nodes: Sequence[NodeLayout]) -> None:

@@ -10,7 +10,7 @@ import psutil
 import pytest
 
 from jepsen_like.application.process import Command
-from raftkafka.cluster.systems import wait_until
+from raftkafka.cluster.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.slow
 def started(command: str, tmp_path: Path) -> tuple[Command, psutil.Process]:
     """Starts a command that prints a pid, and returns that process too."""
     running = Command(command, bootstrap="", log=tmp_path / "log")
-    wait_until(lambda: running.last_output().isdigit(), timeout_s=60, what="the output")
+    wait_until(lambda: running.last_output().isdigit(), what="the output")
     return running, psutil.Process(int(running.last_output()))
 
 
@@ -37,7 +37,7 @@ def test_command_gets_the_address_and_reports_its_exit_code(tmp_path: Path) -> N
 
 def test_command_runs_until_its_background_processes_exit(tmp_path: Path) -> None:
     command, child = started("sleep 600 & echo $!", tmp_path)
-    wait_until(lambda: command.exit_code == 0, timeout_s=60, what="the shell's exit")
+    wait_until(lambda: command.exit_code == 0, what="the shell's exit")
     assert command.is_running()
     assert command.stop(grace_s=60)
     assert has_exited(child)

@@ -20,7 +20,7 @@ from click.testing import CliRunner
 
 from raftkafka.cli.commands import commands
 from raftkafka.cluster.apache_kafka import java_command
-from raftkafka.cluster.systems import wait_until
+from raftkafka.cluster.waiting import wait_until
 from tests.application.test_process import has_exited
 from tests.chaos.test_runs import TIMEOUT_S, chaos, command, environment, nodes_of, report_folder
 
@@ -142,7 +142,7 @@ def test_interrupted_run_leaves_no_process_and_no_data(tmp_path: Path, number: s
         output, _ = run.communicate(timeout=TIMEOUT_S)
     if number == signal.SIGINT:
         assert (run.returncode, "UNKNOWN. The run was interrupted" in output) == (3, True), output
-    wait_until(lambda: has_exited(child) and not nodes_of(tmp_path) and not os.listdir(tmp_path / "data"), timeout_s=60, what="the cleanup")
+    wait_until(lambda: has_exited(child) and not nodes_of(tmp_path) and not os.listdir(tmp_path / "data"), what="the cleanup")
 
 
 @pytest.mark.parametrize(

@@ -20,8 +20,8 @@ from jepsen_like.checker import check
 from raftkafka.cli.chaos_commands import chaos
 from raftkafka.cluster.faults.plans import faults_named, random_plan
 from raftkafka.cluster.process_table import command_line_of
+from raftkafka.cluster.waiting import wait_until
 from tests.balancing import NO_BALANCING
-from tests.cluster.real_cluster import eventually
 from tests.jepsen_like.build import Script
 
 START_S = datetime(2026, 1, 1, 12, tzinfo=UTC).timestamp()
@@ -48,9 +48,9 @@ def test_a_busy_loop_ends_when_its_parent_is_killed() -> None:
     program = "from jepsen_like.chaos.busy_loops import busy_loops\nwith busy_loops(1) as loops: input(f'{loops.processes[0].pid}\\n')"
     with subprocess.Popen([sys.executable, "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as parent:
         pid = int(parent.stdout.readline())
-        eventually(lambda: command_line_of(pid), what="the loop runs")
+        wait_until(lambda: command_line_of(pid), what="the loop runs")
         parent.kill()
-    eventually(lambda: not command_line_of(pid), what="the loop ends")
+    wait_until(lambda: not command_line_of(pid), what="the loop ends")
 
 
 def test_an_interval_of_a_minute_gives_one_fault_a_minute() -> None:

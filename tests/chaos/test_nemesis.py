@@ -15,7 +15,8 @@ from jepsen_like.chaos.systems import Cluster
 from jepsen_like.history import read_history
 from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.plans import parse_plan
-from raftkafka.cluster.systems import Node, System, wait_until
+from raftkafka.cluster.systems import Node, System
+from raftkafka.cluster.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -72,7 +73,7 @@ def test_end_of_the_run_removes_the_active_faults(cluster: Cluster, tmp_path: Pa
     recording, stop = Recording(tmp_path / "history.jsonl", {}), threading.Event()
     nemesis = Nemesis(cluster=cluster, plan=parse_plan("0 ms +600000 kill n1\n0 ms +600000 cut n2 n3"), recording=recording, stop=stop)
     nemesis.start()
-    wait_until(lambda: bool(cluster.cuts), timeout_s=30, what="the network partition")
+    wait_until(lambda: bool(cluster.cuts), what="the network partition")
     assert nemesis.active_fault.startswith("kill node 1; ")
     stop.set()
     nemesis.join()

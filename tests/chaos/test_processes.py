@@ -19,9 +19,9 @@ from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster
 from tests.chaos.test_runs import TIMEOUT_S, command, environment
-from tests.cluster.real_cluster import eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster]
 
@@ -60,7 +60,7 @@ def is_running(process: psutil.Process) -> bool:
 def test_killed_run_leaves_no_process_and_no_data(tmp_path: Path) -> None:
     with frozen_run(tmp_path, "jepsen_like.chaos.clients.main", "broker") as (run, children):
         run.kill()
-        eventually(lambda: not any(map(is_running, children)), what="the end of all processes")
+        wait_until(lambda: not any(map(is_running, children)), what="the end of all processes")
     assert list((tmp_path / "data").iterdir()) == []
 
 
@@ -86,7 +86,7 @@ def test_frozen_client_is_replaced_and_its_successor_sends_new_values(tmp_path: 
             load.prepare()
             with contextlib.closing(Recording(tmp_path / "history.jsonl", {})) as recording:
                 load.start(recording)
-                eventually(lambda: recording.progress.acknowledged, what="an acknowledgement")
+                wait_until(lambda: recording.progress.acknowledged, what="an acknowledgement")
                 producer = load.clients[0]
                 os.kill(producer.pid, signal.SIGSTOP)
 
@@ -95,9 +95,9 @@ def test_frozen_client_is_replaced_and_its_successor_sends_new_values(tmp_path: 
                     load.check()
                     return load.clients[0] is not producer
 
-                eventually(is_replaced, what="a new producer")
+                wait_until(is_replaced, what="a new producer")
                 before = recording.progress.acknowledged
-                eventually(lambda: recording.progress.acknowledged > before, what="an acknowledgement for the new producer")
+                wait_until(lambda: recording.progress.acknowledged > before, what="an acknowledgement for the new producer")
                 assert load.finish() is None
     assert load.notes == ["The process of producer-1 was frozen for 30 s, and was replaced."]
     assert check(read_history(tmp_path / "history.jsonl")).outcome is Outcome.VALID

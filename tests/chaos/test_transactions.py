@@ -15,9 +15,9 @@ from jepsen_like.chaos.clients.transactions import TransactionalSession
 from jepsen_like.chaos.clients.tuning import DEFAULT_TIMEOUTS
 from jepsen_like.chaos.recording import OperationLog
 from jepsen_like.history import OpType
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster
 from tests.balancing import NO_BALANCING
-from tests.cluster.real_cluster import eventually
 
 pytestmark = pytest.mark.cluster
 
@@ -40,7 +40,7 @@ def open_session(cluster: Cluster, recording: OperationLog) -> Iterator[Transact
 
 
 def wait_until_closed() -> None:
-    eventually(lambda: all(each.name != CLOSING_THREAD for each in threading.enumerate()), what="the clients are closed")
+    wait_until(lambda: all(each.name != CLOSING_THREAD for each in threading.enumerate()), what="the clients are closed")
 
 
 def test_transaction_fails_if_the_producer_is_fenced_while_it_flushes() -> None:
@@ -100,6 +100,6 @@ def test_steady_copier_continues_after_the_group_coordinator_has_stopped() -> No
             cluster.stop(coordinator)
             copier = threading.Thread(target=copy_one, args=(session,), daemon=True)  # because librdkafka can block it forever
             copier.start()
-            eventually(lambda: not copier.is_alive(), timeout_s=60, what="a committed copy")
+            wait_until(lambda: not copier.is_alive(), what="a committed copy")
             assert not session.broken
         wait_until_closed()

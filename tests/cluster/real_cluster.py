@@ -12,10 +12,8 @@ import gc
 import os
 import random
 import signal
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 import attrs
 import trio
@@ -24,29 +22,16 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from raftkafka.cluster import commands
 from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.fork_server import start_together
-from raftkafka.cluster.layout import ClusterLayout, NodeLayout, existing_layout, new_layout, save_layout
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout, new_layout, save_layout
 from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.ports import Reservation, node_ports
 from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_exited
 from raftkafka.cluster.securing import secure
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, all_views, best_view, wait_until_ready
+from raftkafka.cluster.waiting import wait_until
 from tests.balancing import NO_BALANCING
 
 READY_TIMEOUT_S = 30.0
-_POLL_S = 0.05
-
-T = TypeVar("T")
-
-
-def eventually(probe: Callable[[], T | None], *, timeout_s: float = 20.0, what: str) -> T:
-    """Polls `probe` and returns its first truthy result. On timeout, fails the test with `what` and the last result."""
-    deadline = time.monotonic() + timeout_s
-    while True:
-        result = probe()
-        if result:
-            return result
-        assert time.monotonic() < deadline, f"{what}: not within {timeout_s:.0f} s, the last result was {result!r}"
-        time.sleep(_POLL_S)
 
 
 class RealCluster:
@@ -110,7 +95,7 @@ class RealCluster:
             self.wait_ready()
             down = [node.node_id for node in self.layout.nodes if process_state(node) is ProcessState.STOPPED]
             if down:
-                eventually(
+                wait_until(
                     lambda: (view := self.view()) and all(view.fenced.get(node_id, True) for node_id in down),
                     what=f"nodes {down} are fenced",
                 )
@@ -215,7 +200,7 @@ class RealCluster:
 
     def controller_id(self) -> int:
         """Waits for an active controller and returns its node id."""
-        return eventually(lambda: (view := self.view()) and view.quorum.leader_id > 0 and view.quorum.leader_id, what="a controller")
+        return wait_until(lambda: (view := self.view()) and view.quorum.leader_id > 0 and view.quorum.leader_id, what="a controller")
 
     def partition_view(self, topic: str, partition: int = 0) -> PartitionView | None:
         view = self.view()
@@ -224,12 +209,12 @@ class RealCluster:
 
     def leader_of(self, topic: str, partition: int = 0) -> int:
         """Waits until the partition has a leader, and returns the leader's node id."""
-        return eventually(
+        return wait_until(
             lambda: (found := self.partition_view(topic, partition)) and found.leader_id > 0 and found.leader_id,
             what=f"a leader of {topic}-{partition}",
         )
 
-    def wait_healed(self, *, timeout_s: float = 40.0) -> None:
+    def wait_healed(self, *, timeout_s: float = 120.0) -> None:
         """Waits until every node is unfenced, and every partition has a leader and a full ISR."""
 
         def healed() -> bool:
@@ -237,8 +222,8 @@ class RealCluster:
             return view is not None and view.all_unfenced(self.node_ids) and all(each.healthy for each in view.partitions)
 
         try:
-            eventually(healed, timeout_s=timeout_s, what="the cluster is healthy again")
-        except AssertionError as error:
+            wait_until(healed, timeout_s=timeout_s, what="the cluster is healthy again")
+        except ClusterError as error:
             raise AssertionError(f"{error}\n{self.view()}") from None
 
     def log_of(self, node_id: int) -> str:

@@ -14,6 +14,7 @@ from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.client.connection import RequestFailed
 from raftkafka.client.security import ClientSecurity
 from raftkafka.cluster import systems
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.metadata.acls import AclResource, Permission
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
@@ -70,7 +71,7 @@ def secured_system(kind: str, directory: Path, **more: object) -> Iterator[syste
         system = systems.apache_kafka(directory, 1, all_settings, jvm_flags=SMALL_HEAP)
     system.start()
     try:
-        systems.wait_until(lambda: is_responding(system), timeout_s=90, what="a response to the admin user")
+        wait_until(lambda: is_responding(system), what="a response to the admin user")
         yield system
     finally:
         for node in system.nodes:

@@ -30,7 +30,7 @@ from raftkafka.broker.config.environment import variable_of
 from raftkafka.client.connection import api_of
 from raftkafka.cluster.certificates import CertificateAuthority
 from raftkafka.cluster.environment import isolated_environment
-from raftkafka.cluster.systems import wait_until
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.framing import (
     encode_request,
     encode_response,

@@ -10,6 +10,7 @@ import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 
+from raftkafka.cluster.waiting import wait_until
 from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
@@ -85,17 +86,13 @@ def test_records_round_trip(shared_cluster: RealCluster, fresh_name: Names, code
 def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealCluster, fresh_name: Names) -> None:
     topic, group = fresh_name("aiokafka"), fresh_name("group")
 
-    async def until(condition: Callable[[], bool]) -> None:
-        while not condition():  # noqa: ASYNC110 - an assignment has no event to wait for
-            await asyncio.sleep(0.05)
-
     async def work() -> None:
         await create(shared_cluster, topic)
         async with started(consumer(shared_cluster, topic, group=group)) as first:
             async with started(consumer(shared_cluster, topic, group=group)) as second:
-                await until(lambda: (len(first.assignment()), len(second.assignment())) == (2, 2))
+                await asyncio.to_thread(wait_until, lambda: (len(first.assignment()), len(second.assignment())) == (2, 2))
                 assert first.assignment() | second.assignment() == {TopicPartition(topic, number) for number in range(4)}
-            await until(lambda: len(first.assignment()) == 4)
+            await asyncio.to_thread(wait_until, lambda: len(first.assignment()) == 4)
 
     run(work())
 

@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import ToolResult, run_tool
 
 pytestmark = [pytest.mark.cluster, pytest.mark.java]
@@ -61,7 +62,7 @@ def group(shared_cluster: RealCluster, filled_topic: str, fresh_name: Names) -> 
     member = Consumer({"bootstrap.servers": shared_cluster.bootstrap, **settings})
     member.subscribe([filled_topic])
     seen = []
-    eventually(lambda: (message := member.poll(0.5)) and (seen.append(message) or len(seen) == 6), what="six records")
+    wait_until(lambda: (message := member.poll(0.5)) and (seen.append(message) or len(seen) == 6), what="six records")
     member.commit(asynchronous=False)
     yield name, member
     member.close()

@@ -18,12 +18,13 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.broker.handlers import SUPPORTED_APIS
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
 from raftkafka.protocol.registry import APIS
 from raftkafka.storage.record_batch import Record, batches, build_batch
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
 
@@ -131,7 +132,7 @@ def test_bad_frame_closes_its_connection_and_logs_the_reason(broker: RealCluster
     port = connection.socket.getsockname()[1]
     connection.send(data)
     assert connection.is_closed_by_peer()
-    line = eventually(
+    line = wait_until(
         lambda: next((each for each in broker.log_of(1)[known:].splitlines() if f":{port} " in each), None), what="a log line"
     )
     assert "connection-closed" in line

@@ -17,8 +17,9 @@ from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
 from raftkafka.cluster.balance_demo.reasons import fetch_balance
 from raftkafka.cluster.balance_demo.run import BYTES_PER_SECOND, LIMIT, PARTITIONS, TOPIC, create_topic_with_one_leader, shifted
 from raftkafka.cluster.balance_demo.sampler import LoadSampler, balanced_after_s, peak_to_mean
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterResponse
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -41,7 +42,7 @@ def test_skewed_load_is_balanced_without_oscillation(balancing_cluster: Callable
         shift_s = sampler.now_s
         load.shares = shifted(load.shares, sampler.leaders)
         _wait_until(sampler, shift_s + BALANCED_S)
-        balance = eventually(lambda: _stable_balance(cluster), timeout_s=STABLE_TIMEOUT_S, what=f"{STEADY_S} s without a load-based move")
+        balance = wait_until(lambda: _stable_balance(cluster), timeout_s=STABLE_TIMEOUT_S, what=f"{STEADY_S} s without a load-based move")
         since_shift_ms = 1_000 * (sampler.now_s - shift_s)
     finally:
         sampler.stop()
@@ -73,12 +74,12 @@ def test_replicas_move_when_leader_moves_cannot_balance_the_load(balancing_clust
     load = SkewedLoad(cluster.bootstrap, TOPIC, zipf(12), bytes_per_second=2 * BYTES_PER_SECOND)
     sampler = LoadSampler(cluster.bootstrap, TOPIC, load)
     try:
-        eventually(
+        wait_until(
             lambda: len(sampler.samples) > 6 and peak_to_mean(sampler.samples[-6:]) < LIMIT,
             timeout_s=REPLICAS_S,
             what="balanced by replicas",
         )
-        eventually(lambda: not _throttles(cluster), what="no throttle is left")
+        wait_until(lambda: not _throttles(cluster), what="no throttle is left")
         balance = fetch_balance(cluster.bootstrap)
     finally:
         sampler.stop()
@@ -93,10 +94,10 @@ def test_preferred_leaders_are_elected_when_their_broker_returns(balancing_clust
     cluster = balancing_cluster()
     cluster.create_topic("homes", partitions=30, replicas=3, config={"min.insync.replicas": "2"})
     cluster.kill(2)
-    eventually(lambda: _leaders(cluster, "homes").get(2, 0) == 0, what="broker 2 leads no partition")
+    wait_until(lambda: _leaders(cluster, "homes").get(2, 0) == 0, what="broker 2 leads no partition")
     cluster.start(2)
     began = time.monotonic()
-    eventually(
+    wait_until(
         lambda: _leaders(cluster, "homes").get(2) == 10,
         timeout_s=PREFERRED_ELECTION_TIMEOUT_S,
         what=f"broker 2 has its preferred leaderships after {PREFERRED_ELECTION_TIMEOUT_S} s",

@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import run_tool
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -100,7 +101,7 @@ def test_a_compacted_topic_keeps_last_values_on_every_replica(own_cluster: Calla
         assert offsets[-1] == written - 1
         return offsets if len(offsets) < 2.5 * KEYS else None
 
-    eventually(compacted, what="the topic is compacted")
+    wait_until(compacted, what="the topic is compacted")
     cluster.start(3)
     cluster.wait_healed()
     cluster.stop(1)

@@ -10,7 +10,8 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
 
@@ -148,7 +149,7 @@ def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealClu
                 second.poll(0.05)
                 return (len(first.assignment()), len(second.assignment())) == (2, 2)
 
-            eventually(shares, what="two partitions each")
+            wait_until(shares, what="two partitions each")
             held = {each.partition for each in (*first.assignment(), *second.assignment())}
             assert held == {0, 1, 2, 3}
 
@@ -156,7 +157,7 @@ def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealClu
             first.poll(0.05)
             return len(first.assignment()) == 4
 
-        eventually(owns_all, what="the remaining member gets all partitions")
+        wait_until(owns_all, what="the remaining member gets all partitions")
 
 
 @pytest.mark.parametrize("strategy", ["roundrobin", "cooperative-sticky"])
@@ -176,7 +177,7 @@ def test_other_assignors_work_through_the_broker(shared_cluster: RealCluster, to
                     seen.add((message.partition(), message.offset()))
             return len(seen) == 40
 
-        eventually(all_read, what="every record is read by one of the two")
+        wait_until(all_read, what="every record is read by one of the two")
 
 
 def test_group_resumes_after_the_committed_offset(shared_cluster: RealCluster, topic: str, fresh_name: Names) -> None:
@@ -215,7 +216,7 @@ def test_fetch_beyond_the_log_end_is_out_of_range(shared_cluster: RealCluster, t
     produce_all(producer(shared_cluster), topic, [b"only"], partition=0)
     with consumer(shared_cluster, "nobody", **{"auto.offset.reset": "error"}) as client:
         client.assign([TopicPartition(topic, 0, 100)])
-        message = eventually(lambda: client.poll(0.5), what="a response")
+        message = wait_until(lambda: client.poll(0.5), what="a response")
         assert message.error().code() == KafkaError._AUTO_OFFSET_RESET
 
 

@@ -11,10 +11,11 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.tools.librdkafka.clients import retry_offset_fetch
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.java import apache_kafka
 
 pytestmark = pytest.mark.cluster
@@ -85,7 +86,7 @@ class Readers:
             now = sorted(len(consumer.assignment()) for consumer in self.consumers)
             return now if now == sorted(shares) else None
 
-        eventually(shared, timeout_s=40, what=f"shares of {shares}")
+        wait_until(shared, what=f"shares of {shares}")
 
     def read_all(self, others: frozenset[int] = frozenset()) -> None:
         """Waits until every produced record has been consumed. `others` holds the records that external consumers have read."""
@@ -95,7 +96,7 @@ class Readers:
             self._poll()
             return len(self.read.keys() | others) == self.written
 
-        eventually(all_read, timeout_s=30, what="every record read")
+        wait_until(all_read, what="every record read")
 
     def wait_for_commits(self) -> None:
         """Waits until the group has committed the end offset of each partition. Auto-commit runs on a timer, so it lags
@@ -108,7 +109,7 @@ class Readers:
             committed = self.consumers[0].committed([TopicPartition(self.topic, each) for each in ends], timeout=10)
             return {each.partition: each.offset for each in committed} == ends
 
-        eventually(all_committed, timeout_s=30, what=f"commits of {dict(ends)}")
+        wait_until(all_committed, what=f"commits of {dict(ends)}")
 
 
 ReadersOf = Callable[[RealCluster], Readers]
@@ -198,7 +199,7 @@ def test_group_migrates_between_protocols_under_load(own_cluster: Start, readers
         readers.wait_for(2, 2, 2)
     assert kind() == "CONSUMER"
     for member in new:
-        eventually(is_stable, what="all members are at the group epoch")  # a downgrade fences the others
+        wait_until(is_stable, what="all members are at the group epoch")  # a downgrade fences the others
         readers.stop(member)
         readers.start("classic", **settings)
         readers.wait_for(2, 2, 2)
@@ -207,7 +208,7 @@ def test_group_migrates_between_protocols_under_load(own_cluster: Start, readers
         readers.run_for(0.2)
         return kind() == "CLASSIC"
 
-    eventually(is_classic, what="a classic group")
+    wait_until(is_classic, what="a classic group")
     readers.wait_for(2, 2, 2)
     readers.read_all()
     assert [number for number, times in readers.read.items() if times > 1 and number >= first] == []

@@ -8,10 +8,11 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster
 from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 from tests.balancing import NO_BALANCING
-from tests.testing.test_cluster import eventually, send
+from tests.testing.test_cluster import send
 from tests.tools.compare import run_ours
 
 pytestmark = pytest.mark.cluster
@@ -95,7 +96,7 @@ def test_producer_that_closes_idle_connections_sends_offsets_after_the_group_coo
     commit_offset()
     cluster.kill(coordinator)
     try:
-        eventually(lambda: coordinator not in producer.list_topics(timeout=30).brokers, timeout_s=60)
+        wait_until(lambda: coordinator not in producer.list_topics(timeout=30).brokers)
         commit_offset()
     finally:
         cluster.start(coordinator)

@@ -15,7 +15,8 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, To
 from confluent_kafka.admin import AdminClient
 
 from raftkafka.cluster.processes import send_signal, start_process
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import PARTITIONS, Load, load_on
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -117,7 +118,7 @@ def test_partition_below_min_isr_rejects_writes_and_serves_reads(own_cluster: St
     assert found is not None
     killed = found.replicas[1:]
     cluster.kill(*killed)
-    eventually(lambda: (view := cluster.partition_view("guarded")) and view.isr == found.replicas[:1], what="an ISR of one")
+    wait_until(lambda: (view := cluster.partition_view("guarded")) and view.isr == found.replicas[:1], what="an ISR of one")
 
     error = produce_one(cluster, "guarded", b"refused", retries=0)
     assert error is not None
@@ -167,14 +168,14 @@ def test_killed_group_coordinator_keeps_the_members_and_their_committed_offsets(
             # Both members must consume in this round, because a member that has only just joined has nothing to commit.
             return everything_is_read and all(batches) and sorted(len(member.assignment()) for member in members) == [1, 2]
 
-        eventually(read_on, what="both members read")
+        wait_until(read_on, what="both members read")
         held = [member.assignment() for member in members]
         for member in members:
             member.commit(asynchronous=False)
         committed = committed_offsets(members)
         cluster.kill(coordinator_of(cluster, group))
         seen.clear()
-        eventually(read_on, what="both members read on")
+        wait_until(read_on, what="both members read on")
         assert [member.assignment() for member in members] == held
         assert len(seen) == len(set(seen)), "records were read twice"
         assert committed_offsets(members) == committed
@@ -231,7 +232,7 @@ def test_paused_leader_is_replaced_and_rejoins_without_data_loss(own_cluster: St
     with load_on(cluster, **SHORT_TIMEOUTS) as load:
         leader = cluster.leader_of(load.topic, 0)
         cluster.pause(leader)
-        eventually(lambda: (view := cluster.partition_view(load.topic, 0)) and view.leader_id not in (leader, -1), what="another leader")
+        wait_until(lambda: (view := cluster.partition_view(load.topic, 0)) and view.leader_id not in (leader, -1), what="another leader")
         load.writer.wait_for_acks()
         cluster.resume(leader)
         cluster.wait_healed()
@@ -247,7 +248,7 @@ def test_leader_isolated_by_a_network_partition(own_cluster: Start, one_way: boo
     with load_on(cluster, **SHORT_TIMEOUTS) as load:
         leader = cluster.leader_of(load.topic, 0)
         cluster.partition(leader, one_way=one_way)
-        eventually(lambda: _moved(cluster, load.topic, leader), what="another leader", timeout_s=30)
+        wait_until(lambda: _moved(cluster, load.topic, leader), what="another leader")
         load.writer.wait_for_acks()
         cluster.heal()
         cluster.wait_healed()
@@ -270,7 +271,7 @@ def test_network_partition_injected_during_startup_is_applied(own_cluster: Start
         time.sleep(delay_s)
         cluster.node(1).faults_path.write_text('{"cut_to": [9]}')
         send_signal(cluster.node(1), signal.SIGUSR1)
-        eventually(
+        wait_until(
             lambda before=before: cluster.log_of(1).count("network-faults-changed") > before, what="the node applies the network partition"
         )
         assert [node.node_id for node in cluster.running()] == [1]

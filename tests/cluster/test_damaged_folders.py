@@ -17,9 +17,9 @@ import trio
 from confluent_kafka import KafkaError, Producer
 
 from raftkafka.cluster.snapshot import view_of
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import topics
 from tests.cluster.local_folder import LocalFolder, local_folder
-from tests.cluster.real_cluster import eventually
 
 pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
@@ -117,7 +117,7 @@ def test_node_whose_partition_was_deleted_copies_it_again(folder: LocalFolder, c
         shutil.rmtree(layout.node(1).data_dir / f"orders-{partition}")
     assert folder.run("up", "--no-console") == 0
     logs = [node.data_dir / f"orders-{partition}/{0:020}.log" for node in layout.nodes for partition in range(3)]
-    eventually(lambda: all(log.exists() and b"precious" in log.read_bytes() for log in logs), timeout_s=60, what="nine replicas")
+    wait_until(lambda: all(log.exists() and b"precious" in log.read_bytes() for log in logs), what="nine replicas")
     assert re.search("the log of orders-.* was deleted from .*node1/data", capsys.readouterr().err)
 
 
@@ -125,7 +125,7 @@ def test_idle_broker_exits_when_its_folder_is_deleted(folder: LocalFolder) -> No
     assert folder.run(*folder.up_arguments(1)) == 0
     with folder.layout().nodes[0].log_path.open() as log:
         (folder.directory / "node1/data/meta.properties").unlink()
-        eventually(lambda: not folder.pids(), timeout_s=60, what="the broker exits")
+        wait_until(lambda: not folder.pids(), what="the broker exits")
         assert "meta.properties was deleted or moved" in log.read()
 
 

@@ -17,8 +17,9 @@ import pytest
 from confluent_kafka import Producer
 
 from raftkafka.cluster.layout import ClusterError, NodeState
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.tools.run import run_tool
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import Load
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -45,7 +46,7 @@ def test_all_three_nodes_are_replaced_by_new_ones_under_load(
     for old in (1, 2, 3):
         new = cluster.scale_out(roles=BOTH)
         assert new == old + 3
-        eventually(lambda new=new: new in voters(cluster), what=f"node {new} votes")  # type: ignore[misc]
+        wait_until(lambda new=new: new in voters(cluster), what=f"node {new} votes")  # type: ignore[misc]
         load.writer.wait_for_acks()
         cluster.scale_in(old)
         assert not cluster.layout.directory.joinpath(f"node{old}").exists()
@@ -88,7 +89,7 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     with pytest.raises(ClusterError, match=r"node 2 is the only live in-sync replica of 1 partitions, such as single-\d"):
         cluster.wipe(2)
     assert run_tool("topics", ["--bootstrap-server", cluster.bootstrap, "--delete", "--topic", "single"]) == 0
-    eventually(lambda: (view := cluster.view()) and all(each.topic != "single" for each in view.partitions), what="single is gone")
+    wait_until(lambda: (view := cluster.view()) and all(each.topic != "single" for each in view.partitions), what="single is gone")
 
     before = directory_id(cluster, 2)
     cluster.wipe(2, kill=True)
@@ -96,7 +97,7 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     cluster.start(2)
     assert directory_id(cluster, 2) != before
     cluster.wait_healed()
-    eventually(lambda: voters(cluster) == [1, 2, 3], what="node 2 votes again")
+    wait_until(lambda: voters(cluster) == [1, 2, 3], what="node 2 votes again")
     load.writer.wait_for_acks()
 
     pids = {node.node_id: node.pid_path.read_text() for node in cluster.layout.nodes}

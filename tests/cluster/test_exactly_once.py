@@ -17,7 +17,8 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.cluster.ports import unused_ports
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 from tests.java.applications import ask_connect, connect_worker, word_count
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.java]
@@ -57,8 +58,8 @@ def test_a_file_is_copied_and_its_words_are_counted_exactly_once(own_cluster: Ca
         connect_worker(cluster.bootstrap, tmp_path, second, EXACTLY_ONCE) as second_worker,
     ):
         config = {**SOURCE, "file": str(path)}
-        eventually(lambda: ask_connect(first, "/connectors/source/config", method="PUT", body=config), timeout_s=60, what="a connector")
-        running = eventually(lambda: _worker_of_task(second), timeout_s=60, what="the connector's task runs")
+        wait_until(lambda: ask_connect(first, "/connectors/source/config", method="PUT", body=config), what="a connector")
+        running = wait_until(lambda: _worker_of_task(second), what="the connector's task runs")
         reader = Reader(cluster.bootstrap)
         reader.read_until(lambda: bool(reader.counts), what="the first words are counted")
         for node_id in cluster.node_ids[:2]:
@@ -101,7 +102,7 @@ class Reader:
         self._consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for topic, partition in partitions])
 
     def read_until(self, enough: Callable[[], bool], *, what: str) -> None:
-        eventually(lambda: self.read_on(0.1) or enough(), timeout_s=90, what=f"{what} ({len(self.lines)} lines, {len(self.counts)} words)")
+        wait_until(lambda: self.read_on(0.1) or enough(), what=f"{what} ({len(self.lines)} lines, {len(self.counts)} words)")
 
     def read_on(self, duration_s: float) -> None:
         for message in self._consumer.consume(10_000, duration_s):

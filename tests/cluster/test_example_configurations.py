@@ -16,8 +16,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.broker.config.loader import config_from_entries
 from raftkafka.broker.config.properties import parse_properties
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.metadata.config_defs import BROKER_DEFS
-from tests.cluster.real_cluster import eventually
 
 pytestmark = pytest.mark.cluster
 
@@ -82,7 +82,7 @@ def _wait_for_brokers(admin: AdminClient, brokers: set[int]) -> None:
         except KafkaException:  # no broker is listening yet
             return False
 
-    eventually(all_are_there, timeout_s=40, what=f"brokers {brokers}")
+    wait_until(all_are_there, what=f"brokers {brokers}")
 
 
 def _produce_and_ask_for_brokers(bootstrap: str, *, brokers: set[int], replicas: int) -> None:

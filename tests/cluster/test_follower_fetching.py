@@ -8,7 +8,8 @@ from pathlib import Path
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
 
@@ -83,13 +84,13 @@ def test_committed_records_are_read_from_a_follower(tmp_path: Path) -> None:
                 cluster.wait_healed()
             reader = NearConsumer(cluster, f"rack-{follower}")
             try:
-                eventually(lambda reader=reader: len(reader.read()) >= len(expected), what="all committed records")  # type: ignore[misc]
+                wait_until(lambda reader=reader: len(reader.read()) >= len(expected), what="all committed records")  # type: ignore[misc]
                 reader.read(0.5)
                 assert reader.values == expected
                 assert reader.fetches_from == follower
                 if restarts:
                     producer.commit_transaction(10)
-                    eventually(lambda reader=reader: reader.read()[-1] == b"open", what="the record that was open")  # type: ignore[misc]
+                    wait_until(lambda reader=reader: reader.read()[-1] == b"open", what="the record that was open")  # type: ignore[misc]
                     assert reader.values == [*expected, b"open"]
             finally:
                 reader.close()

@@ -12,8 +12,9 @@ import pytest
 
 from raftkafka.base.program import program
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.console.routes.faults import command_of
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
 
@@ -52,7 +53,7 @@ def test_ctrl_c_removes_only_the_commands_own_fault(cluster: RealCluster) -> Non
     path.write_text('{"delay_to_ms": {"3": 1}}')
     with launch(cluster, "inject", "clock-skew", "n1", "-5000", "ms", "--time", "600") as process:
         try:
-            eventually(lambda: "offset_ms=-5000" in cluster.log_of(1), timeout_s=60, what="the clock skew")
+            wait_until(lambda: "offset_ms=-5000" in cluster.log_of(1), what="the clock skew")
         finally:
             process.send_signal(signal.SIGINT)
         assert process.wait(60) == 0

@@ -13,7 +13,8 @@ from kafka.codec import has_lz4, has_snappy
 from kafka.errors import TopicAlreadyExistsError
 from kafka.structs import OffsetAndMetadata
 
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
 
@@ -53,7 +54,7 @@ def read(client: KafkaConsumer, count: int) -> list[object]:
             records.extend(found)
         return len(records) >= count
 
-    eventually(enough, what=f"{count} records")
+    wait_until(enough, what=f"{count} records")
     return records
 
 
@@ -109,9 +110,9 @@ def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealClu
     for thread in threads:
         thread.start()
     try:
-        eventually(lambda: [len(each) for each in held] == [2, 2], what="two partitions each", timeout_s=30)
+        wait_until(lambda: [len(each) for each in held] == [2, 2], what="two partitions each")
         leave[0].set()
-        eventually(lambda: [len(each) for each in held] == [0, 4], what="the remaining member gets all partitions", timeout_s=30)
+        wait_until(lambda: [len(each) for each in held] == [0, 4], what="the remaining member gets all partitions")
     finally:
         for event in leave:
             event.set()

@@ -16,13 +16,14 @@ from raftkafka.client.cluster import open_cluster
 from raftkafka.client.connection import RequestFailed, connect
 from raftkafka.cluster.processes import start_process
 from raftkafka.cluster.securing import security_of
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterRequest
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from raftkafka.protocol.messages.describe_failures import DescribeFailuresRequest
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchTopic
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -62,11 +63,11 @@ def test_new_leader_limits_the_size_of_responses_and_requests(own_cluster: Start
         data = response and response.responses[0].partitions[0]
         return bytes(data.records) if data and data.high_watermark >= 12 else None
 
-    assert 3 * MIB < len(eventually(fetched_backlog, what="the new leader serves the backlog")) <= 4 * MIB
+    assert 3 * MIB < len(wait_until(fetched_backlog, what="the new leader serves the backlog")) <= 4 * MIB
     leader = cluster.leader_of("orders")
     names = [MetadataRequestTopic(name=f"{number:0100}") for number in range(MAX_REQUEST_BYTES // 100)]
     assert response_of(cluster, leader, MetadataRequest(topics=names, allow_auto_topic_creation=False), version=9) is None
-    eventually(lambda: "split it into smaller requests" in cluster.log_of(leader), what="the broker logs why it closed the connection")
+    wait_until(lambda: "split it into smaller requests" in cluster.log_of(leader), what="the broker logs why it closed the connection")
 
 
 def test_killed_follower_rejoins_the_isr_while_its_leader_admits_no_client(own_cluster: Start) -> None:
@@ -80,7 +81,7 @@ def test_killed_follower_rejoins_the_isr_while_its_leader_admits_no_client(own_c
         return set(response.topics[0].partitions[0].isr_nodes) if response else {-1}
 
     cluster.kill(follower)
-    eventually(lambda: isr() == {leader, other}, what="the killed follower leaves the ISR")
+    wait_until(lambda: isr() == {leader, other}, what="the killed follower leaves the ISR")
     limit = AlterConfigsResource(
         resource_type=4, resource_name=str(leader), configs=[AlterableConfig(name="max.connections", config_operation=0, value="0")]
     )
@@ -90,9 +91,9 @@ def test_killed_follower_rejoins_the_isr_while_its_leader_admits_no_client(own_c
         response_of(cluster, leader, change, version=1)
         return response_of(cluster, leader, FETCH, version=11) is None
 
-    eventually(rejects_clients, what="the leader rejects clients")
+    wait_until(rejects_clients, what="the leader rejects clients")
     start_process(cluster.node(follower))
-    eventually(lambda: isr() == {1, 2, 3}, what="the follower fetches from the leader and rejoins the ISR")
+    wait_until(lambda: isr() == {1, 2, 3}, what="the follower fetches from the leader and rejoins the ISR")
 
 
 def test_extra_apis_are_served_after_the_controller_is_killed(own_cluster: Start) -> None:
@@ -105,8 +106,8 @@ def test_extra_apis_are_served_after_the_controller_is_killed(own_cluster: Start
         response = response_of(cluster, survivor, BalanceClusterRequest(execute=False, timeout_ms=5_000), version=0)
         return [broker.broker_id for broker in response.brokers if broker.state == "fenced"] if response else []
 
-    eventually(lambda: fenced() == [killed], what="BalanceCluster reports the killed node")
-    assert eventually(lambda: response_of(cluster, survivor, DescribeFailuresRequest(), version=0), what="a response").count == 0
+    wait_until(lambda: fenced() == [killed], what="BalanceCluster reports the killed node")
+    assert wait_until(lambda: response_of(cluster, survivor, DescribeFailuresRequest(), version=0), what="a response").count == 0
 
 
 def test_isolated_broker_disconnects_a_consumer_because_it_could_miss_a_revoked_acl(own_cluster: Start) -> None:
@@ -120,12 +121,11 @@ def test_isolated_broker_disconnects_a_consumer_because_it_could_miss_a_revoked_
 
     trio.run(create_topic)
     leader = cluster.leader_of("orders")
-    eventually(lambda: response_of(cluster, leader, FETCH, version=11), what="the leader serves a consumer")
+    wait_until(lambda: response_of(cluster, leader, FETCH, version=11), what="the leader serves a consumer")
     cluster.partition(leader)
-    eventually(
+    wait_until(
         lambda: (
             response_of(cluster, leader, DescribeFailuresRequest(), version=0) and response_of(cluster, leader, FETCH, version=11) is None
         ),
-        timeout_s=40,
         what="the isolated leader responds to other requests, but disconnects the consumer",
     )

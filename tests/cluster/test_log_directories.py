@@ -16,11 +16,12 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId, random_id
 from raftkafka.client.cluster import open_cluster
 from raftkafka.cluster.processes import send_signal
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
 from raftkafka.tools.librdkafka.clients import records_of
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.java.tool_server import run_tool
 
 pytestmark = pytest.mark.cluster
@@ -130,7 +131,7 @@ def read_all(bootstrap: str, count: int) -> list[bytes]:
         values.extend(message.value() for message in records_of(consumer, consumer.consume(1000, 0.2)))
         return len(values) >= count
 
-    eventually(poll, what=f"{count} records")
+    wait_until(poll, what=f"{count} records")
     consumer.close()
     return values
 
@@ -146,14 +147,14 @@ def replicas_of(cluster: Cluster, partition: int) -> list[int]:
 def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, tmp_path: Path) -> None:
     load = Load(cluster.bootstrap)
     load.send(600)
-    inside = eventually(lambda: cluster.partitions_in(2, cluster.second(2)), what="replicas in the second directory")
+    inside = wait_until(lambda: cluster.partitions_in(2, cluster.second(2)), what="replicas in the second directory")
     outside = cluster.partitions_in(2, cluster.node(2).data_dir)
     assert sorted((*inside, *outside)) == list(range(PARTITIONS))
 
     cluster.fail_second(2)
     load.send(600)
     for partition in inside:
-        eventually(lambda partition=partition: cluster.isr_of(partition) == [1, 3], what=f"partition {partition} without broker 2")
+        wait_until(lambda partition=partition: cluster.isr_of(partition) == [1, 3], what=f"partition {partition} without broker 2")
     for partition in outside:
         assert cluster.isr_of(partition) == [1, 2, 3]
     load.send(600)
@@ -174,13 +175,13 @@ def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, tmp
     cluster.fail_second(2, fails=False)
     cluster.start(2)
     for partition in range(PARTITIONS):
-        eventually(lambda partition=partition: cluster.isr_of(partition) == [1, 2, 3], what=f"partition {partition} with broker 2 again")
+        wait_until(lambda partition=partition: cluster.isr_of(partition) == [1, 2, 3], what=f"partition {partition} with broker 2 again")
     assert cluster.partitions_in(2, cluster.second(2)) == inside
 
     for partition in range(PARTITIONS):
         assert cluster.move(2, partition, cluster.second(2)) == ErrorCode.NONE
     load.send(600)
-    eventually(lambda: cluster.partitions_in(2, cluster.second(2)) == list(range(PARTITIONS)), what="all logs in the second directory")
+    wait_until(lambda: cluster.partitions_in(2, cluster.second(2)) == list(range(PARTITIONS)), what="all logs in the second directory")
     plan = tmp_path / "plan.json"
     replicas = replicas_of(cluster, 0)
     where = [str(cluster.node(2).data_dir) if node_id == 2 else "any" for node_id in replicas]
@@ -192,7 +193,7 @@ def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, tmp
         f"Successfully started moving log directory to {cluster.node(2).data_dir} for replica orders-0 with broker 2" in executed.stdout
     ), executed
     done = "Reassignment of replica orders-0-2 completed successfully."
-    eventually(lambda: done in run_tool("kafka-reassign-partitions", *arguments, "--verify").stdout, what="the end of the move")
+    wait_until(lambda: done in run_tool("kafka-reassign-partitions", *arguments, "--verify").stdout, what="the end of the move")
     assert cluster.partitions_in(2, cluster.node(2).data_dir) == [0]
     cluster.kill(1)
     cluster.start(1)
@@ -213,7 +214,7 @@ def test_missing_directory_goes_offline_and_the_broker_restarts_without_it(clust
         load.send(60)
         return cluster.describe(3)[str(second)].error_code == ErrorCode.KAFKA_STORAGE_ERROR
 
-    eventually(is_offline, what="the failure")
+    wait_until(is_offline, what="the failure")
     cluster.stop(3)
     cluster.start(3)
     assert is_offline()
@@ -222,6 +223,6 @@ def test_missing_directory_goes_offline_and_the_broker_restarts_without_it(clust
     cluster.stop(3)
     cluster.start(3)
     for partition in range(PARTITIONS):
-        eventually(lambda partition=partition: cluster.isr_of(partition) == [1, 2, 3], what=f"partition {partition} with broker 3 again")
+        wait_until(lambda partition=partition: cluster.isr_of(partition) == [1, 2, 3], what=f"partition {partition} with broker 3 again")
     assert not load.failed
     assert sorted(read_all(cluster.bootstrap, len(load.acknowledged))) == sorted(load.acknowledged)

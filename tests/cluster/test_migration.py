@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 import threading
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -14,6 +13,8 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 from raftkafka.cluster import systems
+from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster
 from tests.java.apache_kafka import java_command, kafka_home
 
@@ -36,13 +37,6 @@ ONE_NODE = "".join(
         "config.storage.",
     )
 )
-
-
-def eventually(condition: Callable[[], object], what: str, *, timeout_s: float = 90.0) -> None:
-    deadline = time.monotonic() + timeout_s
-    while not condition():
-        assert time.monotonic() < deadline, f"not within {timeout_s:.0f} s: {what}"
-        time.sleep(0.2)
 
 
 @pytest.fixture
@@ -159,16 +153,20 @@ def test_running_application_migrates_between_clusters(part: int, way: str, ours
     with (tmp_path / "mirror-maker.log").open("w") as log:
         mirror_maker = subprocess.Popen(java_command("connect-mirror-maker", str(properties)), stdout=log, stderr=log)
     try:
-        eventually(lambda: committed(target, "orders") > 0, "offsets of the group in the other cluster")
+        wait_until(lambda: committed(target, "orders") > 0, what="offsets of the group in the other cluster", interval_s=0.2)
         application.stop()
         assert settings_of(target, "orders") == SETTINGS
-        eventually(lambda: committed(target, "orders") == len(application.read), "the target cluster has all committed offsets")
+        wait_until(
+            lambda: committed(target, "orders") == len(application.read),
+            what="the target cluster has all committed offsets",
+            interval_s=0.2,
+        )
         consumer = consumer_of(target, GROUP)
         consumer.subscribe(["orders"])
-        eventually(lambda: application.consume_rest(consumer), "the rest of the records", timeout_s=30)
+        wait_until(lambda: application.consume_rest(consumer), what="the rest of the records", interval_s=0.2)
         consumer.close()
         assert sorted(application.read) == list(range(application.sent)), "the group did not resume at its committed offsets"
-    except AssertionError as error:
+    except (AssertionError, ClusterError) as error:
         raise AssertionError(f"{error}\n{(tmp_path / 'mirror-maker.log').read_text()[-3000:]}") from None
     finally:
         application.stop()

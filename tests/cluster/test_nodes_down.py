@@ -8,8 +8,9 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewPartitions
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.tools.librdkafka.clients import records_of
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import end_offset
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -30,7 +31,7 @@ def test_topics_partitions_and_the_first_group_are_created_while_a_node_is_stopp
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g", "auto.offset.reset": "earliest"})
     try:
         consumer.subscribe(["new"])
-        (message,) = eventually(lambda: records_of(consumer, consumer.consume(1, 0.5)), what="the first group is served")
+        (message,) = wait_until(lambda: records_of(consumer, consumer.consume(1, 0.5)), what="the first group is served")
         assert message.value() == b"first"
         consumer.commit(asynchronous=False)
     finally:
@@ -39,7 +40,7 @@ def test_topics_partitions_and_the_first_group_are_created_while_a_node_is_stopp
     assert added is not None
     assert (sorted(added.replicas), sorted(added.isr)) == ([1, 2, 3], [1, 2])
     cluster.start(3)
-    eventually(
+    wait_until(
         lambda: all(each.healthy for each in (cluster.view() or pytest.fail("no node responded")).partitions), what="node 3 catches up"
     )
 

@@ -15,7 +15,7 @@ from raftkafka.cluster import commands, monitoring
 from raftkafka.cluster.console_process import start_console
 from raftkafka.cluster.layout import existing_layout
 from raftkafka.cluster.ports import free_range
-from tests.cluster.real_cluster import eventually
+from raftkafka.cluster.waiting import wait_until
 from tests.cluster.test_dashboards import work
 
 pytestmark = [
@@ -52,7 +52,7 @@ def test_every_node_is_scraped_and_no_alert_fires(tmp_path: Path, monkeypatch: p
         options = [f"--config.file={config}", f"--storage.tsdb.path={tmp_path}/series", f"--web.listen-address=127.0.0.1:{port}"]
         with subprocess.Popen(["prometheus", *options], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
             try:
-                eventually(lambda: ask(port, 'up{job="kafka"}') == ["1"] * 3, what="Prometheus has scraped every node", timeout_s=40)
+                wait_until(lambda: ask(port, 'up{job="kafka"}') == ["1"] * 3, what="Prometheus has scraped every node")
                 assert ask(port, "sum(kafka_controller_kafkacontroller_activecontrollercount)") == ["1"]
                 for name, condition, *_ in monitoring.ALERTS:
                     assert ask(port, condition) == [], name
@@ -62,7 +62,7 @@ def test_every_node_is_scraped_and_no_alert_fires(tmp_path: Path, monkeypatch: p
                     work(servers)
                     return [title for title, query, *_ in monitoring.PANELS if not ask(port, query)]
 
-                eventually(lambda: empty_panels() in ([], ["Error responses"]), what="every panel has something to show", timeout_s=60)
+                wait_until(lambda: empty_panels() in ([], ["Error responses"]), what="every panel has something to show")
             finally:
                 process.terminate()
     finally:

@@ -10,7 +10,8 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 from tests.java.tool_server import run_tool
 
 pytestmark = [pytest.mark.cluster, pytest.mark.java]
@@ -149,5 +150,5 @@ def test_logger_levels_change_at_runtime(cluster: RealCluster) -> None:
     cluster.create_topic("silent")
     configs(cluster, "--alter", "--broker-logger", "1", "--delete-config", "raftkafka.node")
     cluster.create_topic("told")
-    eventually(lambda: "told" in cluster.log_of(1), what="the logger is enabled again")
+    wait_until(lambda: "told" in cluster.log_of(1), what="the logger is enabled again")
     assert "silent" not in cluster.log_of(1)

@@ -15,7 +15,8 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import ToolResult
 from tests.java.tool_server import run_tool
 
@@ -69,7 +70,7 @@ class Mover:
 
     def verify_until_done(self, assignment: Assignment) -> str:
         done = [f"Reassignment of partition T-{partition} is completed." for partition in assignment]
-        return eventually(
+        return wait_until(
             lambda: (output := self.reassign("--verify")) and all(line in output for line in done) and output, what="completion"
         )
 
@@ -153,7 +154,7 @@ def _old_replicas_are_deleted(cluster: RealCluster, topic: str, old: dict[int, i
     """Waits until the directories of removed replicas disappear. A broker renames them at once and deletes them later."""
     for partition, node_id in old.items():
         directory = Path(cluster.node(node_id).data_dir) / f"{topic}-{partition}"
-        eventually(lambda directory=directory: not directory.exists(), what=f"{directory} is gone")
+        wait_until(lambda directory=directory: not directory.exists(), what=f"{directory} is gone")
 
 
 def test_throttled_reassignment_under_load_survives_a_node_crash(make: Callable[..., Mover], cluster: RealCluster) -> None:
@@ -182,9 +183,7 @@ def test_throttled_reassignment_under_load_survives_a_node_crash(make: Callable[
         time.sleep(1)
         cluster.kill(3)
         cluster.start(3)
-        eventually(
-            lambda: "T-0 is completed" in mover.reassign("--verify", "--preserve-throttles"), timeout_s=40, what="the move is complete"
-        )
+        wait_until(lambda: "T-0 is completed" in mover.reassign("--verify", "--preserve-throttles"), what="the move is complete")
         assert time.monotonic() - began > 3.5, "1 MB at 200 KB a second takes 5 s, less one second that may be saved up"
     finally:
         stop.set()
@@ -233,7 +232,7 @@ def test_unclean_election_picks_an_out_of_sync_replica(make: Callable[..., Mover
     mover = make("1:2", "min.insync.replicas=1")
     fill(cluster, mover.topic, 3, partitions=1)
     cluster.kill(2)
-    eventually(lambda: (view := cluster.partition_view(mover.topic)) and list(view.isr) == [1], what="broker 2 has left the ISR")
+    wait_until(lambda: (view := cluster.partition_view(mover.topic)) and list(view.isr) == [1], what="broker 2 has left the ISR")
     fill(cluster, mover.topic, 2, partitions=1)
     cluster.kill(1)
     cluster.start(2)

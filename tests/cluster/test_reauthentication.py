@@ -18,6 +18,7 @@ from kafka import KafkaProducer
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster import systems
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.cluster import secured_system
@@ -55,7 +56,7 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]
     running = systems.raftkafka(directory / "node", 1, settings)
     running.start()
     try:
-        systems.wait_until(lambda: secured_system.is_responding(running), timeout_s=30, what="a response to the admin user")
+        wait_until(lambda: secured_system.is_responding(running), what="a response to the admin user")
 
         async def prepare(client: ClusterClient) -> None:
             topics = [CreatableTopic(name=name, num_partitions=1, replication_factor=1) for name in (TOPIC, COUNTED)]

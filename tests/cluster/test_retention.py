@@ -11,9 +11,10 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.admin._config import AlterConfigOpType, ConfigEntry, ConfigResource
 from confluent_kafka.admin._resource import ResourceType
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import batches
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -86,14 +87,14 @@ def test_records_are_deleted_by_time_by_size_and_on_request(own_cluster: StartCl
     assert bounds(cluster, "aging") == (0, 40)
     assert len(files(tmp_path, "aging", ".log")) > 9
     alter(cluster, "aging", retention_ms="1")
-    eventually(lambda: bounds(cluster, "aging") == (40, 40), what="all records are too old")
-    eventually(lambda: len(files(tmp_path, "aging", ".log")) == 3, what="an empty segment is left on each replica")
-    eventually(lambda: not files(tmp_path, "aging", ".deleted"), what="the files of the others are gone")
+    wait_until(lambda: bounds(cluster, "aging") == (40, 40), what="all records are too old")
+    wait_until(lambda: len(files(tmp_path, "aging", ".log")) == 3, what="an empty segment is left on each replica")
+    wait_until(lambda: not files(tmp_path, "aging", ".deleted"), what="the files of the others are gone")
 
     # Retention by size.
     cluster.create_topic("sized", replicas=3, config={"internal.segment.bytes": "600", "retention.bytes": "1500"})
     produce(cluster, "sized", values)
-    low = eventually(lambda: bounds(cluster, "sized")[0], what="the oldest segments are gone")
+    low = wait_until(lambda: bounds(cluster, "sized")[0], what="the oldest segments are gone")
     while (first := first_value(cluster, "sized", 0)) != (low, values[low]):
         # Retention deleted more segments in the meantime. The loop ends because no new records arrive.
         assert low < first[0] < 40
@@ -113,7 +114,7 @@ def test_records_are_deleted_by_time_by_size_and_on_request(own_cluster: StartCl
     cluster.start(absent)
     cluster.wait_healed()
     cluster.kill(leader)
-    eventually(lambda: cluster.leader_of("deleted") != leader, what="another leader")
+    wait_until(lambda: cluster.leader_of("deleted") != leader, what="another leader")
     assert bounds(cluster, "deleted") == (7, 10)
     assert first_value(cluster, "deleted", 2) == (7, values[7])
 

@@ -25,6 +25,7 @@ from kafka.net.sasl.oauth import AbstractTokenProvider as KafkaPythonTokens
 from raftkafka.cluster import systems
 from raftkafka.cluster.certificates import CertificateAuthority
 from raftkafka.cluster.ports import free_range
+from raftkafka.cluster.waiting import wait_until
 from tests.cluster import secured_system
 from tests.cluster.secured_system import ADMIN, PASSWORDS
 from tests.java.apache_kafka import java_command
@@ -84,7 +85,7 @@ def listeners(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str,
     running = systems.raftkafka(folder / "node", 1, settings)
     running.start()
     try:
-        systems.wait_until(lambda: secured_system.is_responding(running), timeout_s=30, what="a response to the admin user")
+        wait_until(lambda: secured_system.is_responding(running), what="a response to the admin user")
         plaintext_listener = Listener("SASL_PLAINTEXT", running.bootstrap, folder)
         admin = AdminClient(_rdkafka(plaintext_listener, "PLAIN"))
         admin.create_topics([NewTopic(TOPIC, 1, 1)])[TOPIC].result(15)

@@ -44,6 +44,7 @@ from raftkafka.cluster.securing import (
     http_password,
     security_of,
 )
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest, ScramCredentialUpsertion
@@ -51,7 +52,7 @@ from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.security.scram import MECHANISM_CODES, salted_password
 from raftkafka.tools.librdkafka.clients import records_of
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.cluster.secured_system import allow
 from tests.java.tool_server import run_tool
 
@@ -136,7 +137,7 @@ def test_confluent_kafka_writes_and_reads(secured_cluster: RealCluster, mechanis
     consumer = Consumer(_rdkafka(secured_cluster, mechanism, group_id="bobs", auto_offset_reset="earliest", enable_auto_commit=False))
     consumer.subscribe([TOPIC])
     try:
-        eventually(
+        wait_until(
             lambda: (message := consumer.poll(1)) is not None and not message.error() and message.value() == value, what="the record"
         )
     finally:
@@ -196,7 +197,7 @@ def test_authentication_failure_reports_the_reason(secured_cluster: RealCluster,
     producer = Producer({key: value for key, value in settings.items() if value is not None})
     with pytest.raises(KafkaException):
         producer.list_topics(timeout=3)
-    eventually(lambda: producer.poll(0.1) >= 0 and any(reason in each for each in errors), what=f"{reason!r} among {errors}")
+    wait_until(lambda: producer.poll(0.1) >= 0 and any(reason in each for each in errors), what=f"{reason!r} among {errors}")
 
 
 def test_unauthenticated_peer_learns_nothing(secured_cluster: RealCluster) -> None:

@@ -11,7 +11,6 @@ import hashlib
 import signal
 import socket
 import ssl
-import time
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -23,7 +22,7 @@ from raftkafka.broker.config.loader import ConfigError, config_from_properties
 from raftkafka.broker.config.properties import PropertyEntry
 from raftkafka.broker.config.property_checks import key_error
 from raftkafka.cluster.ports import unused_ports
-from raftkafka.cluster.systems import wait_until
+from raftkafka.cluster.waiting import poll_until
 from raftkafka.metadata.acls import AclResource, Operation, Permission
 from raftkafka.metadata.config_defs import BROKER_DEFS
 from raftkafka.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest, ScramCredentialUpsertion
@@ -387,11 +386,10 @@ def node_keys(rig: Rig, node_id: int, listeners: Mapping[str, tuple[str, Mapping
     }
 
 
-def eventually(probe: Probe, target: Target, expected: object) -> None:
-    deadline = time.monotonic() + probes.TIMEOUT_S
-    while (seen := observe(probe, target)) != expected and time.monotonic() < deadline:
-        time.sleep(0.05)
-    assert seen == expected, target.listener
+def expect(probe: Probe, target: Target, expected: object) -> None:
+    """Waits until a probe has this result. On timeout, the failure shows the result that it has instead."""
+    if not poll_until(lambda: observe(probe, target) == expected, timeout_s=probes.TIMEOUT_S, interval_s=0.05):
+        assert observe(probe, target) == expected, target.listener
 
 
 def observe(probe: Probe, target: Target) -> object:
@@ -438,7 +436,7 @@ def rig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
         for node_id in (1, 2):
             keys = node_keys(rig, node_id, listeners if node_id == 1 else {})
             rig.nodes[node_id] = stack.enter_context(probes.running(Node.formatted(folder / f"node{node_id}", keys)))
-        eventually(registered_brokers, Target(rig, 1, "ADMIN"), [1, 2])
+        expect(registered_brokers, Target(rig, 1, "ADMIN"), [1, 2])
         _create_acl_and_users(rig)
         _make_the_nodes_follow_each_other(rig)
         yield rig
@@ -455,8 +453,8 @@ def _make_the_nodes_follow_each_other(rig: Rig) -> None:
         topic = CreatableTopic(name=f"replicated-{number}", num_partitions=-1, replication_factor=-1, assignments=assignments, configs=[])
         with contextlib.suppress(TimeoutError, ConnectionError), Target(rig, 1, "ADMIN").connect() as sock:
             call(sock, CreateTopicsRequest(topics=[topic]), 4)
-            wait_until(has_seen_enough, timeout_s=3, what="connections between the brokers")
-            return
+            if poll_until(has_seen_enough, timeout_s=3):
+                return
 
 
 def _create_acl_and_users(rig: Rig) -> None:
@@ -482,7 +480,7 @@ def _create_acl_and_users(rig: Rig) -> None:
             with target.connect() as sock:
                 return call(sock, request, version).results[0].error_code
 
-        eventually(probe, admin, 0)
+        expect(probe, admin, 0)
 
     succeeds(CreateAclsRequest(creations=[acl]), 1)
     for user in users:
@@ -510,7 +508,7 @@ def test_key_changes_what_a_listener_does(rig: Rig, key: str) -> None:
         if expected == REJECTED:
             assert startup_error(node_keys(rig, 1, {listener: (row.protocol, keys)})), value
         else:
-            eventually(row.probe, Target(rig, 1, listener), expected)
+            expect(row.probe, Target(rig, 1, listener), expected)
 
 
 @pytest.mark.parametrize("key", [key for key in LISTENER_ROWS if key in BROKER_DEFS])
@@ -534,7 +532,7 @@ def test_key_changes_what_a_node_does(rig: Rig, key: str) -> None:
     row = NODE_ROWS[key]
     assert row.observed[0] != row.observed[1] or UNSET in row.rejected
     for node_id, expected in enumerate(row.observed, start=1):
-        eventually(row.probe, Target(rig, node_id, "USERS"), expected)
+        expect(row.probe, Target(rig, node_id, "USERS"), expected)
     keys = node_keys(rig, 1, {})
     for value in row.rejected:
         changed = {**keys, row.prefix + key: value}
@@ -589,9 +587,9 @@ def test_key_for_a_listener_that_it_cannot_apply_to_is_rejected(rig: Rig, key: s
 
 def test_dynamic_tls_config_is_enforced_from_the_first_connection_after_a_restart(rig: Rig) -> None:
     target, anonymous = Target(rig, 2, "RELOADED"), over_tls("open", with_certificate=False)
-    eventually(anonymous, target, True)
-    eventually(lambda _: alter(rig, "listener.name.reloaded.ssl.client.auth", "required", node_id=2, validate_only=False), target, "")
-    eventually(anonymous, target, CLOSED)
+    expect(anonymous, target, True)
+    expect(lambda _: alter(rig, "listener.name.reloaded.ssl.client.auth", "required", node_id=2, validate_only=False), target, "")
+    expect(anonymous, target, CLOSED)
     rig.nodes[2].kill()
     rig.nodes[1].process.send_signal(signal.SIGSTOP)  # so that the restarted broker cannot fetch metadata yet
     try:
@@ -601,4 +599,4 @@ def test_dynamic_tls_config_is_enforced_from_the_first_connection_after_a_restar
         rig.nodes[1].process.send_signal(signal.SIGCONT)
     with early, pytest.raises((ssl.SSLError, ConnectionError)), probes.start_tls(early) as sock:
         probes.may_describe(sock, "open")
-    eventually(over_tls("open", with_certificate=True), target, False)
+    expect(over_tls("open", with_certificate=True), target, False)

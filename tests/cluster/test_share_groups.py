@@ -12,10 +12,11 @@ from typing import NamedTuple
 import pytest
 from confluent_kafka import Producer, ShareConsumer
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.java import apache_kafka
 from tests.java.applications import share_member
 
@@ -108,7 +109,7 @@ def test_every_record_is_accepted_once_while_members_and_brokers_die(own_cluster
             stack.enter_context(share_member(cluster.bootstrap, log, group=GROUP, topic=TOPIC, pause_ms=20, released_share=0.02))
             for log in logs
         ]
-        eventually(lambda: len(outcomes(lines_of(logs))[0]) > count // 10, timeout_s=40, what="records are accepted")
+        wait_until(lambda: len(outcomes(lines_of(logs))[0]) > count // 10, what="records are accepted")
         members[0].kill()
         view = cluster.view()
         assert view is not None
@@ -120,7 +121,7 @@ def test_every_record_is_accepted_once_while_members_and_brokers_die(own_cluster
         cluster.kill(leader)
         write(cluster, count)
         cluster.start(leader)
-        eventually(all_done, timeout_s=40, what="everything is accepted")
+        wait_until(all_done, what="everything is accepted")
     done, _ = outcomes(lines_of(logs))
     for each in lines_of(logs):
         assert each.what != "got" or each.at_ms <= done.get(each.slot, each.at_ms), f"{each.slot} was redelivered after it was accepted"
@@ -150,7 +151,7 @@ def test_librdkafka_members_receive_each_record_once(own_cluster: Start) -> None
     while time.monotonic() < deadline:
         poll()  # the group starts at `latest`, so every member must fetch once before anything is produced
     write(cluster, 900)
-    eventually(lambda: poll() == 900, what="everything is read")
+    wait_until(lambda: poll() == 900, what="everything is read")
     assert max(got.values()) == 1
     for each in members:
         each.close()

@@ -9,9 +9,10 @@ import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.cluster.test_exactly_once import PARTITIONS, Reader
 from tests.java.applications import word_count
 
@@ -45,7 +46,7 @@ def test_words_are_counted_once_while_a_member_and_the_coordinator_die(own_clust
     write()
     reader = Reader(cluster.bootstrap)
     with word_count(cluster.bootstrap, homes[0]) as first, word_count(cluster.bootstrap, homes[1]):
-        eventually(lambda: members() == 2 * THREADS, timeout_s=60, what="both instances are in the group")
+        wait_until(lambda: members() == 2 * THREADS, what="both instances are in the group")
         reader.read_until(lambda: bool(reader.counts), what="the first words are counted")
         first.kill()
         write()

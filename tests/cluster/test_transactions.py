@@ -14,12 +14,13 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.cluster import TRANSACTION_COORDINATOR, ClusterClient, open_cluster
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
 from raftkafka.protocol.messages.end_txn import EndTxnRequest
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from raftkafka.storage.record_batch import Record, build_batch
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
 
@@ -44,7 +45,7 @@ def committed_values(cluster: RealCluster, topic: str, *, count: int, partitions
         return len(found)
 
     try:
-        eventually(lambda: read(0.2) >= count, timeout_s=60, what=f"{count} committed values of {topic}")
+        wait_until(lambda: read(0.2) >= count, what=f"{count} committed values of {topic}")
         read(1.0)
         return found
     finally:

@@ -16,8 +16,9 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.processes import send_signal, start_process, wait_until_exited
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.tools.run import run_tool
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import load_on
 from tests.java.tool_server import run_tool as apache_run_tool
 
@@ -63,7 +64,7 @@ def changing_settings(cluster: RealCluster, *, at: int) -> Iterator[list[Excepti
     thread = threading.Thread(target=change)
     thread.start()
     try:
-        eventually(lambda: len(outcomes) > 20, what="changes")
+        wait_until(lambda: len(outcomes) > 20, what="changes")
         yield outcomes
     finally:
         ended.set()
@@ -112,7 +113,7 @@ def test_a_node_joins_the_quorum_and_its_leader_leaves_under_load(
 
     with joining_node(cluster, tmp_path / "joining", 4) as node:
         quorum = Quorum(f"127.0.0.1:{node.port}", capsys)
-        eventually(lambda: quorum.replicas().get(4, ("", ""))[1] == "Observer", what="node 4 observes")
+        wait_until(lambda: quorum.replicas().get(4, ("", ""))[1] == "Observer", what="node 4 observes")
         produce()
         code, text = quorum.run("add-controller", settings=node.properties_path)
         assert (code, text.startswith("Added controller 4 with directory id ")) == (0, True), text
@@ -125,13 +126,13 @@ def test_a_node_joins_the_quorum_and_its_leader_leaves_under_load(
         code, text = quorum.run("remove-controller", "--controller-id", str(leader), "--controller-directory-id", directory)
         assert code == 0, text
         left = [node_id for node_id in (1, 2, 3, 4) if node_id != leader]
-        eventually(lambda: quorum.voters() == left and quorum.replicas().get(leader, ("", ""))[1] == "Observer", what="the leader is gone")
+        wait_until(lambda: quorum.voters() == left and quorum.replicas().get(leader, ("", ""))[1] == "Observer", what="the leader is gone")
         produce()
 
         # The three remaining voters form the quorum, so it tolerates the loss of one of them.
         victim = next(node_id for node_id in left if node_id != 4)
         cluster.kill(victim)
-        eventually(lambda: quorum.run("describe", "--status")[0] == 0 and quorum.replicas().get(4), what="a quorum without one")
+        wait_until(lambda: quorum.run("describe", "--status")[0] == 0 and quorum.replicas().get(4), what="a quorum without one")
         cluster.create_topic("afterwards", partitions=1, replicas=1)
         produce()
     assert failed == []
@@ -148,7 +149,7 @@ def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
         with changing_settings(cluster, at=next(node_id for node_id in cluster.node_ids if node_id != stopped)) as changes:
             cluster.stop(stopped)
             done = len(changes)
-            eventually(lambda: len(changes) > done + 20, what="changes after the leader has stopped")
+            wait_until(lambda: len(changes) > done + 20, what="changes after the leader has stopped")
         assert set(changes) == {None}
         cluster.start(stopped)
 
@@ -159,7 +160,7 @@ def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
         load.writer.wait_for_acks()
         assert quorum.replicas()[leader][0] == lost, "a node that is down must stay a voter"
         cluster.start(leader)
-        eventually(lambda: quorum.voters() == [1, 2, 3] and quorum.replicas()[leader][0] != lost, what="the new directory id is a voter")
+        wait_until(lambda: quorum.voters() == [1, 2, 3] and quorum.replicas()[leader][0] != lost, what="the new directory id is a voter")
         load.writer.wait_for_acks()
 
         # Apache Kafka's tools report the same quorum as ours.
@@ -170,7 +171,7 @@ def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
         assert [line.split()[7] for line in features.splitlines() if "kraft.version" in line] == ["1"], features
 
         with joining_node(cluster, tmp_path / "joining", 4, joins=True) as node:
-            eventually(lambda: quorum.voters() == [1, 2, 3, 4], what="node 4 is a voter")
+            wait_until(lambda: quorum.voters() == [1, 2, 3, 4], what="node 4 is a voter")
             moved = unused_ports(1)[0]
             send_signal(node, signal.SIGTERM)
             assert wait_until_exited(node, timeout_s=20)
@@ -179,7 +180,7 @@ def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
                 text.replace(f"CONTROLLER://127.0.0.1:{node.controller_port}", f"CONTROLLER://127.0.0.1:{moved}")
             )
             start_process(node)
-            eventually(lambda: f"CONTROLLER://127.0.0.1:{moved}" in quorum.endpoints(), what="the voter set has the new endpoint of node 4")
+            wait_until(lambda: f"CONTROLLER://127.0.0.1:{moved}" in quorum.endpoints(), what="the voter set has the new endpoint of node 4")
 
             # A running node that an administrator has removed does not auto-join again.
             directory, _ = quorum.replicas()[4]

@@ -17,8 +17,9 @@ from itertools import pairwise
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.tools.librdkafka.clients import retry_offset_fetch
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 
 PARTITIONS = 3
 _PAUSE_S = 0.002
@@ -60,7 +61,7 @@ class Writer:
     def wait_for_acks(self, count: int = 100, *, timeout_s: float = 40.0) -> None:
         """Waits until `count` more records are acknowledged in every partition."""
         goal = {partition: len(self.acknowledged[partition]) + count for partition in range(PARTITIONS)}
-        eventually(
+        wait_until(
             lambda: all(len(self.acknowledged[partition]) >= wanted for partition, wanted in goal.items()),
             timeout_s=timeout_s,
             what=f"{count} more acknowledgements in each partition; {self.errors[-3:]}",
@@ -160,7 +161,7 @@ class Load:
         self.writer.stop()
         log = read_all(self._cluster, self.topic)
         try:
-            eventually(
+            wait_until(
                 lambda: all(self._caught_up(partition, records) for partition, records in log.items()),
                 what="the consumer reaches the log end",
             )
@@ -184,7 +185,7 @@ def load_on(cluster: RealCluster, *, topic: str = "load", config: dict[str, str]
     load = Load(cluster, topic=topic, config=config or {"min.insync.replicas": "2"}, **settings)
     try:
         load.writer.wait_for_acks()
-        eventually(
+        wait_until(
             lambda: all(load.reader.seen[partition] for partition in range(PARTITIONS)), what="the consumer has read from every partition"
         )
         yield load
@@ -221,7 +222,7 @@ def _read_partition(client: Consumer, topic: str, partition: int) -> list[tuple[
 
 def end_offset(client: Consumer, topic: str, partition: int, *, timeout_s: float) -> int:
     """Returns the high watermark of a partition, even if its leader is just changing. `timeout_s` limits each attempt."""
-    return eventually(lambda: _offsets(client, topic, partition, timeout_s), what=f"the offsets of {topic}-{partition}")[1]
+    return wait_until(lambda: _offsets(client, topic, partition, timeout_s), what=f"the offsets of {topic}-{partition}")[1]
 
 
 def _offsets(client: Consumer, topic: str, partition: int, timeout_s: float) -> tuple[int, int] | None:

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.program import module
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.console.load import Ledger
 from raftkafka.testing import Cluster
-from tests.cluster.real_cluster import eventually
 
 
 def counts(ledger: Ledger) -> tuple[int, int, int, int]:
@@ -79,12 +79,12 @@ def test_producer_continues_after_a_fatal_error(tmp_path: Path) -> None:
         cluster.create_topic("demo", partitions=2)
         with subprocess.Popen(module("raftkafka.console.load", cluster.bootstrap_servers, "demo", "100", ""), stdout=file) as load:
             try:
-                eventually(lambda: counter("acknowledged"), what="an acknowledgement")
+                wait_until(lambda: counter("acknowledged"), what="an acknowledgement")
                 # The error is fatal only for a partition's oldest unacknowledged batch, so one response may not be enough.
                 with cluster.inject_error("Produce", "OUT_OF_ORDER_SEQUENCE_NUMBER"):
-                    eventually(lambda: counter("failed"), what="a failed record")
+                    wait_until(lambda: counter("failed"), what="a failed record")
                 before = counter("acknowledged")
-                eventually(lambda: counter("acknowledged") > before + 50, what="acknowledgements of later records")
+                wait_until(lambda: counter("acknowledged") > before + 50, what="acknowledgements of later records")
             finally:
                 load.kill()
     assert counter("lost") == 0

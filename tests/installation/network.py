@@ -13,7 +13,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from tests.cluster.real_cluster import eventually
+from raftkafka.cluster.waiting import wait_until
 from tests.installation.sources import clean_environment, run
 
 CLIENT = "client"
@@ -108,7 +108,7 @@ class Client:
 
     def create_topic(self) -> None:
         create = ("--create", "--if-not-exists", "--topic", TOPIC)
-        eventually(lambda: self._tool("topics", *create).returncode == 0 or None, timeout_s=WAIT_S, what="three brokers")
+        wait_until(lambda: self._tool("topics", *create).returncode == 0 or None, timeout_s=WAIT_S, what="three brokers")
         self.wait_for_isr({1, 2, 3})
 
     def wait_for_isr(self, expected: set[int]) -> int:
@@ -118,7 +118,7 @@ class Client:
             found = re.search(r"Leader: (\d+).*Isr: ([\d,]+)", self._tool("topics", "--describe", "--topic", TOPIC).stdout)
             return int(found[1]) if found and set(map(int, found[2].split(","))) == expected else None
 
-        return eventually(leader, timeout_s=WAIT_S, what=f"the ISR {expected}")
+        return wait_until(leader, timeout_s=WAIT_S, what=f"the ISR {expected}")
 
     def produce(self, value: str) -> None:
         done = self._tool("console-producer", "--topic", TOPIC, "--command-property", f"retries={2**31 - 1}", stdin=f"{value}\n")

@@ -17,7 +17,7 @@ import pytest
 import yaml
 
 from raftkafka.broker.config.loader import load_config
-from tests.cluster.real_cluster import eventually
+from raftkafka.cluster.waiting import wait_until
 from tests.installation.network import WAIT_S, Client, Network
 from tests.installation.sources import ROOT, clean_environment, run
 
@@ -81,7 +81,7 @@ def container(image: Image, variables: Mapping[str, str], *, port: int, argument
 
     with subprocess.Popen([*image.command, *arguments], cwd=image.root, env=environment) as process:
         try:
-            eventually(is_ready, timeout_s=WAIT_S, what="the broker")
+            wait_until(is_ready, timeout_s=WAIT_S, what="the broker")
             yield lambda *options: run(*command, *options, cwd=image.root, env=image.environment)
             process.terminate()
             assert process.wait(WAIT_S) == 0, "SIGTERM must reach the broker"

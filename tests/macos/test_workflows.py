@@ -22,8 +22,9 @@ from jepsen_like.history import read_history
 from raftkafka.base.program import program
 from raftkafka.cluster.process_table import is_paused, own_command_lines
 from raftkafka.cluster.processes import pid_of
+from raftkafka.cluster.waiting import wait_until
 from tests import balancing
-from tests.cluster.real_cluster import RealCluster, eventually, free_first_port
+from tests.cluster.real_cluster import RealCluster, free_first_port
 from tests.macos import behaviours_met, emulating
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.linux("the emulation runs on Linux")]
@@ -105,7 +106,7 @@ def wait_until_out_of_service(cluster: RealCluster, node_id: int) -> None:
             and all(node_id not in (each.leader_id, *each.isr) for each in view.partitions)
         )
 
-    eventually(is_out, timeout_s=WAIT_S, what=f"node {node_id} is fenced")
+    wait_until(is_out, timeout_s=WAIT_S, what=f"node {node_id} is fenced")
 
 
 def test_every_broker_runs_under_the_emulation(mac: Mac, cluster: RealCluster) -> None:
@@ -166,7 +167,7 @@ def test_connections_that_are_reset_before_accept_stop_nothing(mac: Mac, cluster
                     client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     finally:
         mac.make("resume", "NODE=1")
-    eventually(lambda: pid in mac.pids_that_met("reset before accept"), timeout_s=WAIT_S, what="the broker accepts the connections")
+    wait_until(lambda: pid in mac.pids_that_met("reset before accept"), timeout_s=WAIT_S, what="the broker accepts the connections")
     with urllib.request.urlopen(f"http://127.0.0.1:{node.http_port}/metrics", timeout=WAIT_S) as page:
         assert b"process_resident_memory_bytes" in page.read()
     cluster.wait_healed()

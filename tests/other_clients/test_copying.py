@@ -21,8 +21,9 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.client.cluster import open_cluster
 from raftkafka.cluster.securing import ADMIN, ADMIN_NAME, FOLDER, TRUSTED, USER, USER_NAME, security_of
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.metadata.acls import AclResource, Operation
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.cluster.secured_system import allow
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -118,7 +119,7 @@ def test_a_topic_is_copied_exactly_once_while_each_broker_is_killed(command: lis
             copied.extend(int(message.value()) for message in reader.consume(100, 0.01) if not message.error())
             return len(set(copied)) >= count
 
-        eventually(are_there, timeout_s=60, what=f"{count} records are copied")
+        wait_until(are_there, what=f"{count} records are copied")
 
     with ExitStack() as stack:
         reader = stack.enter_context(closing(Consumer(as_admin | {"group.id": "checker", "enable.auto.commit": False})))

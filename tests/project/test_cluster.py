@@ -9,7 +9,6 @@ import shutil
 import socket
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -48,18 +47,12 @@ from raftkafka.cluster.registry import remember
 from raftkafka.cluster.screen import nodes_table
 from raftkafka.cluster.snapshot import ClusterView, QuorumView, best_view
 from raftkafka.cluster.table import table
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.operating_system import ephemeral_ports
 from raftkafka.raft.store import RaftStore
 from raftkafka.raft.voters import VoterSet
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY
-
-
-def eventually(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 10
-    while not condition():
-        assert time.monotonic() < deadline, "it did not happen in 10 s"
-        time.sleep(0.01)
 
 
 @pytest.fixture
@@ -80,7 +73,7 @@ def running(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> Iterator[
             write_node_files(layout, node)
             start_process(node)
         for node in layout.nodes:
-            eventually(lambda node=node: "fake broker started" in node.log_path.read_text())  # type: ignore[misc]
+            wait_until(lambda node=node: "fake broker started" in node.log_path.read_text())  # type: ignore[misc]
         yield layout
     finally:
         if layout.directory.exists():
@@ -512,7 +505,7 @@ def test_command_waits_for_the_lock_but_fault_injection_does_not(running: Cluste
     down = threading.Thread(target=lambda: commands.down(name="dev"))
     with cluster_lock(running.directory):
         down.start()
-        eventually(lambda: "waiting for another command on cluster dev" in capsys.readouterr().err)
+        wait_until(lambda: "waiting for another command on cluster dev" in capsys.readouterr().err)
         commands.kill(name="dev", node_id=2)
         assert process_state(running.node(1)) is ProcessState.RUNNING
     down.join()
@@ -537,7 +530,7 @@ def test_port_stays_reserved_from_the_check_until_the_node_exits(layout: Cluster
 def test_start_without_a_majority_is_not_reported_as_ready(running: ClusterLayout) -> None:
     for node_id in (2, 3):
         commands.pause(name="dev", node_id=node_id)
-        eventually(lambda node_id=node_id: process_state(running.node(node_id)) is ProcessState.PAUSED)  # type: ignore[misc]
+        wait_until(lambda node_id=node_id: process_state(running.node(node_id)) is ProcessState.PAUSED)  # type: ignore[misc]
     with pytest.raises(ClusterError, match=r"Only 1 of 3 controllers are running.*make resume NODE=2"):
         commands.up(name="dev", node_count=None, first_port=None)
 
@@ -572,9 +565,9 @@ def test_listener_on_all_interfaces_is_reported() -> None:
 def test_paused_node_can_be_resumed_or_stopped(running: ClusterLayout) -> None:
     node = running.nodes[0]
     commands.pause(name="dev", node_id=1)
-    eventually(lambda: process_state(node) is ProcessState.PAUSED)
+    wait_until(lambda: process_state(node) is ProcessState.PAUSED)
     commands.resume(name="dev", node_id=1)
-    eventually(lambda: process_state(node) is ProcessState.RUNNING)
+    wait_until(lambda: process_state(node) is ProcessState.RUNNING)
     commands.pause(name="dev", node_id=1)
     commands.stop(name="dev", node_id=1)
     assert process_state(node) is ProcessState.STOPPED
@@ -633,10 +626,10 @@ def test_network_partition_applies_to_both_sides_and_heal_removes_it(running: Cl
         return json.loads(path.read_text()) if path.exists() else None
 
     commands.partition(name="dev", from_ids=[1], to_ids=[2, 3], one_way=False)
-    eventually(lambda: seen(1) == {"cut_to": [2, 3], "cut_from": [2, 3]})
-    eventually(lambda: seen(2) == {"cut_to": [1], "cut_from": [1]})
+    wait_until(lambda: seen(1) == {"cut_to": [2, 3], "cut_from": [2, 3]})
+    wait_until(lambda: seen(2) == {"cut_to": [1], "cut_from": [1]})
     commands.heal(name="dev")
-    eventually(lambda: seen(1) == seen(2) == {})
+    wait_until(lambda: seen(1) == seen(2) == {})
 
 
 def test_one_way_partition_drops_traffic_in_one_direction(running: ClusterLayout) -> None:

@@ -9,9 +9,9 @@ import trio
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.connection import connect
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest, TransactionState
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
-from tests.cluster.real_cluster import eventually
 
 GROUP, TRANSACTION = 0, 1
 """The key types of FindCoordinator."""
@@ -40,7 +40,7 @@ def request(address: str, message: object, *, version: int | None = None) -> Any
 
 def retried(attempt: Callable[[], Any], *, what: str) -> Any:
     """Returns the first result whose `error_code` is not retriable."""
-    return eventually(lambda: (result := attempt()).error_code not in _RETRIABLE and result, what=what)
+    return wait_until(lambda: (result := attempt()).error_code not in _RETRIABLE and result, what=what)
 
 
 def coordinator_request(

@@ -21,8 +21,9 @@ from jepsen_like.chaos.recording import Recording
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
 from raftkafka.cluster.layout import NodeLayout
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.launcher import fault_signal_ignored
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import Load
 
 STEADY = WorkloadSettings(workers=2, steady_records_per_s=300)
@@ -77,9 +78,9 @@ def wait_for_every_client(load: ChaosLoad, recording: Recording) -> None:
         read = {group: sum(len(recording.values_read(group, key)) for key in STEADY.keys) for group in recording.groups()}
         return {"transactions": recording.progress.transactions, **read}
 
-    eventually(lambda: len(recording.groups()) == 3, what="three groups")
+    wait_until(lambda: len(recording.groups()) == 3, what="three groups")
     for name, before in counts().items():
-        eventually(lambda name=name, before=before: counts()[name] > before, timeout_s=90, what=f"progress of {name}")
+        wait_until(lambda name=name, before=before: counts()[name] > before, what=f"progress of {name}")
 
 
 @pytest.mark.long

@@ -11,9 +11,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from confluent_kafka import Consumer, Message, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.end_txn import EndTxnRequest
 from raftkafka.tools.librdkafka.clients import records_of
-from tests.cluster.real_cluster import eventually
 from tests.released.requests import TRANSACTION, coordinator_request, describe_transaction
 from tests.released.version2 import committed_offsets, read_values
 
@@ -69,11 +69,11 @@ def resume_share_group(bootstrap: str) -> None:
 
 def _check_outcome(bootstrap: str, name: str, *, is_committed: bool) -> None:
     # The record "behind" follows the transaction in the log, so it becomes readable when the marker is written.
-    values = eventually(lambda: read_values(bootstrap, name, "read_committed"), what=f"the marker of {name}")
+    values = wait_until(lambda: read_values(bootstrap, name, "read_committed"), what=f"the marker of {name}")
     assert values == ["behind", *(f"open-{number}" for number in range(6) if is_committed)], name
     admin = AdminClient({"bootstrap.servers": bootstrap})
     offsets = {"feed-0": 33} if is_committed and name != "open-890" else {}
-    eventually(lambda: committed_offsets(admin, name) == offsets, what=f"group {name} has the offsets {offsets}")
+    wait_until(lambda: committed_offsets(admin, name) == offsets, what=f"group {name} has the offsets {offsets}")
 
 
 def _received(poll: Callable[[], Iterable[Message]], *, at_least: int) -> list[tuple[int, int]]:

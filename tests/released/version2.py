@@ -19,12 +19,12 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from raftkafka.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
 from raftkafka.protocol.messages.describe_share_group_offsets import DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup
 from raftkafka.protocol.messages.list_groups import ListGroupsRequest
-from tests.cluster.real_cluster import eventually
 from tests.released import contents
 from tests.released.requests import GROUP, coordinator_request, describe_transaction, request, retried
 
@@ -60,7 +60,7 @@ def describe(bootstrap: str) -> dict[str, dict[str, Any]]:
         "offsets": {group: committed_offsets(admin, group) for group in _GROUPS_WITH_OFFSETS},
         "kinds": _group_types(bootstrap),
         "members": _members(bootstrap, "readers-left"),
-        "share": eventually(lambda: _share_start_offsets(bootstrap, "workers"), what="the share group's start offsets"),
+        "share": wait_until(lambda: _share_start_offsets(bootstrap, "workers"), what="the share group's start offsets"),
         "users": _users(admin),
         "logins": {
             "bob": _sees_guarded_topic(broker, user="bob", mechanism="SCRAM-SHA-256", password="not-a-secret-1"),
@@ -109,7 +109,7 @@ def _group_types(bootstrap: str) -> dict[str, str]:
         listed = {group.group_id: group.group_type.lower() for broker in bootstrap.split(",") for group in _listed_groups(broker)}
         return {group: listed[group] for group in _GROUPS_OF_EACH_TYPE} if listed.keys() >= set(_GROUPS_OF_EACH_TYPE) else None
 
-    return eventually(types, what=f"ListGroups names {_GROUPS_OF_EACH_TYPE}")
+    return wait_until(types, what=f"ListGroups names {_GROUPS_OF_EACH_TYPE}")
 
 
 def _listed_groups(broker: str) -> list[Any]:
@@ -168,7 +168,7 @@ def _sees_guarded_topic(broker: str, *, user: str, mechanism: str, password: str
             client.poll(0)
             return ["not let in"] if KafkaError._AUTHENTICATION in errors else []
 
-    return eventually(attempt, what=f"{user} is authenticated or rejected")[0]
+    return wait_until(attempt, what=f"{user} is authenticated or rejected")[0]
 
 
 def _acls(admin: AdminClient) -> dict[str, str]:

@@ -150,10 +150,3 @@ class Client:
 
 def framed(payload: bytes) -> bytes:
     return struct.pack(">i", len(payload)) + payload
-
-
-async def eventually(condition: Any) -> None:
-    """Waits up to 5 s for a condition to become true."""
-    with trio.fail_after(5):
-        while not condition():  # noqa: ASYNC110
-            await trio.sleep(0.005)

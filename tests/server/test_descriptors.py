@@ -13,9 +13,9 @@ import attrs
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.server.descriptors import TooFewDescriptors, divide
 from raftkafka.testing import Cluster
-from tests.cluster.real_cluster import eventually
 
 
 @pytest.mark.parametrize("limit", [64, 100, 256, 1_024, 10_240, 1 << 20])
@@ -52,5 +52,5 @@ def test_node_writes_its_logs_while_idle_connections_fill_every_listener(
             for _ in range(limit):
                 idle.enter_context(socket.create_connection(("127.0.0.1", port), timeout=60))
         admin.create_topics([NewTopic("after", 50, 1)])["after"].result(60)
-        eventually(lambda: "the open file limit allows only" in cluster.log_of(1), what="a connection is rejected")
+        wait_until(lambda: "the open file limit allows only" in cluster.log_of(1), what="a connection is rejected")
         assert "Too many open files" not in cluster.log_of(1)

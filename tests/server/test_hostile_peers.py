@@ -14,9 +14,10 @@ from raftkafka.base.ids import NodeId
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NotAPeer
 from raftkafka.broker.quota.connection_limits import Admission
+from raftkafka.cluster.waiting import async_wait_until
 from raftkafka.server import listeners
 
-from .harness import Client, eventually, running_server
+from .harness import Client, running_server
 
 
 @pytest.fixture(autouse=True)
@@ -40,7 +41,7 @@ async def test_malformed_frame_is_logged_and_closes_only_its_connection(tmp_path
         await bad.stream.send_all(sent)
         assert await bad.closed_by_server()
         assert await good.round_trip(b"e") == b"e"
-        await eventually(lambda: server.node.calls.count("closed") == 1)
+        await async_wait_until(lambda: server.node.calls.count("closed") == 1)
         assert any(reason in line for line in server.log.reasons())
 
 
@@ -61,7 +62,7 @@ async def test_random_bytes_never_stop_the_server(tmp_path: Path) -> None:
             await client.stream.send_all(payload.replace(b"b", b"e").replace(b"h", b"e").replace(b"p", b"e").replace(b"g", b"e"))
             await client.stream.aclose()
         assert await (await server.connect()).round_trip(b"e") == b"e"
-        await eventually(lambda: server.node.calls.count("closed") == 50)
+        await async_wait_until(lambda: server.node.calls.count("closed") == 50)
 
 
 async def test_a_claimed_length_allocates_nothing_before_the_bytes_arrive(tmp_path: Path) -> None:
@@ -109,7 +110,7 @@ async def test_a_reader_that_never_reads_is_closed_when_memory_runs_short(tmp_pa
     async with running_server(tmp_path, max_unsent_bytes=20_000_000) as server:
         greedy, modest = await server.connect(), await server.connect()
         await greedy.send(b"g" + struct.pack(">i", 80_000_000))
-        await eventually(lambda: any("does not read" in line for line in server.log.reasons()))
+        await async_wait_until(lambda: any("does not read" in line for line in server.log.reasons()))
         assert await modest.round_trip(b"e") == b"e"
 
 
@@ -133,12 +134,12 @@ async def test_response_size_limit_shrinks_with_unsent_bytes(tmp_path: Path) -> 
         (connection,) = server.node.connections
         assert connection.room() == 2_000_000
         await client.send(b"g" + struct.pack(">i", 20_000_000))
-        await eventually(lambda: connection.room() <= 0)
+        await async_wait_until(lambda: connection.room() <= 0)
         reader = await server.connect()
         await reader.round_trip(b"e")
         assert server.node.connections[-1].room() > 1_000_000
         await client.receive()
-        await eventually(lambda: connection.room() == 2_000_000)
+        await async_wait_until(lambda: connection.room() == 2_000_000)
 
 
 @pytest.mark.slow
@@ -178,7 +179,7 @@ async def test_connections_above_the_limit_are_rejected(tmp_path: Path) -> None:
         third = await server.connect()
         assert await third.closed_by_server()
         await first.stream.aclose()
-        await eventually(lambda: "closed" in server.node.calls)
+        await async_wait_until(lambda: "closed" in server.node.calls)
         assert await (await server.connect()).round_trip(b"e") == b"e"
 
 
@@ -260,7 +261,7 @@ async def test_nodes_do_not_use_up_the_connections_of_their_address(tmp_path: Pa
         client = await server.connect()
         assert await client.round_trip(b"e client") == b"e client"
         await node.stream.aclose()
-        await eventually(lambda: "closed" in server.node.calls)
+        await async_wait_until(lambda: "closed" in server.node.calls)
         second_client = await server.connect()
         await second_client.send(b"e client")
         assert await second_client.closed_by_server()

@@ -12,10 +12,11 @@ import pytest
 import trio
 
 from raftkafka.broker.config.listeners import HostPort
+from raftkafka.cluster.waiting import async_wait_until
 from raftkafka.server import http_server
 from raftkafka.server.http_server import Exchange, HttpServer, Route
 
-from .harness import RecordingLog, eventually
+from .harness import RecordingLog
 
 
 async def hello(exchange: Exchange) -> None:
@@ -53,7 +54,7 @@ async def opened(routes: Mapping[str, Route] = ROUTES, *, port: int = 0, **limit
 
 async def round_trip(server: HttpServer, *requests: str) -> str:
     """Sends the requests on one connection, and returns everything received until the server closes it."""
-    await eventually(lambda: server.port)
+    await async_wait_until(lambda: server.port)
     stream = await trio.open_tcp_stream("127.0.0.1", server.port)
     with trio.fail_after(5):
         await stream.send_all("".join(requests).encode())
@@ -162,13 +163,13 @@ async def test_client_disconnect_is_not_logged_as_error() -> None:
             await exchange.send("x" * 100_000)
 
     async with opened({"/endless": endless, "/hello": hello}) as (server, log):
-        await eventually(lambda: server.port)
+        await async_wait_until(lambda: server.port)
         stream = await trio.open_tcp_stream("127.0.0.1", server.port)
         await stream.send_all(get("/endless").encode())
         assert b" 200 " in await stream.receive_some()
         assert " 200 " in await round_trip(server, get("/hello")), "a client that does not read must not block others"
         await stream.aclose()
-        await eventually(lambda: server.open_count == 0)
+        await async_wait_until(lambda: server.open_count == 0)
         assert [event for event, _ in log.lines] == ["http-listening"]
 
 
@@ -179,7 +180,7 @@ async def test_address_in_use_is_retried(monkeypatch: pytest.MonkeyPatch) -> Non
         taken.listen()
         port = taken.getsockname()[1]
         async with opened(port=port) as (server, log):
-            await eventually(lambda: log.lines)
+            await async_wait_until(lambda: log.lines)
             assert log.lines[0][0] == "http-not-listening"
             taken.close()
             assert " 200 " in await round_trip(server, get("/hello"))
@@ -187,12 +188,12 @@ async def test_address_in_use_is_retried(monkeypatch: pytest.MonkeyPatch) -> Non
 
 async def test_connections_above_the_limit_are_closed() -> None:
     async with opened(max_connections=2) as (server, _):
-        await eventually(lambda: server.port)
+        await async_wait_until(lambda: server.port)
         connect = partial(trio.open_tcp_stream, "127.0.0.1", server.port)
         idle = [await connect(), await connect()]
-        await eventually(lambda: server.open_count == 2)
+        await async_wait_until(lambda: server.open_count == 2)
         with trio.fail_after(5):
             assert await (await connect()).receive_some() == b""
         await idle[0].aclose()
-        await eventually(lambda: server.open_count == 1)
+        await async_wait_until(lambda: server.open_count == 1)
         assert " 200 " in await round_trip(server, get("/hello"))

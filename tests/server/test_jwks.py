@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from raftkafka.client import http_fetch
 from raftkafka.client.http_fetch import FetchError, fetch
+from raftkafka.cluster.waiting import async_wait_until
 from raftkafka.security.oauth import TokenKeys
 from raftkafka.server import jwks as jwks_module
 from raftkafka.server.jwks import COOLDOWN_SECONDS, refresh_jwks
@@ -79,28 +80,24 @@ async def fetching(issuer: Issuer, *, refresh_ms: int) -> AsyncIterator[TokenKey
         nursery.cancel_scope.cancel()
 
 
-async def until(condition: Callable[[], object]) -> None:
-    while not condition():
-        await trio.testing.wait_all_tasks_blocked(0.001)
-
-
 async def test_unknown_keys_cause_one_fetch_at_once_and_then_one_per_cooldown(issuer: Issuer, mock_clock: trio.testing.MockClock) -> None:
     async def want_keys_for(seconds: float) -> None:
+        await trio.testing.wait_all_tasks_blocked()
         for _ in range(int(seconds)):
             keys.wanted = True
             mock_clock.jump(1)
             await trio.testing.wait_all_tasks_blocked()
 
     async with fetching(issuer, refresh_ms=HOUR_MS) as keys:
-        await until(lambda: keys.by_id)
+        await async_wait_until(lambda: keys.by_id, interval_s=0)  # A sleep would never end on this clock.
         issuer.response = lambda: [jwks("two")]
         await want_keys_for(1)
-        await until(lambda: "two" in keys.by_id)
+        await async_wait_until(lambda: "two" in keys.by_id, interval_s=0)
         issuer.response = lambda: [jwks("three")]
         await want_keys_for(COOLDOWN_SECONDS - 1)
         assert keys.wanted and not keys.can_refresh
         await want_keys_for(1)
-        await until(lambda: "three" in keys.by_id)
+        await async_wait_until(lambda: "three" in keys.by_id, interval_s=0)
         assert len(issuer.requests) == 3
 
 
@@ -125,14 +122,14 @@ BAD_RESPONSES = [
 async def test_a_bad_response_keeps_the_keys_and_is_retried(issuer: Issuer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(jwks_module, "POLL_SECONDS", 0.001)
     async with fetching(issuer, refresh_ms=1) as keys:
-        await until(lambda: keys.by_id)
+        await async_wait_until(lambda: keys.by_id)
         for bad in BAD_RESPONSES:
             issuer.response = partial(list, [bad])
             count = len(issuer.requests) + 3
-            await until(lambda count=count: len(issuer.requests) >= count)  # type: ignore[misc]
+            await async_wait_until(lambda count=count: len(issuer.requests) >= count)  # type: ignore[misc]
             assert list(keys.by_id) == ["one"], bad[:100]
         issuer.response = lambda: [jwks("two")]
-        await until(lambda: list(keys.by_id) == ["two"])
+        await async_wait_until(lambda: list(keys.by_id) == ["two"])
 
 
 @pytest.mark.parametrize(

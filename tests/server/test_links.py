@@ -12,9 +12,10 @@ import pytest
 import trio
 
 from raftkafka.broker.effects import CloseLink, LinkId, NodeEffect, OpenLink, SendOnLink
+from raftkafka.cluster.waiting import async_wait_until
 from raftkafka.server import links
 
-from .harness import NODE_TWO, Client, RunningServer, eventually, framed, running_server
+from .harness import NODE_TWO, Client, RunningServer, framed, running_server
 
 LINK = LinkId("control/2")
 
@@ -25,9 +26,9 @@ async def test_link_opens_carries_frames_and_reports_closing(tmp_path: Path) -> 
         await _emit_effects(server, SendOnLink(LINK, (framed(b"one"), framed(b"two"))))
         assert [await peer.receive(), await peer.receive()] == [b"one", b"two"]
         await peer.send(b"answer")
-        await eventually(lambda: server.node.link_frames == [b"answer"])
+        await async_wait_until(lambda: server.node.link_frames == [b"answer"])
         await peer.stream.aclose()
-        await eventually(lambda: "link_closed control/2 refused=False" in server.node.calls)
+        await async_wait_until(lambda: "link_closed control/2 refused=False" in server.node.calls)
 
 
 async def test_links_and_connections_share_one_limit(tmp_path: Path) -> None:
@@ -36,10 +37,10 @@ async def test_links_and_connections_share_one_limit(tmp_path: Path) -> None:
         client = await server.connect()
         server.node.effects.append(OpenLink(LinkId("control/3"), "127.0.0.1", server.port))
         await client.round_trip(b"e")
-        await eventually(lambda: "link_closed control/3 refused=False" in server.node.calls)
+        await async_wait_until(lambda: "link_closed control/3 refused=False" in server.node.calls)
         assert await (await server.connect()).closed_by_server()
         await peer.stream.aclose()
-        await eventually(lambda: "link_closed control/2 refused=False" in server.node.calls)
+        await async_wait_until(lambda: "link_closed control/2 refused=False" in server.node.calls)
         await client.round_trip(b"e")
         assert await (await server.connect()).round_trip(b"e") == b"e"
 
@@ -49,7 +50,7 @@ async def test_link_reports_connection_refused(tmp_path: Path) -> None:
         port = unused.getsockname()[1]
     async with running_server(tmp_path) as server:
         await _emit_effects(server, OpenLink(LINK, "127.0.0.1", port))
-        await eventually(lambda: "link_closed control/2 refused=True" in server.node.calls)
+        await async_wait_until(lambda: "link_closed control/2 refused=True" in server.node.calls)
 
 
 @pytest.mark.parametrize("host", ["empty..label\u00e9", "\u00e9" * 100], ids=["empty label", "long label"])
@@ -57,7 +58,7 @@ async def test_a_link_to_a_malformed_host_fails_without_stopping_the_node(tmp_pa
     """These names fail before any lookup."""
     async with running_server(tmp_path) as server:
         await _emit_effects(server, OpenLink(LINK, host, 9092))
-        await eventually(lambda: "link_closed control/2 refused=False" in server.node.calls)
+        await async_wait_until(lambda: "link_closed control/2 refused=False" in server.node.calls)
 
 
 async def test_closed_link_has_no_callbacks_and_can_be_reopened(tmp_path: Path) -> None:
@@ -88,11 +89,11 @@ async def test_partition_drops_frames_and_healing_closes_the_link(tmp_path: Path
         await _inject_faults(server, cut_to=[2], cut_from=[])
         await _emit_effects(server, SendOnLink(LINK, (framed(b"lost"),)))
         await peer.send(b"still heard")
-        await eventually(lambda: server.node.link_frames == [b"still heard"])
+        await async_wait_until(lambda: server.node.link_frames == [b"still heard"])
         await _inject_faults(server, cut_to=[2], cut_from=[2])
         await peer.send(b"not heard")
         await _inject_faults(server, cut_to=[], cut_from=[])
-        await eventually(lambda: "link_closed control/2 refused=False" in server.node.calls)
+        await async_wait_until(lambda: "link_closed control/2 refused=False" in server.node.calls)
         assert server.node.link_frames == [b"still heard"]
         assert await peer.closed_by_server()
 
@@ -104,7 +105,7 @@ async def test_link_does_not_open_during_partition(tmp_path: Path) -> None:
             await _open_link(server)
         assert waiting.cancelled_caught
         await _inject_faults(server, cut_to=[], cut_from=[])
-        await eventually(lambda: any(call.startswith("link_") for call in server.node.calls))
+        await async_wait_until(lambda: any(call.startswith("link_") for call in server.node.calls))
 
 
 async def test_partition_affects_identified_nodes_and_not_clients(tmp_path: Path) -> None:
@@ -156,7 +157,7 @@ async def test_a_damaged_faults_file_changes_nothing(tmp_path: Path) -> None:
     async with running_server(tmp_path) as server:
         (tmp_path / "faults.json").write_text("{")
         os.kill(os.getpid(), signal.SIGUSR1)
-        await eventually(lambda: any(event == "faults-not-read" for event, _ in server.log.lines))
+        await async_wait_until(lambda: any(event == "faults-not-read" for event, _ in server.log.lines))
         assert await (await server.connect()).round_trip(b"e") == b"e"
 
 
@@ -175,7 +176,7 @@ async def _open_link(server: RunningServer) -> Client:
     await _emit_effects(server, OpenLink(LINK, "127.0.0.1", port))
     stream = await listener.accept()
     await listener.aclose()
-    await eventually(lambda: "link_opened control/2" in server.node.calls)
+    await async_wait_until(lambda: "link_opened control/2" in server.node.calls)
     return Client(stream)
 
 
@@ -185,7 +186,7 @@ async def _emit_effects(server: RunningServer, *effects: NodeEffect) -> None:
     server.node.effects.extend(effects)
     assert await client.round_trip(b"e") == b"e"
     await client.stream.aclose()
-    await eventually(lambda: "closed" in server.node.calls)
+    await async_wait_until(lambda: "closed" in server.node.calls)
 
 
 async def _inject_faults(
@@ -195,4 +196,4 @@ async def _inject_faults(
     faults = {"cut_to": cut_to, "cut_from": cut_from, "delay_to_ms": delay_to_ms or {}}
     (server.directory / "faults.json").write_text(json.dumps(faults))
     os.kill(os.getpid(), signal.SIGUSR1)
-    await eventually(lambda: any(event == "network-faults-changed" for event, _ in server.log.lines[before:]))
+    await async_wait_until(lambda: any(event == "network-faults-changed" for event, _ in server.log.lines[before:]))

@@ -19,6 +19,7 @@ import trio.testing
 
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import DiskError
+from raftkafka.cluster.waiting import async_wait_until
 from raftkafka.server import driver as driver_module
 from raftkafka.server.clock import NodeClock
 from raftkafka.server.disk import PosixDisk
@@ -30,7 +31,7 @@ from raftkafka.server.settings import ListenerAddress, ServerSettings
 from raftkafka.server.stream import SHARED_BYTES
 
 from .fake_node import FakeNode
-from .harness import RecordingLog, eventually, framed, running_server
+from .harness import RecordingLog, framed, running_server
 
 
 async def test_fragmented_frames_are_reassembled(tmp_path: Path) -> None:
@@ -61,7 +62,7 @@ async def test_delayed_responses_keep_request_order(tmp_path: Path) -> None:
         client = await server.connect()
         await client.send(b"later")
         await client.send(b"e1")
-        await eventually(lambda: node.frame_count == 2)
+        await async_wait_until(lambda: node.frame_count == 2)
         node.on_tick = lambda now_ms: node.release()
         node.deadline_ms = 0
         await client.send(b"swallowed")
@@ -83,7 +84,7 @@ async def test_reading_pauses_while_too_many_bytes_are_unsent(tmp_path: Path) ->
         client = await server.connect()
         for _ in range(200):
             await client.send(b"g" + struct.pack(">i", 1_000_000))
-        await eventually(lambda: server.node.frame_count)
+        await async_wait_until(lambda: server.node.frame_count)
         await trio.sleep(0.1)
         assert server.node.frame_count < 100
         for _ in range(200):
@@ -96,14 +97,14 @@ async def test_reading_pauses_at_pending_request_limit_and_resumes(tmp_path: Pat
         client = await server.connect()
         for _ in range(15):
             await client.send(b"later")
-        await eventually(lambda: node.frame_count == 10)
+        await async_wait_until(lambda: node.frame_count == 10)
         node.on_tick = lambda now_ms: node.release()
         node.deadline_ms = 0
         other = await server.connect()
         await other.send(b"swallowed")
         for _ in range(10):
             assert await client.receive() == b"released"
-        await eventually(lambda: node.frame_count == 16)
+        await async_wait_until(lambda: node.frame_count == 16)
 
 
 async def test_a_serial_server_starts_a_request_after_the_previous_response(tmp_path: Path) -> None:
@@ -112,7 +113,7 @@ async def test_a_serial_server_starts_a_request_after_the_previous_response(tmp_
         client, other = await server.connect(), await server.connect()
         for _ in range(3):
             await client.send(b"later")
-        await eventually(lambda: node.frame_count)
+        await async_wait_until(lambda: node.frame_count)
         await other.send(b"g" + struct.pack(">i", 1))
         await other.receive()
         assert node.frame_count == 2
@@ -120,7 +121,7 @@ async def test_a_serial_server_starts_a_request_after_the_previous_response(tmp_
         node.deadline_ms = 0
         await other.send(b"swallowed")
         assert await client.receive() == b"released"
-        await eventually(lambda: node.frame_count >= 4)
+        await async_wait_until(lambda: node.frame_count >= 4)
 
 
 async def test_the_timer_ticks_at_the_deadline_and_is_moved_by_an_earlier_one(tmp_path: Path) -> None:
@@ -133,7 +134,7 @@ async def test_the_timer_ticks_at_the_deadline_and_is_moved_by_an_earlier_one(tm
         await client.round_trip(b"e")
         node.deadline_ms = base_ms + 30
         await client.round_trip(b"e")
-        await eventually(lambda: node.ticks)
+        await async_wait_until(lambda: node.ticks)
         assert base_ms + 30 <= node.ticks[0] < base_ms + 500
 
 
@@ -152,7 +153,7 @@ async def test_past_deadline_is_not_logged_as_stall(tmp_path: Path) -> None:
     async with running_server(tmp_path) as server:
         server.node.deadline_ms = 0
         await (await server.connect()).round_trip(b"e")
-        await eventually(lambda: server.node.ticks)
+        await async_wait_until(lambda: server.node.ticks)
         assert "event-loop-stalled" not in [event for event, _ in server.log.lines]
 
 

@@ -15,12 +15,13 @@ import trio
 
 from raftkafka.broker.effects import CloseLink, LinkId, OpenLink, SendOnLink
 from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
+from raftkafka.cluster.waiting import async_wait_until
 from raftkafka.security.listener_keys import keys_of_listener
 from raftkafka.security.tls import TlsError, TlsSettings, tls_settings
 from raftkafka.server.log import ServerLog
 from raftkafka.server.tls import ListenerTls, TlsSocket, _joined
 
-from .harness import Client, RunningServer, eventually, framed, running_server
+from .harness import Client, RunningServer, framed, running_server
 
 LISTENER = "PLAINTEXT"  # the name of the harness's only listener; it does not imply a protocol
 AUTHORITY = CertificateAuthority.make("tests")
@@ -88,7 +89,7 @@ async def test_slow_reader_gets_all_bytes_and_blocks_no_other_client(tmp_path: P
         payload = b"e" + os.urandom(12_000_000)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(slow.send, payload)
-            await eventually(lambda: server.node.frame_count == 1)
+            await async_wait_until(lambda: server.node.frame_count == 1)
             assert await other.round_trip(b"e quick") == b"e quick"
             assert await slow.receive() == payload
 
@@ -116,7 +117,7 @@ async def test_a_reset_before_accept_ends_only_that_connection(
             patch.setattr(socket.socket, "accept", accept_reset)
             if failing in ("setsockopt", "getpeername"):
                 patch.setattr(socket.socket, failing, fail)
-            await eventually(lambda: accepted and accepted[0].fileno() < 0)
+            await async_wait_until(lambda: accepted and accepted[0].fileno() < 0)
         client = await connect_tls(server, tmp_path=tmp_path) if with_tls else await server.connect()
         assert await client.round_trip(b"e") == b"e"
 
@@ -147,7 +148,7 @@ async def test_missing_or_invalid_client_certificate_is_rejected(
         )  # in TLS 1.3 the server verifies it after this returns
         with pytest.raises((trio.BrokenResourceError, trio.EndOfChannel)):
             await client.round_trip(b"e")
-        await eventually(lambda: reason in " ".join(server.log.reasons()))
+        await async_wait_until(lambda: reason in " ".join(server.log.reasons()))
         assert server.node.connections == []
 
 
@@ -160,7 +161,7 @@ async def test_a_certificate_that_cannot_be_parsed_fails_only_its_connection(
     monkeypatch.setattr(TlsSocket, "subject", unparsable)
     async with running_server(tmp_path, tls=tls({**keys, "ssl.client.auth": "required"})) as server:
         client = await connect_tls(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("alice"))
-        await eventually(lambda: "invalid ASN.1" in " ".join(server.log.reasons()))
+        await async_wait_until(lambda: "invalid ASN.1" in " ".join(server.log.reasons()))
         assert server.node.connections == []
         await trio.aclose_forcefully(client.stream)
 
@@ -170,11 +171,11 @@ async def test_tls_mismatch_closes_connection_and_is_logged(tmp_path: Path, keys
         plain = await server.connect()
         await plain.send(b"e")
         assert await plain.closed_by_server()
-        await eventually(lambda: "the peer does not use TLS" in " ".join(server.log.reasons()))
+        await async_wait_until(lambda: "the peer does not use TLS" in " ".join(server.log.reasons()))
     async with running_server(tmp_path) as server:
         with pytest.raises((trio.BrokenResourceError, OSError)):
             await connect_tls(server, tmp_path=tmp_path)
-        await eventually(lambda: "the peer uses TLS, but this listener does not" in " ".join(server.log.reasons()))
+        await async_wait_until(lambda: "the peer uses TLS, but this listener does not" in " ".join(server.log.reasons()))
 
 
 async def test_renewed_certificate_applies_to_new_connections_and_corrupt_file_is_ignored(tmp_path: Path, keys: dict[str, str]) -> None:
@@ -219,11 +220,11 @@ async def test_link_to_tls_listener_uses_mutual_tls(tmp_path: Path, keys: dict[s
     async with running_server(tmp_path, tls=secured) as server:
         server.node.effects.append(OpenLink(link, "127.0.0.1", server.port))
         await (await connect_tls(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("a"))).round_trip(b"e")
-        await eventually(lambda: "link_opened control/2" in server.node.calls)
-        await eventually(lambda: "User:CN=n1" in [each.principal for each in server.node.connections])  # the node's own certificate
+        await async_wait_until(lambda: "link_opened control/2" in server.node.calls)
+        await async_wait_until(lambda: "User:CN=n1" in [each.principal for each in server.node.connections])  # the node's own certificate
         server.node.effects.append(SendOnLink(link, (framed(b"e over"), framed(b"e there"))))
         await (await connect_tls(server, tmp_path=tmp_path, certificate=AUTHORITY.issue("b"))).round_trip(b"e")
-        await eventually(lambda: server.node.link_frames == [b"e over", b"e there"])
+        await async_wait_until(lambda: server.node.link_frames == [b"e over", b"e there"])
         server.node.effects.append(CloseLink(link))
 
 

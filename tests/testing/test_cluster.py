@@ -7,7 +7,6 @@ import re
 import tempfile
 import threading
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 import psutil
@@ -15,6 +14,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 from raftkafka.cluster.process_table import command_line_of
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.operating_system import can_fork_brokers
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
@@ -22,13 +22,6 @@ from raftkafka.tools.librdkafka.clients import records_of
 from tests.balancing import NO_BALANCING
 
 pytestmark = pytest.mark.cluster
-
-
-def eventually(condition: Callable[[], bool], *, timeout_s: float = 10.0) -> None:
-    deadline = time.monotonic() + timeout_s
-    while not condition():
-        assert time.monotonic() < deadline, f"it did not happen in {timeout_s} s"
-        time.sleep(0.02)
 
 
 def pid_of(cluster: Cluster, node_id: int) -> int:
@@ -70,7 +63,7 @@ def test_killed_leader_is_replaced_and_rejoins_the_isr(kafka: Kafka) -> None:
     assert cluster.leader_of(topic) != leader
     assert leader not in cluster.isr_of(topic)
     cluster.start(leader)
-    eventually(lambda: leader in cluster.isr_of(topic))
+    wait_until(lambda: leader in cluster.isr_of(topic))
     assert read(kafka.bootstrap, topic, kafka.group(), 2) == ["a", "b"]
 
 
@@ -186,9 +179,9 @@ def test_the_next_cluster_cleans_up_after_a_supervisor_that_was_killed() -> None
         for _ in ("during the call", "before the call"):
             with pytest.raises(ClusterError, match="supervisor process failed"):
                 wait_for_ever(cluster)
-    eventually(lambda: not command_line_of(running))
+    wait_until(lambda: not command_line_of(running))
     with Cluster(nodes=1):
-        eventually(lambda: not home.exists())
+        wait_until(lambda: not home.exists())
         assert not command_line_of(paused)
 
 

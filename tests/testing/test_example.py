@@ -11,8 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing.plugin import Kafka
-from tests.testing.test_cluster import eventually, read, send
+from tests.testing.test_cluster import read, send
 
 pytestmark = pytest.mark.cluster
 
@@ -51,7 +52,7 @@ def test_the_example_starts_while_its_coordinator_moves(kafka: Kafka, monkeypatc
     with kafka.cluster.inject_error("OffsetFetch", "NOT_COORDINATOR", times=1) as moved:
         application.start()
         try:
-            eventually(lambda: moved.count == 1, timeout_s=60)
+            wait_until(lambda: moved.count == 1)
             assert len(read(kafka.bootstrap, invoices, kafka.group(), 1)) == 1
         finally:
             stop.set()

@@ -15,19 +15,15 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 from raftkafka.cluster.process_table import command_line_of, is_paused
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
-from tests.testing.test_cluster import eventually as briefly
 from tests.testing.test_cluster import pid_of, send
 
 pytestmark = pytest.mark.cluster
 
 API_VERSIONS = struct.pack(">ihhih", 10, 18, 0, 1, -1)
 DAY_MS = 86_400_000
-
-
-def eventually(condition: Any) -> None:
-    briefly(condition, timeout_s=60)
 
 
 def records_of(kafka: Kafka, topic: str) -> list[Any]:
@@ -95,8 +91,8 @@ def test_forced_election_moves_the_leader_and_back(kafka: Kafka) -> None:
     cluster, topic = kafka.cluster, kafka.topic()
     replicas = replicas_of(kafka, topic)
     with cluster.inject(f"elect-leader leader:{topic}:0 n{replicas[2]}"):
-        eventually(lambda: cluster.leader_of(topic) == replicas[2])
-    eventually(lambda: replicas_of(kafka, topic) == replicas)
+        wait_until(lambda: cluster.leader_of(topic) == replicas[2])
+    wait_until(lambda: replicas_of(kafka, topic) == replicas)
 
 
 def test_flapping_keeps_electing_leaders_and_loses_nothing(kafka: Kafka) -> None:
@@ -105,7 +101,7 @@ def test_flapping_keeps_electing_leaders_and_loses_nothing(kafka: Kafka) -> None
     leaders = [cluster.leader_of(topic)]
     with cluster.inject(f"flap-leader leader:{topic} 100 ms"):
         for number in range(3):
-            eventually(lambda: leaders.append(cluster.leader_of(topic)) or leaders[-1] != leaders[-2])  # type: ignore[func-returns-value]
+            wait_until(lambda: leaders.append(cluster.leader_of(topic)) or leaders[-1] != leaders[-2])  # type: ignore[func-returns-value]
             produce(producer, topic, str(number))
     records = records_of(kafka, topic)
     assert [record.value() for record in records] == [b"first", b"0", b"1", b"2"]
@@ -118,10 +114,10 @@ def test_reassignment_moves_the_partition_off_its_leader_and_back(kafka: Kafka, 
     send(kafka.bootstrap, topic, "a")
     replicas = replicas_of(kafka, topic)
     with cluster.inject(f"reassign leader:{topic}") as fault:
-        eventually(lambda: sorted(replicas_of(kafka, topic)) == sorted({1, 2, 3} - set(fault.nodes)))
+        wait_until(lambda: sorted(replicas_of(kafka, topic)) == sorted({1, 2, 3} - set(fault.nodes)))
         with pytest.raises(ClusterError, match="another leadership fault is active"):
             cluster.inject(f"elect-leader leader:{topic}")
-    eventually(lambda: replicas_of(kafka, topic) == replicas)
+    wait_until(lambda: replicas_of(kafka, topic) == replicas)
     assert values_of(kafka, topic) == ["a"]
 
 
@@ -132,7 +128,7 @@ def test_unclean_election_loses_acknowledged_records_and_restores_the_topic(kafk
     with cluster.inject(f"unclean-election leader:{topic} 600000 ms"):
         assert send(kafka.bootstrap, topic, "lost", acks="all") == [1]
     assert values_of(kafka, topic) == ["kept"]
-    eventually(lambda: replicas_of(kafka, topic) == replicas)
+    wait_until(lambda: replicas_of(kafka, topic) == replicas)
     admin = AdminClient(kafka.confluent_config())
     (described,) = admin.describe_configs([ConfigResource(ConfigResource.Type.TOPIC, topic)]).values()
     assert described.result(30)["min.insync.replicas"].value == "2"
@@ -141,11 +137,11 @@ def test_unclean_election_loses_acknowledged_records_and_restores_the_topic(kafk
 def is_truncated_by_a_crash(kafka: Kafka) -> bool:
     cluster, topic = kafka.cluster, kafka.topic()
     producer = connected_producer(kafka, topic, acks=1)
-    eventually(lambda: len({log_bytes(cluster, node_id, topic) for node_id in cluster.node_ids}) == 1)
+    wait_until(lambda: len({log_bytes(cluster, node_id, topic) for node_id in cluster.node_ids}) == 1)
     leader = cluster.leader_of(topic)
     with cluster.inject(f"kill-with-lag n{leader} 500 ms"):
         produce(producer, topic, "truncated")
-        eventually(lambda: cluster.leader_of(topic) != leader)
+        wait_until(lambda: cluster.leader_of(topic) != leader)
     return values_of(kafka, topic) == ["first"]
 
 
@@ -181,8 +177,8 @@ def test_stall_pauses_a_node_repeatedly(kafka: Kafka) -> None:
     pid = pid_of(kafka.cluster, 2)
     with kafka.cluster.inject("stall n2 100 ms"):
         for _ in range(2):
-            eventually(lambda: is_paused(pid))
-            eventually(lambda: not is_paused(pid))
+            wait_until(lambda: is_paused(pid))
+            wait_until(lambda: not is_paused(pid))
     assert not is_paused(pid)
 
 
@@ -215,7 +211,7 @@ def test_leader_exits_when_its_disk_is_full_and_loses_nothing(kafka: Kafka) -> N
         (node_id,) = fault.nodes
         pid = pid_of(cluster, node_id)
         produce(producer, topic, "x" * 6000)
-        eventually(lambda: not command_line_of(pid))
+        wait_until(lambda: not command_line_of(pid))
         assert "the disk is full" in cluster.log_of(node_id)
     assert cluster.isr_of(topic) == [1, 2, 3]
     assert values_of(kafka, topic) == ["first", "x" * 6000]

@@ -18,9 +18,9 @@ import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 from raftkafka.cluster.process_table import command_line_of
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
-from tests.testing.test_cluster import eventually
 
 pytestmark = pytest.mark.cluster
 
@@ -91,7 +91,7 @@ def test_nothing_outlives_a_killed_test_process_even_if_its_forked_child_does() 
         assert process.stdout is not None
         home, *pids = process.stdout.readline().split()
         process.send_signal(signal.SIGKILL)
-        eventually(lambda: not any(command_line_of(int(pid)) for pid in pids) and not Path(home).exists(), timeout_s=TIMEOUT_S)
+        wait_until(lambda: not any(command_line_of(int(pid)) for pid in pids) and not Path(home).exists(), timeout_s=TIMEOUT_S)
 
 
 def test_a_cluster_cannot_be_sent_to_a_spawned_process(kafka: Kafka) -> None:

@@ -19,6 +19,7 @@ import pytest
 
 from raftkafka.base.program import program
 from raftkafka.cluster.process_table import command_line_of
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster
 from raftkafka.testing.http_api.app import MAX_BODY_BYTES, routes
 from raftkafka.testing.http_api.openapi import ERROR, document_text
@@ -26,7 +27,7 @@ from raftkafka.testing.http_api.operations import OPERATIONS
 from raftkafka.testing.http_api.schemas import validate
 from raftkafka.testing.http_api.session import Session
 from tests import balancing
-from tests.testing.test_cluster import eventually, send
+from tests.testing.test_cluster import send
 
 OPENAPI_FILE = Path(__file__).parents[2] / "docs" / "testing" / "openapi.json"
 OTHER_FORMS = {
@@ -171,7 +172,7 @@ def test_every_operation_has_its_effect(api: Api) -> None:
 
     def leaves_and_rejoins_the_isr(fault: str, repair: str) -> None:
         api("POST", f"/v1/{fault}", node_ids=[3])
-        eventually(lambda: 3 not in api("GET", f"{partition}/isr")["node_ids"], timeout_s=60)
+        wait_until(lambda: 3 not in api("GET", f"{partition}/isr")["node_ids"])
         api("POST", f"/v1/{repair}", **({} if repair in ("heal", "restore") else {"node_ids": [3]}))
         api("POST", "/v1/wait-until-healthy", timeout_s=60)
 
@@ -184,7 +185,7 @@ def test_every_operation_has_its_effect(api: Api) -> None:
     assert re.search(r"network-faults-changed.*7", api("GET", "/v1/nodes/1/log"))
     api("POST", "/v1/restore")
     api("PUT", f"{partition}/leader", node_id=2)
-    eventually(lambda: api("GET", f"{partition}/leader") == {"node_id": 2}, timeout_s=60)
+    wait_until(lambda: api("GET", f"{partition}/leader") == {"node_id": 2})
     assert api("GET", "/v1/controller")["node_id"] in (1, 2, 3)
 
     for route, arguments in (("inject-error", {"error": "NOT_ENOUGH_REPLICAS"}), ("delay-responses", {"ms": 1}), ("drop-response", {})):
@@ -202,7 +203,7 @@ def test_every_operation_has_its_effect(api: Api) -> None:
     assert record["recovered_s"] > record["began_s"]
     assert "without replication" in api("GET", "/v1/trace?title=orders")
     api("DELETE", f"/v1/topics/{topic}")
-    eventually(lambda: api.request("GET", f"{partition}/isr")[0] == 409, timeout_s=60)
+    wait_until(lambda: api.request("GET", f"{partition}/isr")[0] == 409)
 
 
 @pytest.mark.cluster
@@ -228,4 +229,4 @@ def test_cluster_has_no_api_by_default_and_exits_when_its_parent_is_killed() -> 
             assert psutil.Process(printed["pid"]).net_connections() == []
         finally:
             process.kill()
-    eventually(lambda: not any(map(command_line_of, pids)) and not Path(printed["properties_file"]).exists(), timeout_s=60)
+    wait_until(lambda: not any(map(command_line_of, pids)) and not Path(printed["properties_file"]).exists())

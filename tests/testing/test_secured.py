@@ -13,10 +13,10 @@ from confluent_kafka import KafkaError, KafkaException, Producer
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, NewTopic, ResourcePatternType, ResourceType
 
 from raftkafka.base.program import program
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
 from tests.balancing import NO_BALANCING
-from tests.testing.test_cluster import eventually
 
 pytestmark = pytest.mark.cluster
 
@@ -57,7 +57,7 @@ def test_only_the_admin_may_manage_acls(secure_kafka: Kafka) -> None:
     with pytest.raises(KafkaException, match="CLUSTER_AUTHORIZATION_FAILED"):
         user.create_acls([acl])[acl].result()
     admin.create_acls([acl])[acl].result()
-    eventually(lambda: produce(secure_kafka.confluent_config(), topic) == KafkaError.TOPIC_AUTHORIZATION_FAILED)
+    wait_until(lambda: produce(secure_kafka.confluent_config(), topic) == KafkaError.TOPIC_AUTHORIZATION_FAILED)
     with pytest.raises(ClusterError, match="Its users are alice and admin"):
         secure_kafka.confluent_config("bob")
 
@@ -72,7 +72,7 @@ def use_every_method(cluster: Cluster, client: dict[str, str], film: Path) -> No
         assert produce(client, topic) is None
         assert lost.count == 1 and late.count >= 1
     cluster.isolate(2)
-    eventually(lambda: cluster.leader_of(topic) != 2, timeout_s=60)
+    wait_until(lambda: cluster.leader_of(topic) != 2)
     cluster.heal()
     cluster.delay(1, ms=1)
     cluster.pause(3)

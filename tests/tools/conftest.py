@@ -8,10 +8,11 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from raftkafka.cluster import systems
+from raftkafka.cluster.waiting import wait_until
 from tests.cluster.conftest import balancing_cluster as balancing_cluster
 from tests.cluster.conftest import fresh_name as fresh_name
 from tests.cluster.conftest import own_cluster as own_cluster
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import kafka_home
 
 
@@ -46,7 +47,7 @@ def apache_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems
             except Exception:
                 return False
 
-        eventually(answers, timeout_s=60, what="Apache Kafka's broker responds")
+        wait_until(answers, what="Apache Kafka's broker responds")
         yield system
     finally:
         for node in system.nodes:

@@ -14,7 +14,7 @@ import pytest
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, ResourcePatternType, ResourceType
 
 from raftkafka.cluster.systems import System
-from tests.cluster.real_cluster import eventually
+from raftkafka.cluster.waiting import wait_until
 from tests.java.apache_kafka import run_tool as run_as_process
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, both, ours_only, replacing, run_ours, with_bootstrap
@@ -127,7 +127,7 @@ def test_modifying_commands_match_apache_kafka(apache: System, tmp_path: Path) -
     do("kafka-get-offsets", "--topic {topic} --time earliest")
     do("kafka-topics", "--alter --topic {topic} --partitions 3")
     do("kafka-topics", "--delete --topic {topic}")
-    eventually(lambda: "life." not in ours_only(apache, "kafka-topics", "--list").stdout, what="both topics are gone")
+    wait_until(lambda: "life." not in ours_only(apache, "kafka-topics", "--list").stdout, what="both topics are gone")
     do("kafka-topics", "--delete --topic {topic}")
 
 

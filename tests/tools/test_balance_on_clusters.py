@@ -15,7 +15,8 @@ import pytest
 from confluent_kafka import Producer
 
 from raftkafka.cluster import systems
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
 
@@ -67,7 +68,7 @@ def test_balance_shows_load_and_plans_no_moves_when_balanced(balancing_cluster: 
             is_even = response["settled"] and sum(loads) > 2_000_000 and max(loads) < 1.3 * sum(loads) / 3
             return response if is_even and not response["moves"] else None
 
-        response = eventually(at_rest, timeout_s=20, what="an even load")
+        response = wait_until(at_rest, what="an even load")
         assert [broker["broker_id"] for broker in response["brokers"]] == [1, 2, 3]
         assert sum(broker["leaders"] for broker in response["brokers"]) == 6
         assert {each["partition"] for each in response["partitions"]} == set(range(6))

@@ -28,6 +28,7 @@ from raftkafka.client.security import ClientSecurity, SecurityError
 from raftkafka.cluster import systems
 from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.ports import free_range
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.security.jaas import module_of
 from raftkafka.tools.command_line.properties_file import librdkafka_settings, read_untrimmed_properties
 from raftkafka.tools.errors import ToolError
@@ -262,7 +263,7 @@ def address(folder: Path) -> Iterator[str]:
     running = systems.raftkafka(folder / "node", 1, settings)
     running.start()
     try:
-        systems.wait_until(lambda: secured_system.is_responding(running), timeout_s=90, what="a response to the administrator")
+        wait_until(lambda: secured_system.is_responding(running), what="a response to the administrator")
         yield address
     finally:
         for node in running.nodes:

@@ -17,9 +17,10 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import ToolResult
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster
 from raftkafka.tools.run import run_tool
-from tests.cluster.real_cluster import RealCluster, eventually
+from tests.cluster.real_cluster import RealCluster
 from tests.java.tool_server import run_tool as run_apaches
 from tests.tools.compare import assert_same, both, ours_only, run_ours
 
@@ -409,5 +410,5 @@ def read_until(descriptor: int, text: str) -> str:
         seen += os.read(descriptor, 1000).decode()
         return text in seen
 
-    eventually(look, what=f"{text!r} on the terminal")
+    wait_until(look, what=f"{text!r} on the terminal")
     return seen

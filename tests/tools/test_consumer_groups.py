@@ -14,7 +14,8 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 from tests.tools.compare import HasBootstrap, assert_same, replacing
 from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
@@ -59,7 +60,7 @@ def commit(cluster: HasBootstrap, group: str, offsets: list[tuple[str, int, int]
             return False
         return True
 
-    eventually(committed, what=f"a commit of {group}")
+    wait_until(committed, what=f"a commit of {group}")
     consumer.close()
 
 
@@ -89,7 +90,7 @@ def wait_until_all_is_read(cluster: HasBootstrap, group: str, *, members: int) -
         all_read = len(rows) == sum(TOPICS.values()) and all(row[5] == "0" and row[6] != "-" for row in rows)
         return all_read and len({row[6] for row in rows}) == members and not shown.stderr
 
-    eventually(settled, timeout_s=40, what=f"{group} has read everything")
+    wait_until(settled, what=f"{group} has read everything")
 
 
 @pytest.fixture(scope="module")

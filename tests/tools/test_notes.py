@@ -24,8 +24,8 @@ from confluent_kafka.admin import AdminClient
 from raftkafka.base.program import program
 from raftkafka.cluster import apache_kafka
 from raftkafka.cluster.ports import unused_ports
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.tools.node.server_stop import running_nodes
-from tests.cluster.real_cluster import eventually
 from tests.java.apache_kafka import kafka_home
 from tests.java.tool_server import run_tool
 from tests.tools.compare import significant_lines
@@ -105,10 +105,10 @@ class Terminal:
         reader.start()
         try:
             wanted = len(command.printed)
-            eventually(lambda: len(lines) >= wanted, timeout_s=TIMEOUT_S, what=f"line {command.line_number} prints {wanted} lines: {lines}")
+            wait_until(lambda: len(lines) >= wanted, timeout_s=TIMEOUT_S, what=f"line {command.line_number} prints {wanted} lines: {lines}")
             group = arguments[arguments.index("--group") + 1] if "--group" in arguments else None
             if group is not None:
-                eventually(lambda: self._is_joined(group), timeout_s=TIMEOUT_S, what=f"the group {group} has a member")
+                wait_until(lambda: self._is_joined(group), timeout_s=TIMEOUT_S, what=f"the group {group} has a member")
             time.sleep(0.3)
             process.send_signal(signal.SIGINT)
             process.wait(timeout=TIMEOUT_S)
@@ -169,7 +169,7 @@ def test_last_command_stops_the_node(at_terminal: Terminal) -> None:
         elif step.tool in (*NODE_TOOLS, "kafka-broker-api-versions"):
             assert len(at_terminal.nodes()) == (step.tool not in NODE_TOOLS[:2])
             at_terminal.run(step)
-    eventually(lambda: not at_terminal.nodes(), timeout_s=TIMEOUT_S, what="the node exits")
+    wait_until(lambda: not at_terminal.nodes(), timeout_s=TIMEOUT_S, what="the node exits")
 
 
 @pytest.mark.usefixtures("interruptible")

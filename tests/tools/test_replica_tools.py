@@ -15,7 +15,8 @@ import pytest
 from confluent_kafka import Producer
 
 from raftkafka.cluster.apache_kafka import ToolResult
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 from tests.cluster.test_log_directories import Cluster as TwoDirectories
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, replacing, significant_lines
@@ -101,9 +102,8 @@ class Pair:
         return f"{results.exit_code}\n{same(results.stdout)}"
 
     def wait_until_nothing_moves(self) -> None:
-        eventually(
+        wait_until(
             lambda: "No partition" in run_in_process(REASSIGN, "--bootstrap-server", self.cluster.bootstrap, "--list").stdout,
-            timeout_s=40,
             what="moves end",
         )
 
@@ -175,7 +175,7 @@ def test_log_directory_moves_match_apache_kafka(replicas: TwoDirectories, tmp_pa
     assert "Partition moves-1-0 on broker 2 is not being moved from log dir" in pair.step("--verify").stdout
     assert "Successfully started moving log directory to" in pair.step("--execute --replica-alter-log-dirs-throttle 100000000").stdout
     for topic in NAMES:
-        eventually(lambda topic=topic: directory_of(topic) == targets[topic], what=f"{topic} in its new directory")
+        wait_until(lambda topic=topic: directory_of(topic) == targets[topic], what=f"{topic} in its new directory")
     assert "Reassignment of replica moves-1-0-2 completed successfully." in pair.step("--verify").stdout
     pair.files = tuple(plan_file(tmp_path, topic, {0: [2, 3]}, log_dirs=["/nowhere", "any"]) for topic in NAMES)
     rejected = pair.one(0, "--execute")

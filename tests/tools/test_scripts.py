@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from raftkafka.cluster.ports import unused_ports
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.tools.registry import SCRIPTS
 from raftkafka.tools.scripts import write_scripts
-from tests.cluster.real_cluster import eventually
 from tests.tools.test_storage import CLUSTER_ID
 
 ROOT = Path(__file__).parents[2]
@@ -131,7 +131,7 @@ def test_node_is_formatted_started_and_stopped(scripts: Path, tmp_path: Path) ->
     finally:
         stopped = run(scripts / "kafka-server-stop.sh", "--node-id", "4711")
     assert (stopped.returncode, stopped.stdout, stopped.stderr) == (0, "", "")
-    eventually(lambda: run(scripts / "kafka-server-stop.sh", "--node-id", "4711").returncode == 1, what="the node has stopped")
+    wait_until(lambda: run(scripts / "kafka-server-stop.sh", "--node-id", "4711").returncode == 1, what="the node has stopped")
     foreground = subprocess.Popen([str(scripts / "kafka-server-start"), str(properties)], stderr=subprocess.DEVNULL)
     try:
         assert run(scripts / "kafka-topics", *where, "--list").stdout == "born\n"

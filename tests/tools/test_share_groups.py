@@ -14,7 +14,8 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Producer, ShareConsumer
 
-from tests.cluster.real_cluster import RealCluster, eventually
+from raftkafka.cluster.waiting import wait_until
+from tests.cluster.real_cluster import RealCluster
 from tests.tools.compare import HasBootstrap, assert_same, replacing
 from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
@@ -50,7 +51,7 @@ def wait_until_all_is_read(cluster: HasBootstrap, group: str) -> None:
         rows = [line.split() for line in shown.stdout.splitlines() if line.startswith(group)]
         return len(rows) == TOPICS["alpha"] and all(row[3:] == [str(RECORDS), "0"] for row in rows)
 
-    eventually(settled, timeout_s=40, what=f"{group} has read everything")
+    wait_until(settled, what=f"{group} has read everything")
 
 
 @pytest.fixture(scope="module")

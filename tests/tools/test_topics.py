@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from raftkafka.cluster.waiting import wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.tools.compare import assert_same, both, ours_only, replacing, with_bootstrap
 from tests.tools.compare import run_ours as ours_anywhere
@@ -209,9 +210,7 @@ def test_partition_filters_after_a_broker_failure(topics: RealCluster, own_clust
     def lost() -> bool:
         return "none" in ours_only(cluster, TOOL, "--describe", "--topic", "single").stdout
 
-    from tests.cluster.real_cluster import eventually
-
-    eventually(lost, what="the loss of node 3 is seen")
+    wait_until(lost, what="the loss of node 3 is seen")
     for report in (
         "--topic single",
         "--topic pair",

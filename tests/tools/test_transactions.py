@@ -12,7 +12,7 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from tests.cluster.real_cluster import eventually
+from raftkafka.cluster.waiting import wait_until
 from tests.tools.compare import HasBootstrap, assert_same, both, ours_only
 from tests.tools.transaction_fixtures import DONE_ID, OPEN_ID, begin, leave_hanging, transactional_producer
 
@@ -35,7 +35,7 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[HasBootstrap]:
     begin(done, TOPIC, 1)
     done.commit_transaction()
     begin(still_open, TOPIC, 2)
-    eventually(lambda: "CompleteCommit" in ours_only(cluster, TOOL, "list").stdout, what="the end of the transaction that is done")
+    wait_until(lambda: "CompleteCommit" in ours_only(cluster, TOOL, "list").stdout, what="the end of the transaction that is done")
     yield cluster
     still_open.abort_transaction()
 

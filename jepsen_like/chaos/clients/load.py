@@ -19,7 +19,7 @@ from jepsen_like.chaos.clients.worker import ClientKind, ClientTask, Consumers, 
 from jepsen_like.chaos.clients.workload import FINAL_GROUP
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.systems import wait_until
+from raftkafka.cluster.waiting import poll_until
 
 FROZEN_AFTER_S = 30.0
 """A client process that has sent no heartbeat for this long is replaced."""
@@ -62,7 +62,7 @@ class Load:
         for kind in (ClientKind.CREATE_TOPICS, *([ClientKind.WARM_UP] if warms_up else [])) if self.clients else ():
             if problem := self._run_job(attrs.evolve(self._job, kind=kind), _ADMIN_TIMEOUT_S):
                 raise ClientFailed(problem)
-        wait_until(lambda: all(each.is_ready or each.exit_code is not None for each in self.clients), timeout_s=_START_TIMEOUT_S)
+        poll_until(lambda: all(each.is_ready or each.exit_code is not None for each in self.clients), timeout_s=_START_TIMEOUT_S)
         for client in self.clients:
             if not client.is_ready:
                 raise ClientFailed(f"{client.task.name} did not start; {self._log} may say why.")
@@ -99,7 +99,7 @@ class Load:
             return None
         problem = self._run_job(attrs.evolve(self._job, ends=self._recording.end_offsets()), _READ_BACK_TIMEOUT_S)
         if self._settings.is_steady:
-            if not wait_until(lambda: not self._lagging_groups(), timeout_s=CATCH_UP_S):
+            if not poll_until(lambda: not self._lagging_groups(), timeout_s=CATCH_UP_S, interval_s=0.1):
                 self.notes.append(f"These groups did not catch up within {CATCH_UP_S:.0f} s: {', '.join(self._lagging_groups())}.")
             self._wait_for([each for each in self.clients if each.task.kind in _STEADY_MEMBERS], _STOP_TIMEOUT_S)
         return problem

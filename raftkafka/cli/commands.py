@@ -113,9 +113,9 @@ def config_group() -> None:
 
 @config_group.command("keys")
 @click.option("--topic", is_flag=True, help="List topic configs instead of broker configs.")
-@click.option("--acting", is_flag=True, help="List only the broker configs that have an effect in raftkafka.")
+@click.option("--effective", "--acting", is_flag=True, help="List only the broker configs that have an effect in raftkafka.")
 @click.argument("containing", default="")
-def config_keys(topic: bool, acting: bool, containing: str) -> None:
+def config_keys(topic: bool, effective: bool, containing: str) -> None:
     """List config keys with their types and defaults.
 
     With CONTAINING, list only the keys that contain this text. The last column shows the allowed values.
@@ -124,7 +124,7 @@ def config_keys(topic: bool, acting: bool, containing: str) -> None:
     from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS
 
     for name, definition in sorted((TOPIC_DEFS if topic else BROKER_DEFS).items()):
-        if containing in name and not definition.internal and (topic or not acting or name in EFFECTIVE_KEYS):
+        if containing in name and not definition.internal and (topic or not effective or name in EFFECTIVE_KEYS):
             default = "(none)" if definition.default is None else definition.default
             click.echo("\t".join((name, definition.type.name.lower(), default, definition.allowed)).rstrip())
 

@@ -117,8 +117,12 @@ def _commands(command: click.Command, path: str) -> Iterator[tuple[str, list[str
             yield from _commands(command.commands[name], f"{path} {name}".strip())
     else:
         shown = [param for param in command.params if not getattr(param, "hidden", False)]
-        names = [param.opts[-1] if isinstance(param, click.Option) else (param.name or "").upper() for param in shown]
+        names = [name for param in shown for name in _names_of(param)]
         yield path, sorted(names)
+
+
+def _names_of(param: click.Parameter) -> list[str]:
+    return [name for name in param.opts if name.startswith("--")] if isinstance(param, click.Option) else [(param.name or "").upper()]
 
 
 def _current(names: list[str]) -> list[str]:

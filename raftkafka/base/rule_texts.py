@@ -111,7 +111,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "An entry is committed while it is durable on only a minority, and can be lost when the leader loses power.",
         "the thesis, 10.2.1 (Q7)",
     ),
-    Rule.VOTER_NEEDS_ITS_DIRECTORY: RuleText(
+    Rule.IDENTIFY_VOTERS_BY_DIRECTORY: RuleText(
         Area.RAFT,
         "A voter is identified by its node id and directory id. A node with a new, empty disk cannot vote until it is added again.",
         "A node that has lost its log and its vote keeps voting, and helps to elect a leader that is missing committed entries.",
@@ -123,7 +123,7 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "If the controller is deposed before the commit, a created topic disappears or a block of producer ids is allocated twice.",
         "KIP-500; the paper, 8 (Q18)",
     ),
-    Rule.CATCH_UP_BEFORE_CONTROLLING: RuleText(
+    Rule.CATCH_UP_BEFORE_ACTIVATION: RuleText(
         Area.CONTROLLER,
         "A new controller becomes active only after it has applied all entries that were committed before its epoch.",
         "A new controller works from stale state, and for example allocates the same producer ids as its predecessor.",

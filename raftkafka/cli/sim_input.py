@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import attrs
 import click
 
 from raftkafka.base.advice import suggested_command
+from raftkafka.base.former_names import current_path
 from raftkafka.base.rules import Rule, UnknownRule, rule_named
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.simulation.faults import FaultPlan
@@ -117,7 +120,7 @@ def rules_of(names: str) -> tuple[Rule, ...]:
 def script_of(path: str) -> Script:
     """Reads and parses a plan file."""
     try:
-        return parse_script(read_text_file(path, comment_marks="#"))
+        return parse_script(read_text_file(current_path(Path(path)), comment_marks="#"))
     except (OSError, UnreadableText) as error:
         raise click.UsageError(f"the plan cannot be read: {error}") from None
     except ScriptError as error:

@@ -101,7 +101,7 @@ class RaftState:
 
     def _is_in(self, voters: VoterSet) -> bool:
         own = voters.get(self.node_id)
-        return own is not None and (own.matches_directory(self.directory_id) or self.config.unsafe_skips(Rule.VOTER_NEEDS_ITS_DIRECTORY))
+        return own is not None and (own.matches_directory(self.directory_id) or self.config.unsafe_skips(Rule.IDENTIFY_VOTERS_BY_DIRECTORY))
 
     def counts_as_voter(self, node_id: NodeId, directory_id: bytes | None) -> bool:
         """Returns whether the node with this directory id is a voter, so that its votes and acknowledgements count.
@@ -109,7 +109,7 @@ class RaftState:
         An unknown directory id (None) is assumed to match until the node responds.
         """
         voter = self.voters.get(node_id)
-        return voter is not None and (voter.matches_directory(directory_id) or self.config.unsafe_skips(Rule.VOTER_NEEDS_ITS_DIRECTORY))
+        return voter is not None and (voter.matches_directory(directory_id) or self.config.unsafe_skips(Rule.IDENTIFY_VOTERS_BY_DIRECTORY))
 
     def own_vote(self) -> dict[NodeId, bool]:
         """Returns the votes that a round starts with: this node's own vote, if it is a voter."""
@@ -177,7 +177,7 @@ class RaftState:
         self.resign_if_leader(reason)
         self.role = Unattached(deadline_ms=deadline_ms)
         if epoch > self.epoch:
-            self.observe("epoch-raised", epoch=epoch, was=self.epoch, reason=reason)
+            self.observe("epoch-increased", epoch=epoch, was=self.epoch, reason=reason)
             self.write_vote(epoch, None)
         self.set_leader(None)
 

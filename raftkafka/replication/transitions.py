@@ -119,7 +119,7 @@ class Transitions:
         self._running = False
         self._fetchers.send_all(self._now_ms)
         if self._suppressed_events:
-            self._replicas.outputs.append(observed("and-more-partitions", **self._suppressed_events))
+            self._replicas.outputs.append(observed("partition-events-suppressed", **self._suppressed_events))
             self._suppressed_events = {}
 
     def _log_event(self, kind: str, partition: Partition, **fields: object) -> None:

@@ -380,7 +380,7 @@ def locked(directories: Sequence[str]) -> Iterator[Mapping[str, str]]:
 
 def _give_up(log: ServerLog, errors: list[BaseException]) -> int:
     for error in errors:
-        log.error("cannot-go-on", kind=type(error).__name__, reason=str(error))
+        log.error("fatal-error", kind=type(error).__name__, reason=str(error))
         sys.stderr.write(f"raftkafka: {error}\n")
     return 1
 

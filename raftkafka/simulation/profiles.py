@@ -20,6 +20,7 @@ import attrs
 
 from raftkafka.base.data_files import CONFIGS
 from raftkafka.base.formats import NewerFormat, require_known_format
+from raftkafka.base.former_names import current_path
 from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.simulation.faults.draw import FaultSettings
 from raftkafka.simulation.faults.values import SPECIAL_KINDS, FaultKind, UnknownFault, kind_named
@@ -98,7 +99,7 @@ def load_profile(name_or_path: str) -> Profile:
     """Loads a profile by name or from a file path. Raises `ProfileError`."""
     if name_or_path.endswith(MIXED):
         return _mixed(load_profile(name_or_path.removesuffix(MIXED)))
-    path = Path(name_or_path) if name_or_path.endswith(SUFFIX) else DIRECTORY / f"{name_or_path}{SUFFIX}"
+    path = current_path(Path(name_or_path) if name_or_path.endswith(SUFFIX) else DIRECTORY / f"{name_or_path}{SUFFIX}")
     if not path.is_file():
         raise ProfileError(f"there is no profile {name_or_path!r}; {_nearest(name_or_path, profile_names())}")
     try:

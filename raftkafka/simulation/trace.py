@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 import xxhash
 
+from raftkafka.base.former_names import FORMER_NAMES
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.events import US_PER_SECOND, EventHeap
 from raftkafka.simulation.watch import Watcher
@@ -40,14 +41,14 @@ class Trace:
         """Writes an event that a node has logged, and passes it to the listeners."""
         if self.watcher is not None:
             self.watcher.observed(who, what)
-        self._write(who, str(what))
+        self._write(who, str(what), digested=_with_former_names(what))
         for listener in self.listeners:
             listener(who, what)
 
-    def _write(self, who: str, text: str) -> None:
+    def _write(self, who: str, text: str, digested: str | None = None) -> None:
         now_us = self._heap.now_us
         line = f"{now_us // US_PER_SECOND:4d}.{now_us % US_PER_SECOND:06d} {who:<7} {text}"
-        self._hash.update(line.encode())
+        self._hash.update((line if digested is None else line.removesuffix(text) + digested).encode())
         self.last_lines.append(line)
         if self._sink is not None:
             self._sink(line)
@@ -62,3 +63,10 @@ class Trace:
     def digest(self) -> str:
         """Returns the digest of all events so far, as 32 hexadecimal digits."""
         return self._hash.hexdigest()
+
+
+def _with_former_names(event: ObservedEvent) -> str | None:
+    """Returns the event as earlier releases wrote it, or None if it has no renamed word. A new name must not change a run's digest."""
+    if event.kind == "rule-broken":
+        return f"rule-broken rule={FORMER_NAMES.get(event.fields['rule'], event.fields['rule'])}"
+    return str(ObservedEvent(FORMER_NAMES[event.kind], event.fields)) if event.kind in FORMER_NAMES else None

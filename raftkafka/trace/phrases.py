@@ -59,7 +59,7 @@ _QUORUM_PHRASES: Mapping[str, str] = {
     "following": "follows n{leader} in epoch {epoch}",
     "metadata-leader": "n{leader} leads the quorum in epoch {epoch}",
     "resigned": "resigns in epoch {epoch}: {reason}",
-    "epoch-raised": "epoch {was} → {epoch}: {reason}",
+    "epoch-increased": "epoch {was} → {epoch}: {reason}",
     "leader-timed-out": "times out waiting for leader n{leader} in epoch {epoch}",
     "leader-down": "detects that leader n{leader} of epoch {epoch} is down",
     "round-undecided": "is not elected in epoch {epoch}: no majority in time",

@@ -55,6 +55,6 @@ def test_log_names_a_few_partitions_and_counts_the_rest() -> None:
     node = OneNode()
     node.create_topic("many", partitions=MANY)
     named = [event for event in node.observed if event.kind == "became-leader" and "partition" in event.fields]
-    (rest,) = [event for event in node.observed if event.kind == "and-more-partitions"]
+    (rest,) = [event for event in node.observed if event.kind == "partition-events-suppressed"]
     assert len(named) < FEW
     assert len(named) + rest.fields["became_leader"] == MANY

@@ -75,7 +75,7 @@ def test_report_of_a_node_that_is_down_fits_on_a_screen_unless_everything_is_req
 def test_status_shows_the_last_error_of_the_latest_run_when_no_node_responds(
     layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    failed = "2026-01-01T00:00:00.0Z error   [node 1] cannot-go-on kind=DiskError\nraftkafka: No space left on device\n"
+    failed = "2026-01-01T00:00:00.0Z error   [node 1] fatal-error kind=DiskError\nraftkafka: No space left on device\n"
     restarted = "2026-01-01T00:00:01.0Z info    [node 3] listening addresses=x\n"
     for node, text in zip(layout.nodes, (failed, restarted + failed, failed + restarted), strict=True):
         node.directory.mkdir(parents=True)

@@ -65,7 +65,7 @@ def test_profiles_actually_change_voters_and_wipe_disks() -> None:
 def test_counting_votes_from_other_directories_is_detected() -> None:
     """KIP-853: a node with a voter's id but an empty disk has forgotten that voter's votes and acknowledgements."""
     with pytest.raises(Violation):
-        _run_seeds(2, "wiping", Rule.VOTER_NEEDS_ITS_DIRECTORY)
+        _run_seeds(2, "wiping", Rule.IDENTIFY_VOTERS_BY_DIRECTORY)
 
 
 @pytest.mark.parametrize("rule", FIRST_FAILING_SEED, ids=lambda rule: rule.name.lower())

@@ -63,7 +63,7 @@ RELEVANT_KINDS = (
 )
 
 PROFILES: dict[str, tuple[Rule, ...]] = {
-    "duels": (Rule.VOTE_ONCE_PER_EPOCH,),
+    "dueling-candidates": (Rule.VOTE_ONCE_PER_EPOCH,),
     "quorum": (
         Rule.PERSIST_VOTE,
         Rule.FSYNC_RAFT_LOG,
@@ -76,7 +76,7 @@ PROFILES: dict[str, tuple[Rule, ...]] = {
         Rule.TRUNCATE_ON_CONFLICT,
         Rule.LEADER_COUNTS_ITSELF,
         Rule.RESPOND_AFTER_COMMIT,
-        Rule.CATCH_UP_BEFORE_CONTROLLING,
+        Rule.CATCH_UP_BEFORE_ACTIVATION,
     ),
     "two-replicas": (
         Rule.ELECT_FROM_ISR,
@@ -88,12 +88,12 @@ PROFILES: dict[str, tuple[Rule, ...]] = {
         Rule.DETECT_REBOOTS,
         Rule.SCAN_AFTER_CRASH,
     ),
-    "emptied": (Rule.REQUIRE_BROKER_EPOCH,),
+    "empty-log-dirs": (Rule.REQUIRE_BROKER_EPOCH,),
     "failovers": (Rule.RECORD_EPOCH_AT_ELECTION,),
     "plain": (Rule.RESOLVE_ACKS_AS_FOLLOWER,),
     "acknowledgements": (Rule.FAIL_ACKS_ON_LOG_RESTART,),
     "moves": (Rule.CATCH_UP_BEFORE_REMOVING, Rule.BUMP_EPOCH_ON_REMOVAL),
-    "lost-voters": (Rule.VOTER_NEEDS_ITS_DIRECTORY,),
+    "lost-voters": (Rule.IDENTIFY_VOTERS_BY_DIRECTORY,),
     "late-batches": (Rule.VERIFY_BEFORE_APPEND,),
     "transactions": (
         Rule.DECIDE_BEFORE_MARKERS,
@@ -102,7 +102,7 @@ PROFILES: dict[str, tuple[Rule, ...]] = {
         Rule.REJECT_STALE_END_TXN,
         Rule.OFFSETS_WITH_TRANSACTION,
     ),
-    "rights": (Rule.AUTHORIZE_EVERY_FETCH,),
+    "revoked-acls": (Rule.AUTHORIZE_EVERY_FETCH,),
     "deposed": (Rule.CHECK_PREVIOUS_ENTRY,),
     "catching-up": (Rule.EXPAND_PAST_EPOCH_START,),
     "frozen": (Rule.LATEST_AFTER_CATCH_UP,),
@@ -116,7 +116,7 @@ PROFILES: dict[str, tuple[Rule, ...]] = {
         Rule.KEEP_PRODUCER_BATCHES,
         Rule.SWAP_ATOMICALLY,
     ),
-    "odd": (Rule.SET_MAX_TIMESTAMP,),
+    "nonstandard-batches": (Rule.SET_MAX_TIMESTAMP,),
     "deposed-coordinators": (Rule.SERVE_WITHIN_SESSION,),
     "share-groups": (
         Rule.WRITE_ACKNOWLEDGEMENTS,

@@ -227,7 +227,7 @@ class MetadataPublisher:
 
     def _may_control(self, start_offset: int) -> bool:
         services = self._components.services
-        if Rule.CATCH_UP_BEFORE_CONTROLLING in services.config.disabled_rules:
+        if Rule.CATCH_UP_BEFORE_ACTIVATION in services.config.disabled_rules:
             return True  # UNSAFE: the controller may act on an outdated image
         return services.image.offset >= start_offset
 

@@ -383,7 +383,7 @@ const KOREAN = {
     "alter partition rejected": "ISR 변경이 거부됩니다",
     "replicas assigned": "복제본에 디렉터리를 할당합니다",
     "more leaders changed": "다른 파티션의 리더도 변경됩니다",
-    "and more partitions": "그 밖의 파티션",
+    "partition events suppressed": "그 밖의 파티션",
     "leadership transfer aborted": "리더 이양을 중단합니다",
     "transaction timed out": "트랜잭션 타임아웃이 발생했습니다",
     "transactional id expired": "트랜잭션 ID가 만료되었습니다",

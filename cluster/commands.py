@@ -66,6 +66,7 @@ from raftkafka.cluster.repair import (
     locked_unless_scaling,
     mark_deleted_logs,
     repaired_layout,
+    require_logs,
     restore_security,
 )
 from raftkafka.cluster.securing import allow_user, is_secured
@@ -109,6 +110,8 @@ def up(
             _require_same_shape(layout, node_count, first_port)
             finish_shutdowns(layout.nodes)
             restore_security(layout)
+            for node in filter(pid_of, layout.nodes):
+                require_logs(node)
         if secured and not is_secured(layout.directory):
             if layout.formed or any(node.properties_path.exists() for node in layout.nodes):
                 raise ClusterError(
@@ -191,6 +194,8 @@ def start(*, name: str, node_id: int) -> None:
         began = time.monotonic()
         if state is ProcessState.STOPPED:
             layout = _launch(layout, [node_id], ports)
+        else:
+            require_logs(node)
         running = f"node {node_id} is running{'' if state is ProcessState.STOPPED else ' already'} (pid {pid_of(node)})"
         if _wait_ready(layout, [node]):
             print(f"{running}, unfenced after {time.monotonic() - began:.1f} s")

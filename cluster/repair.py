@@ -8,6 +8,7 @@
     a console without its record                    it is stopped
     missing files in `security/`                    they are restored (`restore_security`)
     a stopped node without a partition's log        its shutdown counts as unclean (`mark_deleted_logs`)
+    a running node without a partition's log        `up` and `start` report it (`require_logs`)
 
 What cannot be repaired without losing data is reported before a node starts (`start_checks`).
 """
@@ -132,23 +133,38 @@ def mark_deleted_logs(node: NodeLayout) -> None:
 
     Otherwise the node could be elected with its empty log, and the other replicas would truncate theirs.
     """
-    from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE, HIGH_WATERMARK_FILE, decode_offsets
+    from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE
     from raftkafka.storage.recovery.running_marker import RUNNING_FILE
 
-    try:
-        # Only a graceful shutdown leaves a checkpoint that certainly names no deleted topic.
-        is_clean = bool((node.data_dir / CLEAN_SHUTDOWN_FILE).read_bytes())
-        offsets = decode_offsets((node.data_dir / HIGH_WATERMARK_FILE).read_bytes()) if is_clean else {}
-    except (OSError, CorruptRecord):
-        return
-    deleted = [str(each) for each, offset in offsets.items() if offset > 0 and not any((node.data_dir / str(each)).glob("*.log"))]
-    if deleted:
-        _notice(
-            f"the log of {', '.join(deleted[:5])}{' ...' if len(deleted) > 5 else ''} was deleted from {node.data_dir}. "
-            f"Node {node.node_id} copies it from another replica. Without one, its records are lost."
-        )
+    if deleted := _deleted_logs(node):
+        _notice(f"{deleted}. Node {node.node_id} copies it from another replica. Without one, its records are lost.")
         for name in (RUNNING_FILE, CLEAN_SHUTDOWN_FILE):
             (node.data_dir / name).unlink(missing_ok=True)
+
+
+def require_logs(node: NodeLayout) -> None:
+    """Raises `ClusterError` if a log of a running node was deleted. The node itself would notice that only at its next write."""
+    if deleted := _deleted_logs(node):
+        kill, start = (advise(node.cluster, target, NODE=node.node_id) for target in ("kill", "start"))
+        raise ClusterError(f"{deleted} while node {node.node_id} is running. `{kill}` and then `{start}` copy it from another replica.")
+
+
+def _deleted_logs(node: NodeLayout) -> str:
+    """Names the logs that are in the node's latest checkpoint but not on its disk, or returns an empty string."""
+    from raftkafka.storage.checkpoints import HIGH_WATERMARK_FILE, decode_offsets
+    from raftkafka.storage.directories.names import partition_of
+
+    try:
+        offsets = decode_offsets((node.data_dir / HIGH_WATERMARK_FILE).read_bytes())
+        directories = list(node.data_dir.iterdir())
+    except (OSError, CorruptRecord):
+        return ""
+    found = {partition_of(path.name): path for path in directories}
+    # A node renames a log that it deletes itself, just before it writes the next checkpoint.
+    renamed = {partition_of(path.stem) for path in directories if path.name.endswith("-delete")}
+    deleted = [str(each) for each in offsets if each not in found and each not in renamed]
+    deleted += [str(each) for each, offset in offsets.items() if each in found and offset > 0 and not any(found[each].glob("*.log"))]
+    return f"the log of {', '.join(deleted[:5])}{' ...' if len(deleted) > 5 else ''} was deleted from {node.data_dir}" if deleted else ""
 
 
 def _rebuilt_layout(directory: Path) -> ClusterLayout | None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import signal
 import socket
 from collections.abc import Iterator
 from pathlib import Path
@@ -105,16 +106,29 @@ def test_broker_acknowledges_no_write_after_its_folder_was_deleted(folder: Local
     assert all(error is not None for error in errors[1:])
 
 
-def test_node_whose_partition_was_deleted_copies_it_again(folder: LocalFolder, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize("state", ["shut down", "killed", "running"])
+def test_node_whose_partition_was_deleted_copies_it_again(state: str, folder: LocalFolder, capsys: pytest.CaptureFixture[str]) -> None:
     assert folder.run(*folder.up_arguments(3, "--set", "min.insync.replicas=2")) == 0
     layout = folder.layout()
     trio.run(lambda: topics.create(layout, "orders", partitions=3, replicas=3, config={}))
     producer = Producer({"bootstrap.servers": layout.bootstrap, "log_level": 0})
     for partition in range(3):
         producer.produce("orders", b"precious", partition=partition)
-    assert (producer.flush(60), folder.run("down")) == (0, 0)
+    assert producer.flush(60) == 0
+    checkpoint = layout.node(1).data_dir / "replication-offset-checkpoint"
+    eventually(lambda: checkpoint.exists() and checkpoint.read_text().count("orders") == 3, timeout_s=60, what="a checkpoint")
+    if state == "shut down":
+        assert folder.run("down") == 0
+    elif state == "killed":
+        for pid in folder.pids():
+            os.kill(pid, signal.SIGKILL)
+        eventually(lambda: not folder.pids(), timeout_s=60, what="the nodes exit")
     for partition in range(3):
         shutil.rmtree(layout.node(1).data_dir / f"orders-{partition}")
+    if state == "running":
+        assert folder.run("up", "--no-console") == 1
+        assert "while node 1 is running. `make kill NODE=1` and then `make start NODE=1`" in capsys.readouterr().err
+        assert folder.run("kill", "--node", "1") == 0
     assert folder.run("up", "--no-console") == 0
     logs = [node.data_dir / f"orders-{partition}/{0:020}.log" for node in layout.nodes for partition in range(3)]
     wait_until(lambda: all(log.exists() and b"precious" in log.read_bytes() for log in logs), what="nine replicas")

@@ -130,6 +130,12 @@ def test_variable_for_tls_or_sasl_is_ignored_with_a_notice_on_a_plaintext_node(t
     assert notice.startswith(f"$KAFKA_{name} ") and SECRET not in notice
 
 
+@pytest.mark.parametrize("name", ["SUPER_USER", "SUPERUSER"])
+def test_name_of_an_applications_super_user_is_ignored_with_a_notice(tmp_path: Path, name: str) -> None:
+    (notice,) = load(tmp_path, node(), **{f"KAFKA_{name}": SECRET}).notices
+    assert notice.startswith(f"$KAFKA_{name} ") and SECRET not in notice
+
+
 def test_bitnami_variables_apply_and_lose_to_those_without_the_prefix(tmp_path: Path) -> None:
     variables = {variable_of(key).replace("KAFKA_", "KAFKA_CFG_"): value for key, value in (node(OUT="SSL") | STORES).items()}
     variables |= {"KAFKA_CFG_SSL_CLIENT_AUTH": "none", "KAFKA_CFG_BROKER_RACK": "a", "KAFKA_BROKER_RACK": "b"}

@@ -44,6 +44,8 @@ _SHARED_NAMES = frozenset(
     ("compression.type", "connections.max.idle.ms", "fetch.max.bytes", "host.name", "message.max.bytes", "port", "request.timeout.ms")
 )
 """Current or removed broker keys that applications also use as variables, with other values."""
+_LOOKALIKES = ("sasl.protocol", "super.user", "superuser")
+"""Variables of applications that are very close to a broker key, but are not typing errors."""
 _CLIENT_SECURITY = re.compile(
     r"(ssl|sasl)\.(.*\.)?(enabled?|disabled?|user|username|pass|passwd|password|pwd|passphrase|secret|token|id|mechanisms?|aws|iam|region"
     r"|keytab|principal|config|extensions|method|handler|module|scopes?|url|uri|ca|cafile|cacert|certs?|certfile|certificate|crt|key"
@@ -68,7 +70,7 @@ _RESTRICTING_KEYS = (
     "ssl.principal.mapping.rules",
 )
 """Keys that only brokers have, and without which a broker still starts but lets more clients in."""
-_SECURITY_WORD = re.compile(r"\b(ssl|sasl|security|authorizer|principal|super\.users?|allow\.everyone|client\.auth)\b")
+_SECURITY_WORD = re.compile(r"\b(ssl|sasl|security|authorizer|principal|super\.?users?|allow\.everyone|client\.auth)\b")
 _RESTRICTING_LIKENESS = 0.84
 _MISTYPED_LIKENESS = 0.93
 _LISTENER_NAME = re.compile(r"(?:^|,)\s*([^\s,:]+)")
@@ -142,7 +144,7 @@ def _is_for_a_disabled_feature(entry: PropertyEntry, protocols: str) -> bool:
 
 
 def _belongs_to_another_program(entry: PropertyEntry) -> bool:
-    if _SERVICE_LINK.search(entry.origin) or entry.key == "sasl.protocol":  # one letter from ssl.protocol, but not a typing error
+    if _SERVICE_LINK.search(entry.origin) or entry.key in _LOOKALIKES:
         return True
     if entry.key.endswith("port") and entry.value.startswith(("tcp://", "udp://")):
         return True

@@ -32,7 +32,7 @@ def partitions_report(partitions: Sequence[PartitionView], *, everything: bool =
     leaders = Counter(each.leader_id for each in partitions if each.leader_id >= 0)
     spread = ", ".join(f"node {node_id} leads {count}" for node_id, count in sorted(leaders.items()))
     lines += ["", f"{_count(len(topics), 'topic')}, {_count(len(partitions), 'partition')}: {spread or 'no leaders'}"]
-    lines.append(f"{_count(len(unhealthy), 'partition')} under-replicated or offline" if unhealthy else "every replica is in sync")
+    lines.append(f"unhealthy partitions: {_problem_counts(unhealthy)}" if unhealthy else "every replica is in sync")
     return "\n".join(lines)
 
 
@@ -104,15 +104,16 @@ def _row(partition: PartitionView) -> list[str]:
 
 def _summary(partitions: Sequence[PartitionView]) -> list[str]:
     """Summarizes a topic in one row."""
-    unhealthy = [each for each in partitions if not each.healthy]
     leaders = sorted({each.leader_id for each in partitions if each.leader_id >= 0})
     replicas = sorted({replica for each in partitions for replica in each.replicas})
     in_sync = [replica for replica in replicas if all(replica in each.isr for each in partitions if replica in each.replicas)]
     numbers = "0" if len(partitions) == 1 else f"0-{len(partitions) - 1}"
-    offline = sum(each.leader_id < 0 for each in unhealthy)
-    counts = {"offline": offline, "under-replicated": len(unhealthy) - offline}
-    problem = ", ".join(f"{count} {state}" for state, count in counts.items() if count)
-    return [partitions[0].topic, numbers, _ids(leaders) or "none", _ids(replicas), _ids(in_sync), problem]
+    return [partitions[0].topic, numbers, _ids(leaders) or "none", _ids(replicas), _ids(in_sync), _problem_counts(partitions)]
+
+
+def _problem_counts(partitions: Sequence[PartitionView]) -> str:
+    counts = Counter("offline" if each.leader_id < 0 else "under-replicated" for each in partitions if not each.healthy)
+    return ", ".join(f"{count} {state}" for state, count in sorted(counts.items()))
 
 
 def _problem(partition: PartitionView) -> str:

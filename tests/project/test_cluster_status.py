@@ -69,6 +69,7 @@ def test_report_of_a_node_that_is_down_fits_on_a_screen_unless_everything_is_req
     assert len(lines) < 30
     assert lines[1].startswith("t090"), "unhealthy topics come first"
     assert [line.split()[-2:] for line in lines if line.startswith("__")] == [["50", "under-replicated"]] * 2
+    assert "unhealthy partitions: 110 under-replicated" in lines
     assert partitions_report([*internal, *own], everything=True).count("(broker 2 out of sync)") == 110
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import attrs
 
 from raftkafka.base.observed import ObservedEvent
@@ -13,6 +15,7 @@ from raftkafka.trace.replica_states import QUORUM, ReplicaChange, ReplicaState
 
 MERGED_US = US_PER_SECOND
 """The same change to several partitions within this time takes one line."""
+_PLAN_TIME = re.compile(r"\d+ ms \+\d+ ")
 
 
 class Summary(EventLog):
@@ -56,7 +59,9 @@ class Summary(EventLog):
 
     def _keep_fault(self, line: TraceLine) -> None:
         if line.what in MARKED:
-            self._groups.append([line])
+            # The plan counts its time from the start of the clients, which would be a second, different time on the line.
+            text = "all faults end" if line.text == "heals" else _PLAN_TIME.sub("", line.text)
+            self._groups.append([attrs.evolve(line, text=text)])
 
     def _add(self, who: str, what: Category, where: str, text: str) -> None:
         line = TraceLine(at_us=self._world.now_us, who=who, what=what, where=where, text=text)

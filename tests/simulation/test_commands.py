@@ -146,7 +146,7 @@ def test_summary_has_faults_elections_isr_changes_and_the_result() -> None:
     plan = short_plan()
     lines = call("sim", "--plan", plan, "--summary").output.splitlines()
     assert len(lines) < 30
-    expected = ("is elected leader", "begins: 200 ms +100 kill n2", "replaces n2 as leader", "leaves the ISR", "joins the ISR")
+    expected = ("is elected leader", "begins: kill n2", "all faults end", "replaces n2 as leader", "leaves the ISR", "joins the ISR")
     assert [text for text in expected if not any(text in line for line in lines)] == []
     assert lines[-1] == call("sim", "--plan", plan).output.strip(), "the summary must not change the run"
 

@@ -380,7 +380,8 @@ def locked(directories: Sequence[str]) -> Iterator[Mapping[str, str]]:
 
 def _give_up(log: ServerLog, errors: list[BaseException]) -> int:
     for error in errors:
-        log.error("fatal-error", kind=type(error).__name__, reason=str(error))
+        # Scripts search the log for the former name of this event, and would otherwise miss that the node has exited.
+        log.error("fatal-error", formerly="cannot-go-on", kind=type(error).__name__, reason=str(error))
         sys.stderr.write(f"raftkafka: {error}\n")
     return 1
 

@@ -98,3 +98,8 @@ def test_unlockable_directory_is_reported_and_others_are_locked(tmp_path: Path) 
             pass
     with locked(paths[:1]) as refused:
         assert not refused
+
+
+def test_fatal_error_is_logged_with_its_former_name(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert run_broker(one_node(tmp_path)) == 1  # The directory is not formatted.
+    assert "fatal-error formerly=cannot-go-on" in "".join(capsys.readouterr())

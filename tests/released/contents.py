@@ -1,4 +1,6 @@
-"""Fills a cluster with every kind of data that users store, and describes a cluster's contents for comparison.
+"""Fills a cluster with the data of format version 1 (records, committed offsets and configs), and reads it back for comparison.
+
+`version2.py` reads what later releases added.
 
 python -m tests.released.contents fill BOOTSTRAP FILE       fills a cluster, and writes its contents to FILE
 python -m tests.released.contents check BOOTSTRAP FILE      compares with FILE; prints any differences and exits with 1

@@ -71,7 +71,7 @@ class Shutdown:
         return self._components.raft.status(now_ms).leader_id == self._components.services.node_id
 
     def _hand_over(self, now_ms: int) -> None:
-        """Transfers the quorum leadership. That takes one round trip, whereas waiting for an election timeout takes a second."""
+        """If this node leads the metadata quorum, starts a leadership transfer, so that the other voters need no election timeout."""
         self.step = Step.HANDING_OVER
         self._deadline_ms = now_ms
         if self._leads_quorum(now_ms) and self._components.raft.transfer_leadership(None, now_ms):

@@ -49,8 +49,10 @@ def counter(name: str, text: str, samples: Iterable[Sample]) -> Chunks:
 
 
 def histogram(name: str, text: str, recent: Mapping[str, Mapping[int, int]], totals: Mapping[str, int]) -> Chunks:
-    """Yields quantiles of the `recent` values and the `totals` since startup. Both are keyed by a label such as `request="Fetch"`, or by
-    "".
+    """Yields two metric families: the quantiles of recent samples, and the number of samples since startup.
+
+    `recent` says how often each value occurred, and `totals` has the numbers since startup. The key of both is a label such as
+    `request="Fetch"`, or an empty string for a metric without labels.
     """
     yield from gauges(name, text, _quantiles(recent))
     yield from family(

@@ -31,7 +31,10 @@ def replace_log(
     observe: Callable[[ObservedEvent], None],
     disabled_rules: Rules,
 ) -> PartitionLog:
-    """Renames the copy into place and returns it, opened. If this raises `ApiError` or `DiskError`, the source log stays in use."""
+    """Completes a move between log directories: renames the copy's directory to `name`, and opens and returns it as the partition's log.
+
+    If this raises `ApiError` or `DiskError`, the source log stays in use.
+    """
     log, copy, target = move.log, move.copy, move.target
     copy.take_over(log)
     copy.advance_log_start(min(log.log_start_offset, copy.log_end_offset))

@@ -194,7 +194,10 @@ def test_exception_during_an_append_takes_only_that_log_offline(node: OneNode, m
     assert produce_values(node, "bad", b"d").error_code == ErrorCode.KAFKA_STORAGE_ERROR
 
 
-@pytest.mark.parametrize("place", ["log_retention.LogRetention._apply", "cleaner.LogCleaner._best_plan", "cleaner.LogCleaner._work"])
+@pytest.mark.parametrize(
+    "place",
+    ["lifecycle.retention.LogRetention._apply", "cleaner.log_cleaner.LogCleaner._best_plan", "cleaner.log_cleaner.LogCleaner._work"],
+)
 def test_exception_in_retention_or_compaction_is_contained(monkeypatch: pytest.MonkeyPatch, place: str) -> None:
     node = OneNode(log_retention_check_interval_ms="1000", log_cleaner_backoff_ms="1000")
     node.create_topic("t", cleanup_policy="compact", segment_ms="1", min_cleanable_dirty_ratio="0")

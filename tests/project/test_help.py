@@ -77,7 +77,7 @@ def test_help_does_not_import_the_tools_or_the_broker() -> None:
     code = "import sys; from raftkafka.cli.main import main\ntry: main(['--help'])\nexcept SystemExit: print(*sys.modules, file=sys.stderr)"
     loaded = set(subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stderr.split())
     assert "raftkafka.cli.commands" in loaded
-    assert not loaded & {"confluent_kafka", "raftkafka.tools.topics.command", "raftkafka.broker.node", "raftkafka.simulation.world"}
+    assert not loaded & {"confluent_kafka", "raftkafka.tools.topics", "raftkafka.broker.node", "raftkafka.simulation.world"}
 
 
 def test_make_help_lists_every_documented_target_under_a_task() -> None:

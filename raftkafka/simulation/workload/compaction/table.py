@@ -68,7 +68,7 @@ class Table:
         return write
 
     def payload(self, numbers: Sequence[int], *, timestamp_ms: int, padding_bytes: int, **fields: Any) -> bytes:
-        """Returns an encoded batch of these writes. The signature matches `workload.batch.build_payload`."""
+        """Returns an encoded batch of these writes. The signature matches `producers.batch.build_payload`."""
         writes = [self._by_number[number] for number in numbers]
         padding = bytes(padding_bytes)
         return build_batch(

@@ -1,6 +1,8 @@
 """Reserves ports. The only way to learn that a port is free is to listen on it, and the socket is then kept.
 
 A node inherits the sockets that were reserved for it, so no other process can take a port between the check and the node's start.
+Another program, such as Apache Kafka or an earlier release, cannot inherit them. Its ports are released just before it is launched, and
+only the check of the cluster id shows that it has got them.
 """
 
 from __future__ import annotations
@@ -113,20 +115,6 @@ def free_range(node_count: int) -> int:
     """Returns a first port to suggest for a cluster of this size. The command that starts the cluster reserves the ports."""
     with Reservation() as ports:
         return ports.take_range(node_count, ports_of=node_ports)
-
-
-def unused_ports(count: int) -> list[int]:
-    """Reserves ports that the kernel chooses, for servers that cannot inherit a socket, such as Apache Kafka.
-
-    A connection stays in TIME_WAIT on each port, so the kernel gives it to no other process. A server must set SO_REUSEADDR to bind it.
-    """
-    ports = []
-    for _ in range(count):
-        with listen(HOST, 0) as listener, socket.create_connection(listener.getsockname()) as client:
-            listener.accept()[0].close()
-            client.recv(1)  # the side that closes first keeps the TIME_WAIT state
-            ports.append(listener.getsockname()[1])
-    return ports
 
 
 def may_choose(port: int) -> bool:

@@ -29,6 +29,7 @@ from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settin
 from raftkafka.cluster.port_numbers import HIGHEST_PORT
 from raftkafka.cluster.ports import Address, Reservation
 from raftkafka.cluster.process_table import command_line_of, is_paused, output_of, own_commands, writes_output_to
+from raftkafka.operating_system import address_to_bind
 
 KILL_TIMEOUT_S = 5.0
 SHUTDOWN_STALL_S = 30.0
@@ -63,18 +64,26 @@ def config_overrides(node: NodeLayout) -> dict[str, str]:
 
 
 def listener_addresses(node: NodeLayout) -> list[Address]:
-    """Returns the addresses that a node needs for its listeners. The node itself resolves and binds a host name in its config."""
-    return _ip_addresses({**settings_of(node), **config_overrides(node)}.get("listeners", ""))
-
-
-def _ip_addresses(text: str) -> list[Address]:
+    """Returns the IP addresses and ports of a node's listeners."""
     found = []
+    for host, port in _hosts_and_ports({**settings_of(node), **config_overrides(node)}.get("listeners", "")):
+        with contextlib.suppress(OSError, UnicodeError):  # The node reports an unknown host name.
+            found.append((address_to_bind(host, port)[1][0], port))
+    return found
+
+
+def _http_addresses(node: NodeLayout) -> list[Address]:
+    """An HTTP listener with a host name listens on all addresses of that name, so the node binds it itself."""
+    with contextlib.suppress(ValueError):
+        return [(str(ipaddress.ip_address(host)), port) for host, port in _hosts_and_ports(http_address(node))]
+    return []
+
+
+def _hosts_and_ports(text: str) -> Iterator[Address]:
     for item in text.split(","):
         host, _, port = item.rpartition("/")[2].strip().rpartition(":")
-        with contextlib.suppress(ValueError):
-            if 0 < int(port) <= HIGHEST_PORT:
-                found.append((str(ipaddress.ip_address(host.strip("[]"))), int(port)))
-    return found
+        if port.isdecimal() and 0 < int(port) <= HIGHEST_PORT:
+            yield host.strip("[]"), int(port)
 
 
 def broker_command(node: NodeLayout) -> list[str]:
@@ -136,7 +145,7 @@ def start_process(
     """
     with contextlib.ExitStack() as stack:
         ports = ports or stack.enter_context(Reservation())
-        addresses, http_addresses = listener_addresses(node), _ip_addresses(http_address(node))
+        addresses, http_addresses = listener_addresses(node), _http_addresses(node)
         ports.require(node, addresses)
         for host, port in http_addresses:
             ports.take(port, host=host)  # If it is in use, the node runs without HTTP and keeps trying.

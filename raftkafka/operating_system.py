@@ -16,7 +16,7 @@ import stat
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:
     import socket
@@ -350,6 +350,18 @@ def ephemeral_ports() -> range:
     except (OSError, ValueError):
         return range(32_768, 65_536)
     return range(first, last + 1)
+
+
+def address_to_bind(host: str, port: int) -> tuple[socket.AddressFamily, tuple[Any, ...]]:
+    """Resolves the host of a listener, which is empty for all addresses. Raises `socket.gaierror`.
+
+    It prefers IPv4, as Java does. macOS lists the IPv6 address first, for `localhost` and for an empty host.
+    """
+    import socket
+
+    found = socket.getaddrinfo(host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+    family, _, _, _, address = next((each for each in found if each[0] == socket.AF_INET), found[0])
+    return family, address
 
 
 def rejects_overlapping_binds() -> bool:

@@ -11,10 +11,10 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from raftkafka.cluster.apache_kafka import missing_reason
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.operating_system import is_linux, raise_open_file_limit
 from tests import balancing
 from tests.chromium import CHROMIUM
+from tests.ports import unused_ports
 
 # Tests talk only to servers on this machine, which a proxy cannot reach.
 os.environ["no_proxy"] = ",".join(filter(None, ("127.0.0.1,localhost", os.environ.get("no_proxy") or os.environ.get("NO_PROXY"))))

@@ -45,11 +45,16 @@ def delete_topic(system: System, topic: str) -> None:
 
 
 def ready(system: System, count: int) -> bool:
-    """Whether a client sees at least `count` brokers."""
+    """Whether a client sees at least `count` brokers, and they report the id of this cluster.
+
+    The client reconnects quickly. Its backoff would otherwise count against a program that refuses connections while it starts.
+    """
+    client = AdminClient({**system.client, "reconnect.backoff.ms": 10, "reconnect.backoff.max.ms": 10, "log_level": 0})
     try:
-        return len(admin(system).list_topics(timeout=1).brokers) >= count
+        metadata = client.list_topics(timeout=1)
     except KafkaException:
         return False
+    return metadata.cluster_id == system.layout.cluster_id and len(metadata.brokers) >= count
 
 
 def start_and_wait(system: System) -> tuple[float, float]:

@@ -29,6 +29,7 @@ from raftkafka.cluster.bench.checkouts import Checkout, has_commit
 from raftkafka.cluster.bench.plan import QUICK, Plan
 from raftkafka.cluster.bench.table import Table, log
 from raftkafka.cluster.bench.tls import encrypted
+from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.systems import System
 from raftkafka.operating_system import cpu_model, raise_open_file_limit
 
@@ -163,7 +164,7 @@ def _measure(table: Table, plan: Plan, subjects: Sequence[Subject], directory: P
         _simulator(table, plan, subjects)
 
 
-def _equal_timeouts(_node_id: int, _port: int, _controller_port: int) -> dict[str, int]:
+def _equal_timeouts(_node: NodeLayout) -> dict[str, int]:
     return operations.EQUAL_TIMEOUTS
 
 

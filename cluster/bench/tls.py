@@ -14,8 +14,8 @@ from pathlib import Path
 import attrs
 
 from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
-from raftkafka.cluster.ports import unused_ports
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.layout import NodeLayout
+from raftkafka.cluster.systems import System, second_address
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
@@ -31,12 +31,11 @@ def encrypted(make: Callable[..., System], directory: Path, node_count: int) -> 
     authority = CertificateAuthority.make("bench")
     (directory / "ca.pem").write_bytes(authority.trusted())
     (directory / "node.pem").write_bytes(authority.issue("node", hosts=LOCAL_HOSTS))
-    between = dict(zip(range(1, node_count + 1), unused_ports(node_count), strict=True))
 
-    def settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
-        listeners = f"SSL://127.0.0.1:{port},BETWEEN://127.0.0.1:{between[number]}"
+    def settings(node: NodeLayout) -> Mapping[str, object]:
+        listeners = f"SSL://{node.address},BETWEEN://{second_address(node)}"
         return {
-            "listeners": f"{listeners},CONTROLLER://127.0.0.1:{controller_port}",
+            "listeners": f"{listeners},CONTROLLER://{node.controller_address}",
             "advertised.listeners": listeners,
             "listener.security.protocol.map": "SSL:SSL,BETWEEN:PLAINTEXT,CONTROLLER:PLAINTEXT",
             "inter.broker.listener.name": "BETWEEN",

@@ -59,17 +59,17 @@ class AdoptedProcess:
 class AdoptedNodes(System):
     """The nodes of an existing cluster as a `System`. They restart as they would with `raftkafka cluster start`."""
 
-    layout: ClusterLayout
+    adopted: ClusterLayout
 
     @property
     def client(self) -> dict[str, str]:
         """The base client config. In a secured cluster, the clients authenticate as the administrator."""
-        client_file = admin_properties_file(self.layout.directory)
+        client_file = admin_properties_file(self.adopted.directory)
         return {**(librdkafka_settings(read_properties(client_file)) if client_file else {}), "bootstrap.servers": self.bootstrap}
 
     def _launch(self, node: Node) -> AdoptedProcess:
-        node_layout = self.layout.node(node.node_id)
-        return AdoptedProcess(node_layout, start_node(self.layout, node_layout))
+        node_layout = self.adopted.node(node.node_id)
+        return AdoptedProcess(node_layout, start_node(self.adopted, node_layout))
 
 
 def adopted(name: str) -> Cluster:
@@ -82,7 +82,7 @@ def adopted(name: str) -> Cluster:
             start = advise(name, "start", NODE=each.node_id)
             raise ClusterError(f"node {each.node_id} of cluster {name} is not running. Chaos needs all nodes: start it with `{start}`.")
         nodes.append(Node(each.node_id, each.port, each.directory, AdoptedProcess(each, pid)))
-    system = AdoptedNodes("raftkafka", nodes, layout=layout)
+    system = AdoptedNodes("raftkafka", nodes, adopted=layout)
     return Cluster(
         name="raftkafka",
         version=f"raftkafka {metadata.version('raftkafka')}",

@@ -22,15 +22,15 @@ from collections.abc import Callable, Iterable, Mapping
 import attrs
 import trio
 
+from raftkafka.cluster.layout import HOST
+from raftkafka.cluster.ports import listen
 from raftkafka.cluster.process_table import has_connection
 
-HOST = "127.0.0.1"
 Pair = tuple[int, int]
 """A directed link: the ids of the sending and the receiving node."""
 
 _CHUNK_BYTES = 64 * 1024
 _MAX_BUFFERED_CHUNKS = 256
-_BACKLOG = 128
 
 
 @attrs.frozen(kw_only=True)
@@ -90,7 +90,7 @@ class Proxies:
         self._changed = trio.Event()
 
     async def _add(self, node_id: int, target_port: int) -> int:
-        (listener,) = await trio.open_tcp_listeners(0, host=HOST, backlog=_BACKLOG)
+        listener = trio.SocketListener(trio.socket.from_stdlib_socket(listen(HOST, 0)))
         port: int = listener.socket.getsockname()[1]
 
         async def connected(stream: trio.SocketStream) -> None:

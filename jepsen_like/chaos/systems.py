@@ -26,7 +26,6 @@ from raftkafka.cluster.control_sockets import ControlSockets
 from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.fault_files import update_fault_file
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.settings import escaped, is_like_kafka, node_settings
 from raftkafka.cluster.snapshot import ClusterView, all_views, best_view
 from raftkafka.cluster.systems import Node, System
@@ -214,21 +213,18 @@ def apache_kafka(directory: Path, node_count: int, settings: Mapping[str, str]) 
     cluster: list[Cluster] = []
     proxies = Proxies(pids=lambda: cluster[0].pids() if cluster else {})
     controller_proxies: dict[int, int] = {}
-    internal_ports = unused_ports(node_count)
-    wiring: dict[int, Mapping[str, object]] = {}
 
-    def wired(node_id: int, port: int, controller_port: int) -> Mapping[str, object]:
+    def wired(node: NodeLayout) -> Mapping[str, object]:
         """Creates one node's proxies and returns its configs. The voter list is complete only after the last node."""
-        controller_proxies[node_id] = proxies.add(node_id=node_id, target_port=controller_port)
-        internal = internal_ports[node_id - 1]
-        internal_proxy = proxies.add(node_id=node_id, target_port=internal)
-        wiring[node_id] = {
-            "listeners": f"PLAINTEXT://127.0.0.1:{port},INTERNAL://127.0.0.1:{internal},CONTROLLER://127.0.0.1:{controller_port}",
-            "advertised.listeners": f"PLAINTEXT://127.0.0.1:{port},INTERNAL://127.0.0.1:{internal_proxy}",
+        controller_proxies[node.node_id] = proxies.add(node_id=node.node_id, target_port=node.controller_port)
+        internal_proxy = proxies.add(node_id=node.node_id, target_port=systems.second_port(node))
+        return {
+            **_escaped(settings),
+            "listeners": f"PLAINTEXT://{node.address},INTERNAL://{systems.second_address(node)},CONTROLLER://{node.controller_address}",
+            "advertised.listeners": f"PLAINTEXT://{node.address},INTERNAL://127.0.0.1:{internal_proxy}",
             "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
             "inter.broker.listener.name": "INTERNAL",
         }
-        return {**_escaped(settings), **wiring[node_id]}
 
     system = systems.apache_kafka(directory, node_count, wired, jvm_flags=_KAFKA_HEAP)
     voters = ",".join(f"{node_id}@127.0.0.1:{port}" for node_id, port in controller_proxies.items())

@@ -15,7 +15,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
@@ -27,7 +27,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NotAPeer
 from raftkafka.broker.quota.connection_limits import ADMITTED, Admission
-from raftkafka.operating_system import port_owner_command
+from raftkafka.operating_system import address_to_bind, port_owner_command
 from raftkafka.server.driver import NodeDriver
 from raftkafka.server.faults import CLIENTS, Faults
 from raftkafka.server.log import ServerLog
@@ -195,7 +195,7 @@ class Listeners:
         """Opens all listeners without accepting yet, and returns their addresses with the actual ports. Raises `ListenError`."""
         bound = []
         for address in self._settings.listeners:
-            sock = self._settings.inherited.get((address.host, address.port)) or _listen(address, self._settings.backlog)
+            sock = _listen(address, self._settings.backlog, self._settings.inherited)
             self._sockets.append(sock)
             bound.append(ListenerAddress(name=address.name, host=address.host, port=sock.getsockname()[1]))
         return tuple(bound)
@@ -474,15 +474,15 @@ def _tune(sock: socket.socket, settings: ServerSettings) -> None:
                 sock.setsockopt(level, option, value)
 
 
-def _listen(address: ListenerAddress, backlog: int) -> socket.socket:
+def _listen(address: ListenerAddress, backlog: int, inherited: Mapping[tuple[str, int], socket.socket]) -> socket.socket:
     where = f"listener {address.name} on {address.host or '0.0.0.0'}:{address.port}"
     try:
-        found = socket.getaddrinfo(address.host or None, address.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+        family, target = address_to_bind(address.host, address.port)
     except socket.gaierror as error:
         raise ListenError(f"{where}: the host name is unknown ({error.strerror}); correct `listeners`") from error
-    # Prefer IPv4, as Java does. macOS lists the IPv6 address first, for `localhost` and for an empty host.
-    family, kind, protocol, _, target = next((each for each in found if each[0] == socket.AF_INET), found[0])
-    sock = socket.socket(family, kind, protocol)
+    if target[:2] in inherited:
+        return inherited[target[:2]]
+    sock = socket.socket(family, socket.SOCK_STREAM)
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         sock.bind(target)

@@ -29,7 +29,7 @@ class ServerSettings:
 
     listeners: tuple[ListenerAddress, ...]
     inherited: Mapping[tuple[str, int], socket.socket] = attrs.field(factory=dict)
-    """The sockets that the parent process has bound for this node, by host and port."""
+    """The sockets that the parent process has bound for this node, by IP address and port."""
     max_frame_bytes: int = 100 * MIB
     """`socket.request.max.bytes`"""
     max_unauthenticated_frame_bytes: Mapping[str, int] = attrs.field(factory=dict)

@@ -15,11 +15,9 @@ import os
 from collections.abc import Mapping
 
 from raftkafka.cluster import securing
-from raftkafka.cluster.layout import HOST, ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.node_files import settings_of, write_node_files
-
-SECOND_PORT_OFFSET = 25
-"""A node's HTTP port is this far above its broker port, and its extra PLAINTEXT port is this far above its controller port."""
+from raftkafka.cluster.systems import second_address
 
 TEST_DEFAULTS: Mapping[str, str] = {"offsets.topic.num.partitions": "5", "group.initial.rebalance.delay.ms": "0"}
 """These make a new consumer group usable at once."""
@@ -51,7 +49,7 @@ def write_cluster_files(layout: ClusterLayout, *, settings: Mapping[str, str], s
         return {"": _plaintext_client(layout, layout.bootstrap)}
     user = _authenticated_client(layout, securing.USER_NAME, securing.USER)
     return {
-        "": user if secure else _plaintext_client(layout, ",".join(map(_plaintext_address, layout.nodes))),
+        "": user if secure else _plaintext_client(layout, ",".join(map(second_address, layout.nodes))),
         securing.USER_NAME: user,
         securing.ADMIN_NAME: _authenticated_client(layout, securing.ADMIN_NAME, securing.ADMIN),
     }
@@ -59,7 +57,7 @@ def write_cluster_files(layout: ClusterLayout, *, settings: Mapping[str, str], s
 
 def _with_plaintext_listener(node: NodeLayout, generated: Mapping[str, str], settings: Mapping[str, str]) -> dict[str, str]:
     """Adds the application's listener to a secured node. The test's settings may change the security protocol of that listener only."""
-    listener = f"PLAINTEXT://{_plaintext_address(node)}"
+    listener = f"PLAINTEXT://{second_address(node)}"
     protocols = f"PLAINTEXT:PLAINTEXT,{settings.get(_PROTOCOLS, '')},{generated[_PROTOCOLS]}"
     by_listener = {entry.partition(":")[0].strip().upper(): entry for entry in protocols.split(",") if entry.strip()}
     return {
@@ -68,10 +66,6 @@ def _with_plaintext_listener(node: NodeLayout, generated: Mapping[str, str], set
         _PROTOCOLS: ",".join(by_listener.values()),
         "inter.broker.listener.name": securing.LISTENER,
     }
-
-
-def _plaintext_address(node: NodeLayout) -> str:
-    return f"{HOST}:{node.controller_port + SECOND_PORT_OFFSET}"
 
 
 def _plaintext_client(layout: ClusterLayout, bootstrap: str) -> dict[str, str]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import random
 import signal
 import threading
 from collections.abc import Callable, Mapping, Sequence
@@ -21,13 +20,12 @@ from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.nodes import LocalNodes, apply_in_nodes
 from raftkafka.cluster.faults.vocabulary import Needs
 from raftkafka.cluster.fork_server import ForkServer
-from raftkafka.cluster.layout import MAX_NODES, ClusterLayout, NodeLayout, new_layout, save_layout
-from raftkafka.cluster.ports import Reservation, node_ports
+from raftkafka.cluster.layout import ClusterLayout, NodeLayout, save_layout
+from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.processes import ProcessState, process_state, start_node
-from raftkafka.testing.node_settings import SECOND_PORT_OFFSET, write_cluster_files
-from raftkafka.testing.scratch import NAME, Scratch
-
-_FIRST_PORTS = range(13_000, 22_000, 50)
+from raftkafka.cluster.systems import SECOND_PORT_OFFSET, temporary_layout
+from raftkafka.testing.node_settings import write_cluster_files
+from raftkafka.testing.scratch import Scratch
 
 
 class Nodes:
@@ -45,9 +43,7 @@ class Nodes:
         """Called when nodes are now `up`, `paused` or `down`."""
         self._ports = Reservation()
         try:
-            firsts = random.SystemRandom().sample(_FIRST_PORTS, len(_FIRST_PORTS))  # so that a stopped node's port is rarely taken
-            first_port = self._ports.take_range(min(node_count, MAX_NODES), firsts=firsts, ports_of=_all_ports)
-            layout = new_layout(name=NAME, node_count=node_count, first_port=first_port, home=self._scratch.path)
+            layout = temporary_layout(self._scratch.path, node_count, self._ports)
             nodes = tuple(attrs.evolve(node, http_port=node.port + SECOND_PORT_OFFSET) for node in layout.nodes)
             self.layout: ClusterLayout = attrs.evolve(layout, nodes=nodes)
             save_layout(self.layout)
@@ -115,8 +111,3 @@ class Nodes:
                 with contextlib.suppress(OSError):
                     os.waitpid(pid, os.WNOHANG)
             self._scratch.close()
-
-
-def _all_ports(port: int) -> list[int]:
-    """Returns every port that a node with this broker port may need."""
-    return [each + offset for each in node_ports(port) for offset in (0, SECOND_PORT_OFFSET)]

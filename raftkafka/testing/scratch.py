@@ -15,10 +15,9 @@ from pathlib import Path
 
 from raftkafka.cluster.layout import ClusterError, load_layout
 from raftkafka.cluster.processes import ProcessState, process_state, send_signal, wait_until_exited
+from raftkafka.cluster.systems import NAME
 
 PREFIX = "raftkafka-test-"
-NAME = "test"
-"""The name of the cluster in each directory."""
 _LOCK = "lock"
 
 

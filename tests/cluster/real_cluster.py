@@ -22,12 +22,13 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from raftkafka.cluster import commands
 from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.fork_server import start_together
-from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout, new_layout, save_layout
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout, save_layout
 from raftkafka.cluster.node_files import write_node_files
 from raftkafka.cluster.ports import Reservation, node_ports
 from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_exited
 from raftkafka.cluster.securing import secure
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, all_views, best_view, wait_until_ready
+from raftkafka.cluster.systems import temporary_layout
 from raftkafka.cluster.waiting import wait_until
 from tests.balancing import NO_BALANCING
 
@@ -39,9 +40,8 @@ class RealCluster:
 
     def __init__(self, directory: Path, *, node_count: int = 3, settings: Mapping[str, str] | None = None, secured: bool = False) -> None:
         self._home = directory
-        with self._as_home():
-            self.layout: ClusterLayout = new_layout(name="test", node_count=node_count, first_port=free_first_port(node_count))
-            save_layout(self.layout)
+        self.ports = Reservation()
+        self.layout: ClusterLayout = temporary_layout(directory, node_count, self.ports)
         if secured:
             secure(self.layout)
         for node in self.layout.nodes:
@@ -53,7 +53,7 @@ class RealCluster:
     def of_folder(cls, home: Path) -> RealCluster:
         """Returns the existing cluster named `test` in the clusters directory `home`."""
         cluster = cls.__new__(cls)
-        cluster._home = home
+        cluster._home, cluster.ports = home, Reservation()
         with cluster._as_home():
             cluster.layout = existing_layout("test")
         return cluster
@@ -74,8 +74,9 @@ class RealCluster:
     def up(self, start_node: Callable[[NodeLayout], object] | None = None) -> None:
         """Starts all nodes, and returns when every broker is unfenced and reports this cluster's id."""
         if start_node is None:
-            start_together(self.layout.nodes)
-        else:
+            start_together(self.layout.nodes, ports=self.ports)
+        self.ports.close()
+        if start_node is not None:
             for node in self.layout.nodes:
                 start_node(node)
         self.wait_ready()
@@ -171,6 +172,7 @@ class RealCluster:
     def close(self) -> None:
         """Kills all nodes that have not exited."""
         gc.collect()  # A client in a reference cycle would keep reconnecting to these ports, which another test may use next.
+        self.ports.close()
         left = [node for node in self.layout.nodes if process_state(node) is not ProcessState.STOPPED]
         for node in left:
             send_signal(node, signal.SIGKILL)

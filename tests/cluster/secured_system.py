@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+import attrs
 import trio
 
 from raftkafka.base.errors import PeerError
@@ -14,6 +15,7 @@ from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.client.connection import RequestFailed
 from raftkafka.client.security import ClientSecurity
 from raftkafka.cluster import systems
+from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.metadata.acls import AclResource, Permission
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
@@ -34,14 +36,14 @@ def client_keys(user: str, password: str | None = None) -> dict[str, str]:
     }
 
 
-def settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
+def settings(node: NodeLayout) -> Mapping[str, object]:
     users = " ".join(f'user_{user}="{password}"' for user, password in PASSWORDS.items())
     scram = "org.apache.kafka.common.security.scram.ScramLoginModule required;"
     return {
         "listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config": scram,
         "listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config": scram,
-        "listeners": f"SASL_PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}",
-        "advertised.listeners": f"SASL_PLAINTEXT://127.0.0.1:{port}",
+        "listeners": f"SASL_PLAINTEXT://{node.address},CONTROLLER://{node.controller_address}",
+        "advertised.listeners": f"SASL_PLAINTEXT://{node.address}",
         "listener.security.protocol.map": "SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
         "inter.broker.listener.name": "SASL_PLAINTEXT",
         "sasl.mechanism.inter.broker.protocol": "PLAIN",
@@ -62,8 +64,8 @@ def secured_system(kind: str, directory: Path, **more: object) -> Iterator[syste
     `kind` is "ours" or "apache". `more` holds extra configs, with underscores in place of dots.
     """
 
-    def all_settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
-        return {**settings(number, port, controller_port), **{key.replace("_", "."): value for key, value in more.items()}}
+    def all_settings(node: NodeLayout) -> Mapping[str, object]:
+        return {**settings(node), **{key.replace("_", "."): value for key, value in more.items()}}
 
     if kind == "ours":
         system = systems.raftkafka(directory, 1, all_settings)
@@ -94,7 +96,7 @@ def as_user(system: systems.System, user: str, work: Any, *, timeout_s: float = 
     """Calls `work` with a client that is authenticated as `user`, and returns the result."""
 
     async def run() -> Any:
-        security = ClientSecurity.of(client_keys(user))
+        security = attrs.evolve(ClientSecurity.of(client_keys(user)), cluster_id=system.layout.cluster_id)
         async with open_cluster(system.bootstrap, client_id="acl-test", timeout_s=timeout_s, security=security) as client:
             return await work(client)
 

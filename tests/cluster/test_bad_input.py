@@ -253,7 +253,9 @@ BAD_SETTINGS = {
 
 @pytest.fixture
 def unstarted(tmp_path: Path) -> RealCluster:
-    return RealCluster(tmp_path, node_count=1)
+    cluster = RealCluster(tmp_path, node_count=1)
+    cluster.ports.close()  # The tests start the broker as a user would.
+    return cluster
 
 
 def run_broker(*arguments: str) -> subprocess.CompletedProcess[str]:

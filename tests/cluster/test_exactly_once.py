@@ -16,10 +16,10 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.waiting import wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.java.applications import ask_connect, connect_worker, word_count
+from tests.ports import unused_ports
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.java]
 

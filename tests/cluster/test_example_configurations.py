@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import random
 import re
 import signal
 import subprocess
@@ -14,6 +15,7 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.broker.config.loader import config_from_entries
 from raftkafka.broker.config.properties import parse_properties
 from raftkafka.cluster.waiting import wait_until
@@ -22,6 +24,7 @@ from raftkafka.metadata.config_defs import BROKER_DEFS
 pytestmark = pytest.mark.cluster
 
 CONFIGS = Path(__file__).parents[2] / "configs"
+CLUSTER_ID = id_to_text(random_id(random.SystemRandom()))
 FreePorts = Callable[[int], list[int]]
 Run = Callable[..., None]
 
@@ -37,7 +40,7 @@ def run(tmp_path: Path) -> Iterator[Run]:
     def start(files: list[Path], ports: dict[str, int]) -> None:
         paths = [_adapted(file, tmp_path, ports) for file in files]
         for path in paths:
-            _program("storage", "format", "--cluster-id", "4L6g3nShT-eMCtK--X86sw", "--config", str(path))
+            _program("storage", "format", "--cluster-id", CLUSTER_ID, "--config", str(path))
         for path in paths:
             with path.with_suffix(".log").open("wb") as log:
                 command = [sys.executable, "-m", "raftkafka.cli.main", "broker", str(path)]
@@ -78,9 +81,10 @@ def _program(*arguments: str) -> None:
 def _wait_for_brokers(admin: AdminClient, brokers: set[int]) -> None:
     def all_are_there() -> bool:
         try:
-            return set(admin.list_topics(timeout=2).brokers) == brokers
+            metadata = admin.list_topics(timeout=2)
         except KafkaException:  # no broker is listening yet
             return False
+        return (metadata.cluster_id, set(metadata.brokers)) == (CLUSTER_ID, brokers)
 
     wait_until(all_are_there, what=f"brokers {brokers}")
 

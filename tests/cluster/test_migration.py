@@ -13,6 +13,7 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 
 from raftkafka.cluster import systems
+from raftkafka.cluster.bench.measures import start_and_wait
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import Cluster
@@ -44,8 +45,8 @@ def apache_kafka(tmp_path: Path) -> Iterator[str]:
     """Starts one Apache Kafka broker and yields its bootstrap servers."""
     kafka_home()
     system = systems.apache_kafka(tmp_path / "kafka", 1, lambda *_: {"offsets.topic.num.partitions": 3}, jvm_flags=JVM)
-    system.start()
     try:
+        start_and_wait(system)
         yield system.bootstrap
     finally:
         system.stop()

@@ -18,6 +18,7 @@ from kafka import KafkaProducer
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster import systems
+from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -44,9 +45,9 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]
     public = json.loads(jwt.algorithms.ECAlgorithm.to_jwk(KEY.public_key()))
     (directory / "keys.json").write_text(json.dumps({"keys": [{**public, "kid": "one", "alg": "ES256"}]}))
 
-    def settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
+    def settings(node: NodeLayout) -> Mapping[str, object]:
         return {
-            **secured_system.settings(number, port, controller_port),
+            **secured_system.settings(node),
             "sasl.enabled.mechanisms": "PLAIN,OAUTHBEARER",
             "sasl.oauthbearer.jwks.endpoint.url": (directory / "keys.json").as_uri(),
             "sasl.oauthbearer.expected.audience": "kafka",

@@ -24,7 +24,7 @@ from kafka.net.sasl.oauth import AbstractTokenProvider as KafkaPythonTokens
 
 from raftkafka.cluster import systems
 from raftkafka.cluster.certificates import CertificateAuthority
-from raftkafka.cluster.ports import free_range
+from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.waiting import wait_until
 from tests.cluster import secured_system
 from tests.cluster.secured_system import ADMIN, PASSWORDS
@@ -65,10 +65,9 @@ def listeners(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str,
     authority = CertificateAuthority.make("mechanisms")
     (folder / "ca.pem").write_bytes(authority.trusted())
     (folder / "node.pem").write_bytes(authority.issue("node", hosts=["127.0.0.1", "localhost"]))
-    over_tls = f"SASL_SSL://127.0.0.1:{free_range(1)}"
 
-    def settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
-        plain = secured_system.settings(number, port, controller_port)
+    def settings(node: NodeLayout) -> Mapping[str, object]:
+        plain, over_tls = secured_system.settings(node), f"SASL_SSL://{systems.second_address(node)}"
         return {
             **plain,
             **{key.replace("sasl_plaintext", "sasl_ssl"): value for key, value in plain.items() if "sasl_plaintext" in key},
@@ -92,7 +91,8 @@ def listeners(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str,
         for mechanism in (ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512):
             credential = UserScramCredentialUpsertion(ADMIN, ScramCredentialInfo(mechanism, 4096), PASSWORDS[ADMIN].encode())
             admin.alter_user_scram_credentials([credential])[ADMIN].result(15)
-        yield {listener.protocol: listener for listener in (plaintext_listener, Listener("SASL_SSL", over_tls.partition("//")[2], folder))}
+        tls_listener = Listener("SASL_SSL", systems.second_address(running.layout.node(1)), folder)
+        yield {listener.protocol: listener for listener in (plaintext_listener, tls_listener)}
     finally:
         for node in running.nodes:
             assert node.process is not None

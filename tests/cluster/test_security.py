@@ -29,7 +29,6 @@ from raftkafka.client.cluster import open_cluster
 from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.extra_ports import with_extra_ports
 from raftkafka.cluster.node_files import http_address
-from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.securing import (
     ADMIN,
     ADMIN_NAME,
@@ -71,8 +70,7 @@ def secured_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCl
     """Three secured brokers with one topic. The user bob authenticates with SCRAM, and may produce to it and consume it in group `bobs`."""
     cluster = RealCluster(tmp_path_factory.mktemp("secured"), secured=True)
     try:
-        with Reservation() as ports:
-            cluster.layout = with_extra_ports(cluster.layout, ports)
+        cluster.layout = with_extra_ports(cluster.layout, cluster.ports)
         cluster.up()
         trio.run(_prepare, cluster)
         yield cluster

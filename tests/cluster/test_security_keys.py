@@ -21,7 +21,6 @@ import pytest
 from raftkafka.broker.config.loader import ConfigError, config_from_properties
 from raftkafka.broker.config.properties import PropertyEntry
 from raftkafka.broker.config.property_checks import key_error
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.waiting import poll_until
 from raftkafka.metadata.acls import AclResource, Operation, Permission
 from raftkafka.metadata.config_defs import BROKER_DEFS
@@ -40,6 +39,7 @@ from raftkafka.security.sasl import client_exchange
 from raftkafka.security.tls import TlsError, server_context, tls_settings
 from tests.cluster import security_probes as probes
 from tests.cluster.security_probes import AUTHORITIES, PASSWORD, SERVERS, FakePeer, JwksServer, Node, authenticate, bearer, call, connect
+from tests.ports import unused_ports
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 

@@ -14,13 +14,13 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.processes import send_signal, start_process, wait_until_exited
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import load_on
 from tests.java.tool_server import run_tool as apache_run_tool
+from tests.ports import unused_ports
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 

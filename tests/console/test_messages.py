@@ -12,9 +12,9 @@ import pytest
 from confluent_kafka import Producer
 
 from raftkafka.base.program import program
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.console.records.formats import SHOWN_CHARACTERS
 from tests.console.browser import MARKUP, NAME, NEEDS_BROWSER, TIMEOUT_S, Running, click, expect, row_of
+from tests.ports import unused_ports
 
 pytestmark = NEEDS_BROWSER
 

@@ -15,12 +15,12 @@ import pytest
 from starlette.routing import Route
 
 from raftkafka.base.program import program
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.console.app import application
 from raftkafka.console.console import Console
 from raftkafka.console.target import Target
 from raftkafka.security.basic import authorization
 from tests.cluster.secured_system import ADMIN, PASSWORDS, client_keys, secured_system
+from tests.ports import unused_ports
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 

@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from raftkafka.cluster import systems
+from raftkafka.cluster.bench.measures import start_and_wait
 
 RUNNING_KAFKA_PORT = "DIFFERENTIAL_KAFKA_PORT"
 """The environment variable with the local port of an Apache Kafka broker that this module has already started."""
@@ -48,7 +49,7 @@ _JVM_FLAGS = ("-Xms256m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel
 
 @contextlib.contextmanager
 def apache_kafka(directory: Path) -> Iterator[int]:
-    """Starts Apache Kafka unless the environment names a running one. Yields its port, which may not accept connections yet."""
+    """Starts Apache Kafka unless the environment names a running one. Yields its port."""
     if port := os.environ.get(RUNNING_KAFKA_PORT):
         yield int(port)
         return
@@ -57,7 +58,7 @@ def apache_kafka(directory: Path) -> Iterator[int]:
 
 
 def raftkafka(directory: Path) -> contextlib.AbstractContextManager[int]:
-    """Starts raftkafka. Yields its port, which may not accept connections yet."""
+    """Starts raftkafka. Yields its port."""
     return _running(systems.raftkafka(directory, 1, lambda *_: CONFIGS))
 
 
@@ -65,7 +66,7 @@ def raftkafka(directory: Path) -> contextlib.AbstractContextManager[int]:
 def _running(system: systems.System) -> Iterator[int]:
     (node,) = system.nodes
     try:
-        system.start()
+        start_and_wait(system)
         yield node.port
     finally:
         if node.process is not None:

@@ -169,7 +169,7 @@ def test_memory_and_open_files_are_reported_outside_linux(monkeypatch: pytest.Mo
 def test_a_listener_prefers_ipv4_when_the_resolver_lists_ipv6_first(monkeypatch: pytest.MonkeyPatch) -> None:
     found = [(socket.AF_INET6, socket.SOCK_STREAM, 0, "", ("::1", 0, 0, 0)), (socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", 0))]
     monkeypatch.setattr(socket, "getaddrinfo", lambda *arguments, **options: found)
-    with _listen(ListenerAddress(name="PLAINTEXT", host="localhost", port=0), 1) as sock:
+    with _listen(ListenerAddress(name="PLAINTEXT", host="localhost", port=0), 1, {}) as sock:
         assert sock.getsockname()[0] == "127.0.0.1"
 
 

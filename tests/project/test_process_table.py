@@ -65,11 +65,3 @@ def test_parallel_test_workers_choose_different_ports(monkeypatch: pytest.Monkey
         chosen.append({port for port in range(9404, 10_000) if ports.may_choose(port)})
     assert all(chosen)
     assert sum(map(len, chosen)) == len(set.union(*chosen))
-
-
-@pytest.mark.linux("other systems may allow a bind beside a connection in TIME_WAIT")
-def test_an_unused_port_stays_reserved_until_a_server_binds_it() -> None:
-    (port,) = ports.unused_ports(1)
-    with socket.socket() as other, pytest.raises(OSError, match="in use"):
-        other.bind(("127.0.0.1", port))
-    socket.create_server(("127.0.0.1", port)).close()

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from confluent_kafka.admin import AdminClient
 
 from raftkafka.cluster import systems
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.bench.measures import start_and_wait
 from tests.cluster.conftest import balancing_cluster as balancing_cluster
 from tests.cluster.conftest import fresh_name as fresh_name
 from tests.cluster.conftest import own_cluster as own_cluster
@@ -38,16 +37,7 @@ def apache_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems
     flags = ("-Xms256m", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
     system = systems.apache_kafka(tmp_path_factory.mktemp("apache"), 1, lambda *_: authorizer, jvm_flags=flags)
     try:
-        system.start()
-        admin = AdminClient({"bootstrap.servers": system.bootstrap, "log_level": 0})
-
-        def answers() -> bool:
-            try:
-                return bool(admin.list_topics(timeout=1).brokers)
-            except Exception:
-                return False
-
-        wait_until(answers, what="Apache Kafka's broker responds")
+        start_and_wait(system)
         yield system
     finally:
         for node in system.nodes:

@@ -27,6 +27,7 @@ from raftkafka.client.oauth_tokens import TokenError, TokenSource
 from raftkafka.client.security import ClientSecurity, SecurityError
 from raftkafka.cluster import systems
 from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
+from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.ports import free_range
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.security.jaas import module_of
@@ -236,7 +237,6 @@ def address(folder: Path) -> Iterator[str]:
     """A SASL_SSL listener that also requires a client certificate."""
     public = jwt.algorithms.ECAlgorithm.to_jwk(SIGNING_KEY.public_key(), as_dict=True)
     (folder / "keys.json").write_text(json.dumps({"keys": [{**public, "kid": "one", "alg": "ES256"}]}))
-    address = f"127.0.0.1:{free_range(1)}"
     own = {
         "sasl.enabled.mechanisms": "PLAIN,OAUTHBEARER",
         "plain.sasl.jaas.config": f'{module_of("PLAIN")} required user_{ADMIN}="{PASSWORDS[ADMIN]}";',
@@ -250,8 +250,8 @@ def address(folder: Path) -> Iterator[str]:
         "ssl.truststore.location": folder / "ca.pem",
     }
 
-    def settings(number: int, port: int, controller_port: int) -> Mapping[str, object]:
-        plain = secured_system.settings(number, port, controller_port)
+    def settings(node: NodeLayout) -> Mapping[str, object]:
+        plain, address = secured_system.settings(node), systems.second_address(node)
         return {
             **plain,
             **{f"listener.name.sasl_ssl.{key}": value for key, value in own.items()},
@@ -264,7 +264,7 @@ def address(folder: Path) -> Iterator[str]:
     running.start()
     try:
         wait_until(lambda: secured_system.is_responding(running), what="a response to the administrator")
-        yield address
+        yield systems.second_address(running.layout.node(1))
     finally:
         for node in running.nodes:
             assert node.process is not None

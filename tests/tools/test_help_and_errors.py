@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.tools.registry import TOOLS
 from raftkafka.tools.run import run_program, run_tool
+from tests.ports import unused_ports
 from tests.tools.compare import run_ours
 
 HELP_EXITS_0 = frozenset({"features", "metadata-quorum", "server-start", "storage"})

@@ -23,11 +23,11 @@ from confluent_kafka.admin import AdminClient
 
 from raftkafka.base.program import program
 from raftkafka.cluster import apache_kafka
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.tools.node.server_stop import running_nodes
 from tests.java.apache_kafka import kafka_home
 from tests.java.tool_server import run_tool
+from tests.ports import unused_ports
 from tests.tools.compare import significant_lines
 from tests.tools.notes_page import HOST, PageCommand, PageScript, matches, read_page
 

@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.tools.registry import SCRIPTS
 from raftkafka.tools.scripts import write_scripts
+from tests.ports import unused_ports
 from tests.tools.test_storage import CLUSTER_ID
 
 ROOT = Path(__file__).parents[2]

@@ -12,13 +12,13 @@ import json
 import os
 import secrets
 import signal
-import socket
 from collections.abc import Callable
 
 import psutil
 import trio
 
 from raftkafka.cluster.layout import HOST, ClusterError
+from raftkafka.cluster.ports import listen
 from raftkafka.testing.cluster import Cluster
 from raftkafka.testing.http_api.session import Session
 
@@ -55,7 +55,7 @@ async def _serve(session: Session, with_api: bool, parent: psutil.Process, outpu
     from raftkafka.testing.http_api.app import application
 
     token = secrets.token_hex(24)
-    listener = socket.create_server((HOST, 0))  # Requests wait in its backlog until the server runs.
+    listener = listen(HOST, 0)  # Requests wait in its backlog until the server runs.
     url = f"http://{HOST}:{listener.getsockname()[1]}"
     config = Config()
     config.bind = [f"fd://{listener.detach()}"]

@@ -160,8 +160,8 @@ sim-shrink: $(VENV)/.runtime ## shrink a failing simulation to a smaller fault p
 
 soak: $(VENV)/.dev ## run many seeds of all profiles and summarize them | COUNT=2000 FRESH=1 (start at a random seed)
 	@$(RUN) sim-many $(SIM_SEED) --profile all --count $(call setting,COUNT,2000) $(call flag,FRESH,--fresh) --keep-going
-	@SOAK=1 $(PY) -m pytest tests/simulation/test_counterexamples.py -k within_two_hundred_seeds
-	@SOAK=1 $(PY) -m pytest tests/labs/test_grader.py -k reference
+	@SOAK=1 $(PY) -m pytest -o faulthandler_timeout=0 tests/simulation/test_counterexamples.py -k within_two_hundred_seeds
+	@SOAK=1 $(PY) -m pytest -o faulthandler_timeout=0 tests/labs/test_grader.py -k reference
 
 ##@ Learn
 
@@ -200,12 +200,12 @@ test-rest: $(VENV)/.dev ## run the long tests, and those that need more than Pyt
 test-all: ## make test, and then make test-rest
 	@$(MAKE) -j1 -k test test-rest T=tests
 
-# Tests of real processes mostly wait, and tests in virtual time are CPU-bound, so the two sets run in parallel. The CPU-bound set runs at
-# the lowest priority, and prints its output only at the end.
+# Tests of real processes mostly wait, and tests in virtual time are CPU-bound, so the two sets run in parallel. The CPU-bound set has a
+# lower priority, and prints its output only at the end. With nice 19, other programs on a busy machine would starve it.
 COMPUTING := tests/simulation tests/broker tests/raft tests/controller tests/group tests/replication tests/protocol
 
 computing-tests: $(VENV)/.dev
-	@output=$$(nice -n 19 $(PY) -m pytest -n 2 --dist worksteal -m '$(MARKERS)' $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
+	@output=$$(nice -n 5 $(PY) -m pytest -n 2 --dist worksteal -m '$(MARKERS)' $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
 
 waiting-tests: $(VENV)/.dev
 	@$(PY) -m pytest -n 3 --dist loadgroup -m '$(MARKERS)' tests $(addprefix --ignore ,$(COMPUTING))

@@ -1,4 +1,4 @@
-"""Setup for all tests: deterministic Hypothesis profiles, free ports, SIGINT handling for child processes, and the markers that skip."""
+"""Setup for all tests: deterministic Hypothesis profiles, the timeout, no leader balancing, free ports, and the markers that skip."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from raftkafka.operating_system import is_linux, raise_open_file_limit
 from tests import balancing
 from tests.chromium import CHROMIUM
 from tests.ports import unused_ports
+from tests.watchdog import Watchdog
 
 # Tests talk only to servers on this machine, which a proxy cannot reach.
 os.environ["no_proxy"] = ",".join(filter(None, ("127.0.0.1,localhost", os.environ.get("no_proxy") or os.environ.get("NO_PROXY"))))
@@ -27,6 +28,10 @@ settings.register_profile("fast", settings.get_profile("default"), max_examples=
 settings.register_profile("thorough", settings.get_profile("default"), derandomize=False, max_examples=2000)
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "default"))
 raise_open_file_limit()  # some tests open more than the 256 descriptors that macOS allows by default
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(Watchdog(config))
 
 
 @pytest.hookimpl(tryfirst=True)

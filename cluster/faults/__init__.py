@@ -5,9 +5,9 @@
     injector.end(fault)                     restarts the node, and waits until it serves again
 
 Read in this order:
-- `vocabulary`: the kinds of fault, and how a fault is written. `targets` finds the nodes and partitions that it names.
+- `raftkafka.faults`: the kinds of fault, and how a fault is written. `targets` finds the nodes and partitions that it names.
 - `conditions`: what faults hold in force. `nodes` is the interface that applies it, and `fault_files` passes it to the nodes.
 - `injector`: starts and ends faults, combines those that overlap, and waits for recovery. `active_fault` is one running fault.
-- `actions`: what each kind does. It lists `process_faults`, `network_faults` and `leadership_faults`.
+- `process_faults`, `network_faults` and `leadership_faults`: what each kind does.
 - `plans`, `scenarios` and `runner`: faults over time. `command` is `raftkafka cluster inject`.
 """

@@ -1,5 +1,6 @@
-"""One running fault. Its action (`actions`) runs in a thread of its own, and is written as straight-line code:
+"""One running fault. Its action runs in a thread of its own, and is written as straight-line code:
 
+    @ACTIONS.register("pause")
     def pause(fault: ActiveFault) -> None:
         target = fault.target()
         fault.announce(f"pause {target.text}", target)
@@ -23,8 +24,9 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.nodes import Nodes
 from raftkafka.cluster.faults.targets import Target, find_target
-from raftkafka.cluster.faults.vocabulary import Fault
 from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.faults.kinds import Actions
+from raftkafka.faults.parser import Fault
 
 if TYPE_CHECKING:
     from raftkafka.client.cluster import ClusterClient
@@ -34,6 +36,8 @@ T = TypeVar("T")
 
 POLL_S = 0.1
 STEP_TIMEOUT_S = 60.0
+
+ACTIONS: Actions[Callable[[ActiveFault], None]] = Actions()
 
 
 @attrs.define(kw_only=True, eq=False)

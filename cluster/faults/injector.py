@@ -18,12 +18,13 @@ from typing import TYPE_CHECKING
 
 import attrs
 
-from raftkafka.cluster.faults.actions import ACTIONS
-from raftkafka.cluster.faults.active_fault import POLL_S, ActiveFault, FaultRecord
+from raftkafka.cluster.faults import leadership_faults, network_faults, process_faults  # noqa: F401  (they register the actions)
+from raftkafka.cluster.faults.active_fault import ACTIONS, POLL_S, ActiveFault, FaultRecord
 from raftkafka.cluster.faults.conditions import Conditions, combined
 from raftkafka.cluster.faults.nodes import Nodes
-from raftkafka.cluster.faults.vocabulary import KINDS, Fault, InvalidFault, Needs
 from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.faults.kinds import KINDS, InvalidFault, Needs
+from raftkafka.faults.parser import Fault
 
 if TYPE_CHECKING:  # imported on first use, because a command that only sends a signal should start quickly
     from raftkafka.cluster.snapshot import ClusterView

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 import attrs
 
 from raftkafka.base.ids import TopicPartition
-from raftkafka.cluster.faults.active_fault import POLL_S, STEP_TIMEOUT_S, ActiveFault
+from raftkafka.cluster.faults.active_fault import ACTIONS, POLL_S, STEP_TIMEOUT_S, ActiveFault
 from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.process_faults import crash, shut_down
 from raftkafka.cluster.faults.targets import Target, find_target
@@ -31,6 +31,7 @@ MIN_ISR = "min.insync.replicas"
 _CLAIMING = threading.Lock()
 
 
+@ACTIONS.register("elect-leader")
 def elect_leader(fault: ActiveFault) -> None:
     target = _with_partitions(fault)
     successors = _successors(fault, target.partitions, among=find_target(fault, fault.spec.peer or "all").nodes)
@@ -41,6 +42,7 @@ def elect_leader(fault: ActiveFault) -> None:
         fault.wait()
 
 
+@ACTIONS.register("flap-leader")
 def flap_leader(fault: ActiveFault) -> None:
     target = _with_partitions(fault)
     _successors(fault, target.partitions, among=fault.nodes.node_ids)
@@ -55,6 +57,7 @@ def flap_leader(fault: ActiveFault) -> None:
                 return
 
 
+@ACTIONS.register("reassign")
 def reassign(fault: ActiveFault) -> None:
     """Moves the leader's replica to a spare broker. Without one, the partition has one replica fewer until the fault ends."""
     target = _with_partitions(fault)
@@ -75,6 +78,7 @@ def reassign(fault: ActiveFault) -> None:
         fault.wait()
 
 
+@ACTIONS.register("unclean-election")
 def unclean_election(fault: ActiveFault) -> None:
     """Elects a replica that is out of sync, which truncates the records that only the former leader had.
 

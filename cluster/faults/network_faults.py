@@ -7,12 +7,12 @@ from collections.abc import Collection, Sequence
 from pathlib import Path
 from random import Random
 
-from raftkafka.cluster.faults.active_fault import ActiveFault
+from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
 from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, Link, ResponseRule, both_ways, links
 from raftkafka.cluster.faults.targets import Target, find_target, leader_of, led_partitions, nodes_text
-from raftkafka.cluster.faults.vocabulary import Fault, api_key_of, error_code_of, target_of
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
+from raftkafka.faults.parser import Fault, api_key_of, error_code_of, target_of
 
 MIN_DELAY_MS = 10
 DEFAULT_ERROR = "NOT_LEADER_OR_FOLLOWER"
@@ -37,10 +37,12 @@ def link_faults(layout: ClusterLayout, from_ids: Sequence[int], to_ids: Sequence
 # --- network partitions
 
 
+@ACTIONS.register("isolate")
 def isolate(fault: ActiveFault) -> None:
     _isolate(fault, find_target(fault, "any") if fault.spec.kind == "partition" else fault.target())
 
 
+@ACTIONS.register("isolate-leader")
 def isolate_leader(fault: ActiveFault) -> None:
     """The amount is an index into the partitions that have a leader. Without topics, the fault isolates a random node."""
     node_id, place = fault.rng.choice(fault.nodes.node_ids), fault.rng.random()
@@ -54,27 +56,32 @@ def isolate_leader(fault: ActiveFault) -> None:
     _isolate(fault, leader_of(led[int(place * len(led)) if fault.spec.amount is None else fault.amount % len(led)]))
 
 
+@ACTIONS.register("isolate-controller")
 def isolate_controller(fault: ActiveFault) -> None:
     _isolate(fault, find_target(fault, "controller"))
 
 
+@ACTIONS.register("isolate-in")
 def isolate_in(fault: ActiveFault) -> None:
     target = fault.target()
     _cut(fault, f"drop the inbound traffic of {target.text}", target, links(fault.others(target.nodes), target.nodes))
 
 
+@ACTIONS.register("cut")
 def cut(fault: ActiveFault) -> None:
     target = fault.target()
     peers = _peers(fault, target)
     _cut(fault, f"drop the traffic between {nodes_text(peers)} and {target.text}", target, both_ways(target.nodes, peers))
 
 
+@ACTIONS.register("isolate-out", "cut-one-way")
 def cut_one_way(fault: ActiveFault) -> None:
     target = fault.target()
     peers = _peers(fault, target)
     _cut(fault, f"drop the traffic to {nodes_text(peers)} from {target.text}", target, links(target.nodes, peers))
 
 
+@ACTIONS.register("one-way")
 def one_way(fault: ActiveFault) -> None:
     target = find_target(fault, "any") if fault.spec.kind == "partition" else fault.target()
     peers = fault.others(target.nodes)
@@ -86,21 +93,25 @@ def one_way(fault: ActiveFault) -> None:
         _cut(fault, f"drop the traffic from {nodes_text(peers)} to {target.text}", target, links(peers, target.nodes))
 
 
+@ACTIONS.register("minority")
 def minority(fault: ActiveFault) -> None:
     target = fault.target()
     peers = _peers(fault, target)
     _isolate(fault, _plain([*target.nodes, *(peers if fault.spec.peer else fault.rng.sample(peers, min(1, len(peers))))]))
 
 
+@ACTIONS.register("halves")
 def halves(fault: ActiveFault) -> None:
     order = fault.rng.sample(fault.nodes.node_ids, len(fault.nodes.node_ids))
     _isolate(fault, _plain(sorted(order[: max(1, (len(order) - 1) // 2)])))
 
 
+@ACTIONS.register("bridge")
 def bridge(fault: ActiveFault) -> None:
     _bridge(fault, fault.target().nodes if fault.spec.kind == "bridge" else [fault.rng.choice(fault.nodes.node_ids)])
 
 
+@ACTIONS.register("ring")
 def ring(fault: ActiveFault) -> None:
     """Each node reaches just enough neighbours for a majority. Three nodes form a bridge instead. The amount seeds the order."""
     order = list(fault.nodes.node_ids)
@@ -113,6 +124,7 @@ def ring(fault: ActiveFault) -> None:
         _bridge(fault, order[:1])
 
 
+@ACTIONS.register("partition")
 def any_partition(fault: ActiveFault) -> None:
     fault.rng.choice((isolate, isolate_leader, bridge, one_way, ring, halves))(fault)
 
@@ -137,6 +149,7 @@ def _cut(fault: ActiveFault, text: str, target: Target, cuts: Collection[Link]) 
 # --- delays and resets between nodes
 
 
+@ACTIONS.register("slow-network")
 def slow_network(fault: ActiveFault) -> None:
     target = fault.target()
     peers = _peers(fault, target)
@@ -144,12 +157,14 @@ def slow_network(fault: ActiveFault) -> None:
     _hold(fault, text, target, Conditions(delays_ms=dict.fromkeys(links(target.nodes, peers), fault.amount)))
 
 
+@ACTIONS.register("slow-links")
 def slow_links(fault: ActiveFault) -> None:
     target = fault.target()
     delays_ms = dict.fromkeys(links(target.nodes, target.nodes), (fault.amount + 1) // 2)
     _hold(fault, f"add {fault.amount} ms to the round trip between any two nodes", target, Conditions(delays_ms=delays_ms))
 
 
+@ACTIONS.register("delay")
 def delay(fault: ActiveFault) -> None:
     target = fault.target()
     own_links = sorted(both_ways(target.nodes, fault.nodes.node_ids))
@@ -158,6 +173,7 @@ def delay(fault: ActiveFault) -> None:
     _hold(fault, text, target, Conditions(delays_ms=delays_ms))
 
 
+@ACTIONS.register("drop-connections")
 def drop_connections(fault: ActiveFault) -> None:
     target = fault.target()
     peers = _peers(fault, target)
@@ -173,30 +189,36 @@ def _reset(fault: ActiveFault, text: str, target: Target, reset_links: Collectio
 # --- between clients and brokers
 
 
+@ACTIONS.register("isolate-clients")
 def isolate_clients(fault: ActiveFault) -> None:
     target = fault.target()
     _cut(fault, f"isolate the clients from {target.text}", target, both_ways(target.nodes, [CLIENTS]))
 
 
+@ACTIONS.register("delay-clients")
 def delay_clients(fault: ActiveFault) -> None:
     target = fault.target()
     delays_ms = dict.fromkeys(links(target.nodes, [CLIENTS]), fault.amount)
     _hold(fault, f"add {fault.amount} ms to the client traffic of {target.text}", target, Conditions(delays_ms=delays_ms))
 
 
+@ACTIONS.register("drop-client-connections")
 def drop_client_connections(fault: ActiveFault) -> None:
     target = fault.target()
     _reset(fault, f"reset the client connections of {target.text}", target, links(target.nodes, [CLIENTS]))
 
 
+@ACTIONS.register("drop-response")
 def drop_response(fault: ActiveFault) -> None:
     _alter_responses(fault, "drop the responses to", lost=True, carried_out=fault.spec.requests.execute is not False)
 
 
+@ACTIONS.register("delay-responses")
 def delay_responses(fault: ActiveFault) -> None:
     _alter_responses(fault, f"add {fault.amount} ms to", late_ms=fault.amount)
 
 
+@ACTIONS.register("inject-error")
 def inject_error(fault: ActiveFault) -> None:
     error = error_code_of(fault.spec.requests.error or DEFAULT_ERROR)
     _alter_responses(fault, f"return {error.name} to", error=int(error), carried_out=bool(fault.spec.requests.execute))

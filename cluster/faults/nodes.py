@@ -10,9 +10,9 @@ from typing import Protocol
 from raftkafka.cluster.control_sockets import ControlSockets
 from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.fault_files import update_fault_file
-from raftkafka.cluster.faults.vocabulary import Needs
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, cluster_id_in
 from raftkafka.cluster.processes import KILL_TIMEOUT_S, pid_of, send_signal, start_node, wait_until_exited, wait_until_stopped
+from raftkafka.faults.kinds import Needs
 
 
 class Nodes(Protocol):

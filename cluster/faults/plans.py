@@ -1,24 +1,24 @@
-"""Fault plans: faults with their times, from a file in the simulator's format or at random from a seed.
-
-    1000 ms +2000 kill leader           starts at 1 s and lasts 2 s
+"""Fault plans for real processes: faults with their times, from a text (`raftkafka.faults.plan_format`) or at random from a seed.
 
 Invariant: the same seed, faults and duration give the same random plan.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from random import Random
 
 import attrs
 
 from raftkafka.cluster.faults.scenarios import SCENARIOS
-from raftkafka.cluster.faults.vocabulary import KINDS, NETWORK_PARTITIONS, Fault, InvalidFault, parse_fault, suggestion
+from raftkafka.faults.kinds import FAILOVER_KINDS, KINDS, InvalidFault, suggestion
+from raftkafka.faults.parser import Fault, parse_fault
+from raftkafka.faults.plan_format import parse_plan_lines, split_fault_line
 
 DEFAULT_FAULTS = "kill,pause,stop,rolling,partition,delay,kill-all"
 NO_FAULTS = "none"
 MAX_STEPS = 10_000
+MAX_TIME_MS = 9_999_999_999
 
 FIRST_AFTER_S = 5.0
 QUIET_S = (2.0, 6.0)
@@ -26,9 +26,11 @@ QUIET_AT_THE_END_S = 3.0
 KAFKA_FAILOVER_S = 9.0
 """The time after which Apache Kafka's controller fences a silent broker."""
 
-_LINE = re.compile(r"([0-9]{1,10})\s+ms\s+\+([0-9]{1,10})\s+(\S.*)")
-_SIMULATOR_KEYWORDS = ("format", "seed", "profile", "break", "overlook", "set")
-"""The lines of a plan file that configure the simulator."""
+_INSTEAD_OF_KEYWORD = {
+    "break": "To disable a safety rule, use `raftkafka chaos --break RULE`, or the broker config raftkafka.broken.rules.",
+    "set": "To change a broker config, start the cluster with `--set KEY=VALUE`, or with `settings` in a test.",
+}
+"""The lines that change what a plan tests. Only the simulator applies them, and a real run without them would test something else."""
 
 
 @attrs.frozen(kw_only=True)
@@ -49,28 +51,26 @@ def plan_length_s(steps: Sequence[Step]) -> float:
 
 
 def parse_plan(text: str, *, seed: int = 0, lane: int | None = None) -> tuple[Step, ...]:
-    """Parses one step per line, and ignores comments and the simulator's settings. Raises `InvalidFault` with the line number."""
-    rng = Random(f"plan {seed}")
-    steps: list[Step] = []
-    for number, line in enumerate(text.split("\n"), start=1):
-        words = line.partition("#")[0].strip()
-        if words.startswith("format") and words.split() != ["format", "1"]:
-            raise InvalidFault(f"line {number}: the plan was written by a newer version of raftkafka; this one reads only format 1.")
-        if not words or words.split()[0] in _SIMULATOR_KEYWORDS:
-            continue
-        if len(steps) == MAX_STEPS:
-            raise InvalidFault(f"a plan may have at most {MAX_STEPS} faults.")
-        match = _LINE.fullmatch(words)
-        try:
-            if match is None:
-                raise InvalidFault(f"{words[:200]!r} is not a valid fault; expected a line like '1200 ms +300 kill n2'.")
-            fault = parse_fault(match[3])
-        except InvalidFault as error:
-            raise InvalidFault(f"line {number}: {error}") from None
-        steps.append(Step(at_s=int(match[1]) / 1000, duration_s=int(match[2]) / 1000, fault=fault, seed=rng.randrange(1 << 32), lane=lane))
+    """Parses a plan. Its `seed`, `profile` and `ignore` lines concern only the simulator. Raises `InvalidFault` with the line number."""
+    keyword_lines, steps = parse_plan_lines(text, _parse_step)
+    for line in keyword_lines:
+        if advice := _INSTEAD_OF_KEYWORD.get(line.keyword):
+            quoted = repr(" ".join([line.keyword, *line.values])[:200])
+            raise InvalidFault(f"line {line.number}: {quoted} works only in the simulator, so remove this line. {advice}")
     if not steps:
         raise InvalidFault("the plan contains no fault.")
-    return tuple(sorted(steps, key=lambda step: step.at_s))
+    if len(steps) > MAX_STEPS:
+        raise InvalidFault(f"a plan may have at most {MAX_STEPS} faults.")
+    rng = Random(f"plan {seed}")
+    seeded = [attrs.evolve(step, seed=rng.randrange(1 << 32), lane=lane) for step in steps]
+    return tuple(sorted(seeded, key=lambda step: step.at_s))
+
+
+def _parse_step(line: str) -> Step:
+    at_ms, duration_ms, text = split_fault_line(line)
+    if not (0 <= at_ms <= MAX_TIME_MS and 0 <= duration_ms <= MAX_TIME_MS):
+        raise InvalidFault(f"the start and the duration must be between 0 and {MAX_TIME_MS} ms.")
+    return Step(at_s=at_ms / 1000, duration_s=duration_ms / 1000, fault=parse_fault(text))
 
 
 def faults_named(text: str) -> tuple[Fault, ...]:
@@ -129,5 +129,4 @@ def scenario_plan(name: str, *, seed: int = 0, failover_s: float = 0.0) -> tuple
 
 
 def _detection_s(fault: Fault, failover_s: float) -> float:
-    is_failure = fault.kind in ("kill", "kill-with-lag", "pause", "wipe", "disk-full") or fault.kind in NETWORK_PARTITIONS
-    return failover_s if is_failure else 0.0
+    return failover_s if fault.kind in FAILOVER_KINDS else 0.0

@@ -6,7 +6,7 @@ import shutil
 import threading
 from collections.abc import Sequence
 
-from raftkafka.cluster.faults.active_fault import ActiveFault
+from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
 from raftkafka.cluster.faults.conditions import Conditions, both_ways
 from raftkafka.cluster.faults.targets import Target, nodes_text
 from raftkafka.cluster.layout import ClusterError, NodeLayout
@@ -31,6 +31,7 @@ def shut_down(fault: ActiveFault, node_ids: Sequence[int]) -> None:
         fault.nodes.stop([node_id])
 
 
+@ACTIONS.register("kill", "kill-all")
 def kill(fault: ActiveFault) -> None:
     target = fault.target()
     fault.announce(f"kill {target.text}", target)
@@ -38,6 +39,7 @@ def kill(fault: ActiveFault) -> None:
     fault.wait()
 
 
+@ACTIONS.register("kill-with-lag")
 def kill_with_lag(fault: ActiveFault) -> None:
     """Followers on one machine are rarely more than a millisecond behind, so a plain kill would hardly ever truncate a record."""
     target = fault.target()
@@ -49,6 +51,7 @@ def kill_with_lag(fault: ActiveFault) -> None:
     fault.wait()
 
 
+@ACTIONS.register("stop")
 def stop(fault: ActiveFault) -> None:
     target = fault.target()
     fault.announce(f"gracefully shut down {target.text}", target)
@@ -56,6 +59,7 @@ def stop(fault: ActiveFault) -> None:
     fault.wait()
 
 
+@ACTIONS.register("rolling-restart")
 def rolling_restart(fault: ActiveFault) -> None:
     """Restarts every node, even if that takes longer than the fault's duration."""
     order = fault.rng.sample(fault.nodes.node_ids, len(fault.nodes.node_ids))
@@ -73,6 +77,7 @@ def _restart(fault: ActiveFault, node_id: int) -> None:
     fault.wait_until(lambda: fault.are_serving([node_id]), what=f"node {node_id} to recover")
 
 
+@ACTIONS.register("pause")
 def pause(fault: ActiveFault) -> None:
     target = fault.target()
     fault.announce(f"pause {target.text}", target)
@@ -80,6 +85,7 @@ def pause(fault: ActiveFault) -> None:
     fault.wait()
 
 
+@ACTIONS.register("stall", "stall-all")
 def stall(fault: ActiveFault) -> None:
     target, stall_s = fault.target(), fault.amount / 1000
     fault.announce(f"stall {target.text}, repeatedly for {fault.amount} ms", target)
@@ -94,6 +100,7 @@ def stall(fault: ActiveFault) -> None:
 # --- disks
 
 
+@ACTIONS.register("wipe")
 def wipe(fault: ActiveFault) -> None:
     """Keeps the metadata log and the node's identity, because a voter that has lost its vote must not return as the same voter."""
     from raftkafka.cluster.deletion import require_own_data
@@ -129,6 +136,7 @@ def _delete_partition_logs(node: NodeLayout) -> None:
             path.unlink(missing_ok=True)
 
 
+@ACTIONS.register("slow-disk")
 def slow_disk(fault: ActiveFault) -> None:
     target = fault.target()
     fault.announce(f"add {fault.amount} ms to every append and fsync of {target.text}", target)
@@ -137,6 +145,7 @@ def slow_disk(fault: ActiveFault) -> None:
     fault.wait()
 
 
+@ACTIONS.register("slow-fsync")
 def slow_fsync(fault: ActiveFault) -> None:
     target = fault.target()
     fault.announce(f"add {fault.amount} ms to every fsync of {target.text}", target)
@@ -144,6 +153,7 @@ def slow_fsync(fault: ActiveFault) -> None:
     fault.wait()
 
 
+@ACTIONS.register("disk-full")
 def disk_full(fault: ActiveFault) -> None:
     """Ends with a restart, because a log directory stays offline after its first error even if the node keeps running."""
     target = fault.target()
@@ -156,11 +166,13 @@ def disk_full(fault: ActiveFault) -> None:
 # --- clocks
 
 
+@ACTIONS.register("clock-skew")
 def clock_skew(fault: ActiveFault) -> None:
     _shift_clock(fault)
     fault.wait()
 
 
+@ACTIONS.register("wall-clock-jump")
 def wall_clock_jump(fault: ActiveFault) -> None:
     _shift_clock(fault)
     fault.lasting = fault.conditions

@@ -6,7 +6,8 @@ from collections.abc import Mapping
 
 import attrs
 
-from raftkafka.cluster.faults.vocabulary import KINDS, parse_fault
+from raftkafka.faults.kinds import Runtime, kinds_of
+from raftkafka.faults.parser import parse_fault
 
 
 @attrs.frozen
@@ -59,6 +60,8 @@ SCENARIOS: Mapping[str, Scenario] = {
 def catalogue() -> dict[str, list[dict[str, str]]]:
     """Returns the kinds of fault and the scenarios, for the console and the HTTP API."""
     return {
-        "kinds": [{"name": name, "summary": kind.summary, "example": str(parse_fault(name))} for name, kind in KINDS.items()],
+        "kinds": [
+            {"name": name, "summary": kind.summary, "example": str(parse_fault(name))} for name, kind in kinds_of(Runtime.REAL).items()
+        ],
         "scenarios": [{"name": name, "summary": scenario.summary} for name, scenario in SCENARIOS.items()],
     }

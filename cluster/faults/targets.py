@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 import attrs
 
 from raftkafka.cluster.faults.nodes import Nodes
-from raftkafka.cluster.faults.vocabulary import node_ids_in
 from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.faults.parser import node_ids_in
 
 if TYPE_CHECKING:
     from raftkafka.client.cluster import ClusterClient

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 import attrs
 
 from jepsen_like.application.observations import FaultSpan, grouped
-from raftkafka.cluster.faults.vocabulary import SECTIONS
+from raftkafka.faults.kinds import SECTIONS
 
 AFTER_RECOVERY_S = 1.0
 """Clients react to a fault for a little longer than the cluster needs to recover from it."""

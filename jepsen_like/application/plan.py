@@ -14,7 +14,7 @@ from random import Random
 
 from jepsen_like.application.observations import Observations, Partition, grouped
 from raftkafka.cluster.faults.plans import MAX_STEPS, Step
-from raftkafka.cluster.faults.vocabulary import parse_fault
+from raftkafka.faults.parser import parse_fault
 
 SESSION_TIMEOUT_MS = 2_500
 """The brokers' session timeout. It lets a leader that has lost its followers acknowledge records for longer than `LAG_MS`."""

@@ -10,8 +10,8 @@ from raftkafka.cluster.faults import injector
 from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.nodes import apply_in_nodes
 from raftkafka.cluster.faults.plans import Step
-from raftkafka.cluster.faults.vocabulary import Needs
 from raftkafka.cluster.layout import NodeLayout
+from raftkafka.faults.kinds import Needs
 
 
 def require_supported(steps: Sequence[Step], *, system: str, node_ids: Sequence[int], is_adopted: bool) -> None:

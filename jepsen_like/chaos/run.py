@@ -49,10 +49,10 @@ from jepsen_like.checker.outages import outages
 from jepsen_like.history import read_history
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, KAFKA_FAILOVER_S, Step, faults_named, random_plan
-from raftkafka.cluster.faults.vocabulary import InvalidFault
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.settings import node_settings
 from raftkafka.cluster.waiting import poll_until
+from raftkafka.faults.kinds import InvalidFault
 from raftkafka.launcher import fault_signal_ignored
 from raftkafka.operating_system import raise_open_file_limit
 

@@ -39,7 +39,8 @@ def inject(name: str, words: tuple[str, ...], time_s: float | None, plan_file: s
     from raftkafka.cluster.faults import command
     from raftkafka.cluster.faults.plans import Step, scenario_plan
     from raftkafka.cluster.faults.scenarios import SCENARIOS
-    from raftkafka.cluster.faults.vocabulary import KINDS, InvalidFault, parse_fault
+    from raftkafka.faults.kinds import KINDS, InvalidFault
+    from raftkafka.faults.parser import parse_fault
 
     if list_faults:
         click.echo(fault_list())

@@ -28,7 +28,7 @@ overlap_option = click.option(
 def fixed_plan(context: click.Context) -> tuple[Step, ...]:
     """Returns the steps of `--plan` or `--scenario`, or none if the faults are random. Raises a usage error for invalid input."""
     from raftkafka.cluster.faults.plans import KAFKA_FAILOVER_S, scenario_plan
-    from raftkafka.cluster.faults.vocabulary import InvalidFault
+    from raftkafka.faults.kinds import InvalidFault
 
     given = context.params
     if given["plan_file"] is None and given["scenario"] is None:
@@ -56,7 +56,7 @@ def read_plan(path: str, *, seed: int) -> tuple[Step, ...]:
     """Reads a plan file. Raises a usage error if it is unreadable or invalid."""
     from raftkafka.base.text_files import UnreadableText, read_text_file
     from raftkafka.cluster.faults.plans import parse_plan
-    from raftkafka.cluster.faults.vocabulary import InvalidFault
+    from raftkafka.faults.kinds import InvalidFault
 
     try:
         return parse_plan(read_text_file(path, comment_marks="#"), seed=seed)
@@ -69,11 +69,13 @@ def read_plan(path: str, *, seed: int) -> tuple[Step, ...]:
 def fault_list() -> str:
     """Returns the output of `--list`: every fault with its default target and amount, the targets, and the scenarios."""
     from raftkafka.cluster.faults.scenarios import SCENARIOS
-    from raftkafka.cluster.faults.vocabulary import SECTIONS, TARGETS, parse_fault
+    from raftkafka.faults.kinds import SECTIONS, Runtime
+    from raftkafka.faults.parser import TARGETS, parse_fault
 
     lines = []
     for title, kinds in SECTIONS.items():
-        lines += [f"{title}:", *(f"  {parse_fault(name)!s:<33}{kind.summary}" for name, kind in kinds.items()), ""]
+        rows = [f"  {parse_fault(name)!s:<33}{kind.summary}" for name, kind in kinds.items() if kind.only is not Runtime.SIMULATOR]
+        lines += [f"{title}:", *rows, ""]
     lines += ["Each fault is shown with its default target and amount, which you can omit or replace.", f"Targets: {TARGETS}", ""]
     lines += ["Scenarios:", *(f"  {name:<33}{scenario.summary}" for name, scenario in SCENARIOS.items())]
     return "\n".join(lines)

@@ -11,9 +11,10 @@ from raftkafka.base.advice import suggested_command
 from raftkafka.base.former_names import current_path
 from raftkafka.base.rules import Rule, UnknownRule, rule_named
 from raftkafka.base.text_files import UnreadableText, read_text_file
+from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import DEFAULT, MIXED, Profile, ProfileError, load_profile, profile_names
-from raftkafka.simulation.script import Script, ScriptError, parse_script
+from raftkafka.simulation.script import Script, parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, changed_settings, with_settings
 
 DEFAULT_SEED = 1
@@ -123,5 +124,5 @@ def script_of(path: str) -> Script:
         return parse_script(read_text_file(current_path(Path(path)), comment_marks="#"))
     except (OSError, UnreadableText) as error:
         raise click.UsageError(f"the plan cannot be read: {error}") from None
-    except ScriptError as error:
+    except InvalidFault as error:
         raise click.UsageError(f"{path}: {error}") from None

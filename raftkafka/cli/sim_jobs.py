@@ -61,7 +61,7 @@ def run_job(job: Job) -> Report:
         virtual_ms=result.virtual_ms,
         events=result.events,
         acknowledged=result.acknowledged,
-        faults=Counter(fault.kind.value for fault in result.plan.faults),
+        faults=Counter(fault.kind for fault in result.plan.faults),
     )
 
 

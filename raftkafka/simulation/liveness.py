@@ -20,6 +20,7 @@ import attrs
 
 from raftkafka.controller.balancing.auto_reassignment import current_auto_move
 from raftkafka.controller.topics.reassignment import is_reassigning
+from raftkafka.faults.kinds import DATA_LOSS_KINDS
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
 from raftkafka.simulation.cluster_queries import (
     controller_of,
@@ -32,7 +33,6 @@ from raftkafka.simulation.cluster_queries import (
 )
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.nemesis import Nemesis
-from raftkafka.simulation.faults.values import DATA_LOSS_KINDS
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.world import Violation, World
 

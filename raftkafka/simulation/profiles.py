@@ -22,8 +22,8 @@ from raftkafka.base.data_files import CONFIGS
 from raftkafka.base.formats import NewerFormat, require_known_format
 from raftkafka.base.former_names import current_path
 from raftkafka.base.text_files import UnreadableText, read_text_file
+from raftkafka.faults.kinds import GENERAL_KINDS, InvalidFault, Runtime, kind_named
 from raftkafka.simulation.faults.draw import FaultSettings
-from raftkafka.simulation.faults.values import SPECIAL_KINDS, FaultKind, UnknownFault, kind_named
 from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.preload import PreloadSettings
 from raftkafka.simulation.workload.settings import WorkloadSettings
@@ -110,7 +110,7 @@ def load_profile(name_or_path: str) -> Profile:
         raise ProfileError(f"{path}: the brackets are nested too deeply") from None
     try:
         return profile_from(path.stem, values)
-    except (ProfileError, UnknownFault) as error:
+    except (ProfileError, InvalidFault) as error:
         raise ProfileError(f"{path}: {error}") from None
 
 
@@ -190,8 +190,8 @@ def _value(before: Any, value: Any, of_type: Any, path: str) -> Any:
         return {key: tuple(_typed(each, list, f"{path}.{key}")) for key, each in _typed(value, dict, path).items()}
     if isinstance(before, tuple):
         if value == ALL_KINDS:
-            return tuple(kind for kind in FaultKind if kind not in SPECIAL_KINDS)
-        return tuple(kind_named(_typed(each, str, path)) for each in _typed(value, list, path))
+            return GENERAL_KINDS
+        return tuple(kind_named(_typed(each, str, path), Runtime.SIMULATOR) for each in _typed(value, list, path))
     return _typed(value, of_type, path)
 
 

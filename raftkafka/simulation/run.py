@@ -27,7 +27,6 @@ from raftkafka.simulation.codecs import deterministic_codecs
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults import Fault, FaultPlan, Nemesis, draw_plan
 from raftkafka.simulation.faults.settings import ACKS_ONE, rules_set_by
-from raftkafka.simulation.faults.values import FaultKind
 from raftkafka.simulation.invariants import Invariants
 from raftkafka.simulation.invariants.balance import balance_converges
 from raftkafka.simulation.invariants.failure_detection_checker import FailureDetectionChecker
@@ -46,7 +45,7 @@ from raftkafka.simulation.world import MakeNode, Violation, World, WorldSettings
 
 LOSSES = ("lost-write", "unseen")
 """The checker's names for a lost record, before and after the last offset that was read back."""
-GRACEFUL_KINDS = (FaultKind.STOP, FaultKind.ROLLING_RESTART)
+GRACEFUL_KINDS = ("stop", "rolling-restart")
 START_TIMEOUT_MS = 60_000
 MAX_MOVES_PER_PARTITION = 3
 """The average number of moves per partition within which load balancing must converge."""
@@ -154,7 +153,7 @@ class Run:
         if any(fault.setting == ACKS_ONE for fault in self.plan.faults):
             self.clients.recording.options["acks"] = "1"  # A history is checked against the weakest `acks` in use.
         if self.clients.shares is not None:
-            rates_ppm = (fault.amount for fault in self.plan.faults if fault.kind is FaultKind.CLOCK_RATE)
+            rates_ppm = (fault.amount for fault in self.plan.faults if fault.kind == "clock-rate")
             self.clients.shares.deliveries.fastest_clock += sum(max(0, ppm) for ppm in rates_ppm) / 1e6
         self.is_cluster = make_node is None
         if self.is_cluster:
@@ -235,7 +234,7 @@ class Run:
             self._detection.fault_changed(fault)
         self.clients.recording.has_failed |= fault.kind not in GRACEFUL_KINDS
         nodes = list(fault.machines or self.world.machines)
-        self.clients.recording.nemesis(fault.kind.value, {"fault": fault.kind.value, "nodes": nodes, "phase": phase})
+        self.clients.recording.nemesis(fault.kind, {"fault": fault.kind, "nodes": nodes, "phase": phase})
 
     def _heal(self, nemesis: Nemesis) -> None:
         """Ends the faults, checks liveness, and waits for the clients to finish their pending writes."""

@@ -99,7 +99,7 @@ class RunRecorder:
                 begin_us + fault.at_ms * US_PER_MS,
                 min(begin_us + fault.end_ms * US_PER_MS, heal_us),
                 list(fault.machines or self._world.machines),
-                fault.kind.value,
+                fault.kind,
                 str(fault),
             ]
             for fault in plan.faults

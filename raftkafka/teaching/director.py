@@ -19,9 +19,9 @@ from typing import Any, assert_never, cast
 import attrs
 
 from raftkafka.base.rules import UnknownRule, rule_named
+from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.events import US_PER_MS
-from raftkafka.simulation.faults import Fault, FaultPlan, UnknownFault
-from raftkafka.simulation.faults.nemesis import INJECTORS
+from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan
 from raftkafka.simulation.profiles import DEFAULT, ProfileError, load_profile
 from raftkafka.simulation.run import Result, Run
 from raftkafka.simulation.script import Script
@@ -245,12 +245,12 @@ class _Director:
         at_ms = self.state.now + 1
         try:
             fault = Fault.parse(f"{at_ms} ms +0 {text}")
-        except UnknownFault as error:
+        except InvalidFault as error:
             raise LessonError(str(error)) from None
         _check_targets(fault, self._run)
 
         def begin() -> None:
-            self._active.append((fault, INJECTORS[fault.kind](self._world, fault)))
+            self._active.append((fault, ACTIONS[fault.kind](self._world, fault)))
 
         def end() -> None:
             found = next((each for each in self._active if attrs.evolve(each[0], at_ms=at_ms) == fault), None)

@@ -18,8 +18,9 @@ from typing import Any
 import attrs
 
 from raftkafka.base.rules import Rule
-from raftkafka.simulation.faults import Fault, FaultPlan, UnknownFault
-from raftkafka.simulation.faults.values import FaultKind
+from raftkafka.faults.kinds import InvalidFault
+from raftkafka.faults.parser import InvalidTarget
+from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.invariants.registry import INVARIANTS
 from raftkafka.simulation.script import Script
 from raftkafka.simulation.trace_recorder import RunRecorder
@@ -32,7 +33,7 @@ from raftkafka.trace.focus import Focus
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 """With five voters, the quorum survives the loss of two replicas."""
-KINDS = (FaultKind.KILL, FaultKind.POWER_OFF, FaultKind.PAUSE, FaultKind.ISOLATE, FaultKind.CUT, FaultKind.CUT_ONE_WAY)
+KINDS = ("kill", "power-off", "pause", "isolate", "cut", "cut-one-way")
 MAX_FAULTS = 10
 MAX_NAME_LENGTH = 100
 MAX_FILE_LENGTH = 100_000
@@ -217,17 +218,19 @@ def _parse(text: str, student: str | None) -> tuple[str, FaultPlan]:
         raise _InvalidPlan("other student", {"named": names[0], "student": student})
     if len(faults) > MAX_FAULTS:
         raise _InvalidPlan("too many", {"limit": MAX_FAULTS, "count": len(faults)})
-    return names[0], FaultPlan(tuple(sorted(faults, key=lambda fault: fault.at_ms)))
+    return names[0], FaultPlan.of(faults)
 
 
 def _fault(line: str, number: int) -> Fault:
     try:
         fault = Fault.parse(line)
-    except UnknownFault:
+    except InvalidTarget:
+        raise _InvalidPlan("bad node", {"line": number}) from None
+    except InvalidFault:
         fault = None
     if fault is None or fault.kind not in KINDS:
-        raise _InvalidPlan("bad fault", {"line": number, "kinds": ", ".join(kind.value for kind in KINDS)})
-    if not set(fault.machines) <= set(NODES) or fault.node == fault.peer or fault.peer == "all":
+        raise _InvalidPlan("bad fault", {"line": number, "kinds": ", ".join(KINDS)})
+    if not set(fault.machines) <= set(NODES):
         raise _InvalidPlan("bad node", {"line": number})
     if not 0 <= fault.at_ms < DURATION_MS or fault.duration_ms < 0:
         raise _InvalidPlan("bad time", {"line": number, "limit": DURATION_MS})

@@ -32,7 +32,8 @@ from importlib import resources
 import attrs
 
 from raftkafka.base.rules import UnknownRule, rule_named
-from raftkafka.simulation.script import Script, ScriptError, parse_script
+from raftkafka.faults.kinds import InvalidFault
+from raftkafka.simulation.script import Script, parse_script
 
 ENGLISH = "en"
 LANGUAGES = (ENGLISH, "ko")
@@ -265,7 +266,7 @@ def _script(block: _Block) -> Script:
         if len(lines) == 1 and lines[0].startswith(COUNTEREXAMPLE):
             return _counterexample(lines[0].removeprefix(COUNTEREXAMPLE))
         script = parse_script("\n".join(lines))
-    except (ScriptError, UnknownRule) as error:
+    except (InvalidFault, UnknownRule) as error:
         raise LessonError(f"{block.place}: in the script of this run, {error}") from None
     return attrs.evolve(script, profile=script.profile or PROFILE)
 

@@ -18,12 +18,12 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from raftkafka.cluster.faults.command import failover_s
 from raftkafka.cluster.faults.network_faults import link_faults
 from raftkafka.cluster.faults.plans import parse_plan, scenario_plan
-from raftkafka.cluster.faults.vocabulary import Fault, Requests, api_key_of, error_code_of, parse_fault, target_of
 from raftkafka.cluster.fork_server import preload_client
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.processes import ProcessState, process_state, startup_failure
 from raftkafka.cluster.securing import allow_user, is_secured
 from raftkafka.cluster.waiting import wait_until
+from raftkafka.faults.parser import Fault, Requests, api_key_of, error_code_of, parse_fault, target_of
 from raftkafka.testing.managed_faults import ManagedFaults
 from raftkafka.testing.nodes import Nodes
 from raftkafka.testing.scratch import sweep

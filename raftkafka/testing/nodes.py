@@ -18,12 +18,12 @@ import attrs
 from raftkafka.cluster.control_sockets import ControlSockets
 from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.nodes import LocalNodes, apply_in_nodes
-from raftkafka.cluster.faults.vocabulary import Needs
 from raftkafka.cluster.fork_server import ForkServer
 from raftkafka.cluster.layout import ClusterLayout, NodeLayout, save_layout
 from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.processes import ProcessState, process_state, start_node
 from raftkafka.cluster.systems import SECOND_PORT_OFFSET, temporary_layout
+from raftkafka.faults.kinds import Needs
 from raftkafka.testing.node_settings import write_cluster_files
 from raftkafka.testing.scratch import Scratch
 

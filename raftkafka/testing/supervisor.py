@@ -17,6 +17,7 @@ import traceback
 from typing import NoReturn
 
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.faults.kinds import InvalidFault
 from raftkafka.testing.managed_cluster import ManagedCluster
 
 _OWNER_CHECK_S = 0.2
@@ -75,7 +76,7 @@ def _response_to(line: bytes, cluster: ManagedCluster) -> str:
     try:
         request = json.loads(line)
         return json.dumps({"result": getattr(cluster, request["method"])(**request["arguments"])})
-    except ClusterError as error:
+    except (ClusterError, InvalidFault) as error:
         return json.dumps({"error": str(error)})
     except Exception as error:
         return json.dumps({"error": f"{type(error).__name__}: {error}"})

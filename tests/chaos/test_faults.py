@@ -10,18 +10,20 @@ from click.testing import CliRunner
 
 from jepsen_like.chaos.run import InvalidOptions, Options, run_chaos
 from raftkafka.cli.commands import commands
-from raftkafka.cluster.faults.actions import ACTIONS
+from raftkafka.cluster.faults.active_fault import ACTIONS
 from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, MAX_STEPS, faults_named, parse_plan, random_plan, scenario_plan
 from raftkafka.cluster.faults.scenarios import SCENARIOS
-from raftkafka.cluster.faults.vocabulary import KINDS, SIMULATOR_ONLY, Fault, InvalidFault, Requests, parse_fault
+from raftkafka.cluster.layout import MAX_NODES
+from raftkafka.faults.kinds import FAILOVER_KINDS, InvalidFault, Runtime, kinds_of
+from raftkafka.faults.parser import MAX_NODE_ID, Fault, Requests, parse_fault
 from raftkafka.simulation import faults as simulated
-from raftkafka.simulation.faults.values import KIND_TRAITS
 
+KINDS = kinds_of(Runtime.REAL)
 RELEASED_NAMES = "kill,kill-all,pause,stop,rolling,partition,isolate,isolate-leader,bridge,one-way,ring,halves,delay"
 
 
 def test_every_kind_has_an_action_and_survives_formatting() -> None:
-    assert list(ACTIONS) == list(KINDS)
+    assert set(ACTIONS) == set(KINDS) >= set(FAILOVER_KINDS)
     for text in [*KINDS, "cut n1 n2+n3", "inject-error leader:a.b:3 api=Fetch client=x times=2 skip=1 error=NOT_CONTROLLER execute=true"]:
         assert parse_fault(str(parse_fault(text))) == parse_fault(text)
 
@@ -31,18 +33,16 @@ def test_released_fault_names_still_work() -> None:
 
 
 def test_every_plan_line_of_the_simulator_is_understood_or_rejected_by_name() -> None:
-    assert set(SIMULATOR_ONLY) <= {kind.value for kind in KIND_TRAITS} - set(KINDS)
-    for kind, traits in KIND_TRAITS.items():
-        for amount in (traits.amounts[:1] + traits.amounts[-1:]) or (0,):
+    for kind, traits in kinds_of(Runtime.SIMULATOR).items():
+        for amount in (traits.amount.choices[0], traits.amount.choices[-1]) if traits.amount else (0,):
             node, peer = "all" if traits.is_cluster_wide else "n1", "n2" if traits.has_peer else ""
             line = str(simulated.Fault(at_ms=100, duration_ms=200, kind=kind, node=node, peer=peer, amount=amount))
-            if kind.value not in KINDS:
-                reason = f"{kind.value} works only in the simulator" if kind.value in SIMULATOR_ONLY else "there is no fault"
-                with pytest.raises(InvalidFault, match=f"line 1: {reason}"):
+            if kind not in KINDS:
+                with pytest.raises(InvalidFault, match=f"line 1: {kind} works only in the simulator"):
                     parse_plan(line)
             else:
-                (step,) = parse_plan(f"seed 7\nset workload.partitions 1\n{line}  # a comment")
-                assert (step.at_s, step.duration_s, step.fault.kind) == (0.1, 0.2, kind.value)
+                (step,) = parse_plan(f"format 1\nseed 7\nprofile swarm\nignore D2\noverlook D3\n{line}  # a comment")
+                assert (step.at_s, step.duration_s, step.fault.kind) == (0.1, 0.2, kind)
                 assert (step.fault.target, step.fault.peer, step.fault.amount or 0) == (node, peer, amount)
 
 
@@ -51,6 +51,11 @@ def test_every_plan_line_of_the_simulator_is_understood_or_rejected_by_name() ->
     [
         ("KILL 2", Fault(kind="kill", target="n2")),
         ("stall 300ms", Fault(kind="stall", target="any", amount=300)),
+        ("stall 300", Fault(kind="stall", target="any", amount=300)),
+        ("slow-disk 2 ms", Fault(kind="slow-disk", target="any", amount=2)),
+        ("slow-disk 2 2", Fault(kind="slow-disk", target="n2", amount=2)),
+        ("slow-network 1 2 5", Fault(kind="slow-network", target="n1", peer="n2", amount=5)),
+        ("disk-full 0", Fault(kind="disk-full", target="any", amount=0)),
         ("stall n2", Fault(kind="stall", target="n2", amount=700)),
         ("clock-skew controller -5000 ms", Fault(kind="clock-skew", target="controller", amount=-5000)),
         ("kill group-coordinator:a:b", Fault(kind="kill", target="group-coordinator:a:b")),
@@ -85,10 +90,29 @@ def test_invalid_fault_is_rejected_with_the_reason(text: str, reason: str) -> No
         faults_named(text)
 
 
+def test_bare_number_that_could_be_a_node_is_never_an_amount() -> None:
+    assert MAX_NODE_ID == MAX_NODES
+    with_unit = [name for name, kind in KINDS.items() if kind.amount and kind.amount.unit]
+    for text in [*(f"{name} 2" for name in with_unit), "slow-network n1 2", "slow-network 1 2", "delay-responses 2 api=Fetch"]:
+        with pytest.raises(InvalidFault, match="2 could be a node or an amount"):
+            parse_fault(text)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("line", ["break vote-once-per-epoch", "set properties.num.io.threads 1", "set node_count 5"])
+@pytest.mark.parametrize("command", [["chaos"], ["chaos", "--run", "true"]], ids=" ".join)
+def test_real_runs_reject_the_lines_that_only_the_simulator_applies(command: list[str], line: str, tmp_path: Path) -> None:
+    (tmp_path / "my.plan").write_text(f"1 ms +1 pause n1\n{line}\n")
+    done = CliRunner().invoke(commands, [*command, "--plan", str(tmp_path / "my.plan"), "--time", "1", "--output", str(tmp_path)])
+    assert done.exit_code == 2
+    assert f"line 2: {line!r} works only in the simulator" in done.output
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
+        ("-1 ms +1 kill n1", "must be between 0 and"),
         ("# nothing", "contains no fault"),
         ("\nkill n2", "line 2: 'kill n2' is not a valid fault"),
         ("format 2\n1 ms +1 kill n1", "newer version"),

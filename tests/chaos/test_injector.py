@@ -16,9 +16,10 @@ from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.plans import Step, parse_plan
 from raftkafka.cluster.faults.runner import PlanRunner
-from raftkafka.cluster.faults.vocabulary import InvalidFault, Needs, parse_fault
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView
+from raftkafka.faults.kinds import InvalidFault, Needs
+from raftkafka.faults.parser import parse_fault
 
 
 class FakeNodes:

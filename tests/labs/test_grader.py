@@ -96,7 +96,7 @@ def test_failing_run_is_shrunk_and_shows_the_damage() -> None:
     small = cluster_runs.shrunken(load, failed)
     assert small is not None and small.damage is not None
     assert small.damage.invariant.startswith("D2 ")
-    assert [fault.kind.value for fault in small.result.plan.faults] == ["pause"]
+    assert [fault.kind for fault in small.result.plan.faults] == ["pause"]
     assert small.scenario.profile.node_count == 3
 
 

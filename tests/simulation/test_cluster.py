@@ -10,7 +10,8 @@ import sys
 
 import pytest
 
-from raftkafka.simulation.faults import UNCLEAN_SHUTDOWN_KINDS, Fault, FaultKind, FaultPlan, FaultSettings, draw_plan
+from raftkafka.faults.kinds import UNCLEAN_SHUTDOWN_KINDS
+from raftkafka.simulation.faults import Fault, FaultPlan, FaultSettings, draw_plan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
 
@@ -40,7 +41,7 @@ def test_cluster_with_faults_loses_no_acknowledged_records(seed: int) -> None:
 @pytest.mark.parametrize("node", ["n1", "n2", "n3"])
 def test_a_killed_leader_is_replaced(node: str) -> None:
     """Each node is killed in turn, so at least one case kills a leader."""
-    plan = FaultPlan((Fault(at_ms=500, duration_ms=60_000, kind=FaultKind.KILL, node=node),))
+    plan = FaultPlan((Fault(at_ms=500, duration_ms=60_000, kind="kill", node=node),))
     result = run_seed(2, profile=SHORT, plan=plan)
     assert result.violations == ()
     assert result.acknowledged > 100
@@ -53,9 +54,7 @@ def test_two_nodes_recover_after_all_three_were_killed(missing: str) -> None:
 
     def plan(*back: str) -> FaultPlan:
         nodes = ("n1", "n2", "n3")
-        return FaultPlan(
-            tuple(Fault(at_ms=500, duration_ms=300 if node in back else 60_000, kind=FaultKind.KILL, node=node) for node in nodes)
-        )
+        return FaultPlan(tuple(Fault(at_ms=500, duration_ms=300 if node in back else 60_000, kind="kill", node=node) for node in nodes))
 
     before = run_seed(2, profile=SHORT, plan=plan())
     result = run_seed(2, profile=SHORT, plan=plan(*{"n1", "n2", "n3"} - {missing}))
@@ -87,10 +86,10 @@ def test_plan_is_deterministic_and_sorted_and_faults_can_be_removed() -> None:
 
 
 def test_no_unclean_shutdown_is_planned_near_a_power_failure() -> None:
-    settings = FaultSettings(duration_ms=400_000, kinds=(FaultKind.POWER_OFF, FaultKind.KILL, FaultKind.STOP))
+    settings = FaultSettings(duration_ms=400_000, kinds=("power-off", "kill", "stop"))
     for seed in range(10):
         plan = draw_plan(random.Random(seed), settings, ("n1", "n2", "n3"))
         unclean = [fault for fault in plan.faults if fault.kind in UNCLEAN_SHUTDOWN_KINDS]
         for earlier, later in itertools.pairwise(unclean):
-            if FaultKind.POWER_OFF in (earlier.kind, later.kind):
+            if "power-off" in (earlier.kind, later.kind):
                 assert later.at_ms >= earlier.at_ms + earlier.duration_ms + settings.power_off_distance_ms

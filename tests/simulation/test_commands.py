@@ -18,7 +18,7 @@ from raftkafka.cli import sim_jobs, sim_many, simulate
 from raftkafka.cli.commands import commands
 from raftkafka.cli.sim_trace import merged
 from raftkafka.simulation import run as simulation
-from raftkafka.simulation.faults import Fault, FaultKind, FaultPlan
+from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.profiles import Profile, profile_names
 from raftkafka.simulation.script import Script, parse_script
 from raftkafka.simulation.world import Violation
@@ -27,8 +27,8 @@ from raftkafka.trace.phrases import Category
 
 PLAN = FaultPlan(
     (
-        Fault(at_ms=1_200, duration_ms=300, kind=FaultKind.KILL, node="n2"),
-        Fault(at_ms=3_000, duration_ms=10, kind=FaultKind.PAUSE, node="n1"),
+        Fault(at_ms=1_200, duration_ms=300, kind="kill", node="n2"),
+        Fault(at_ms=3_000, duration_ms=10, kind="pause", node="n1"),
     )
 )
 BAD_SEEDS = (5, 7)
@@ -43,7 +43,7 @@ def fake_run(seed: int, *, profile: Profile | None = None, plan: FaultPlan | Non
     if seed == min(BAD_SEEDS):
         time.sleep(0.3)
     plan = plan if plan is not None else PLAN
-    killed = any(fault.kind is FaultKind.KILL for fault in plan.faults)
+    killed = any(fault.kind == "kill" for fault in plan.faults)
     bad = seed in BAD_SEEDS and killed
     violations = (Violation("a record is lost", invariant="D1 lost", before="it was there", after="it is gone"),) if bad else ()
     values: dict[str, Any] = {field.name: 0 for field in attrs.fields(simulation.Result)}

@@ -9,16 +9,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from raftkafka.faults import kinds
+from raftkafka.faults.kinds import InvalidFault, Runtime, kinds_of
 from raftkafka.simulation.cluster_queries import newest_image, partitions_of, running_nodes
-from raftkafka.simulation.faults import FaultKind, FaultPlan, FaultSettings, UnknownFault, draw_plan
-from raftkafka.simulation.faults.nemesis import INJECTORS
-from raftkafka.simulation.faults.values import KIND_TRAITS
+from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan, FaultSettings, draw_plan
 from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
-from raftkafka.simulation.world import World
+from raftkafka.simulation.script import parse_script
+from raftkafka.simulation.world import CLIENT_PORT, CONTROLLER_PORT, World
 
-ALL = FaultSettings(kinds=tuple(FaultKind), kind_share=1.0, mean_interval_ms=300)
+ALL = FaultSettings(kinds=tuple(kinds_of(Runtime.SIMULATOR)), kind_share=1.0, mean_interval_ms=300)
 FIVE = tuple(f"n{number}" for number in range(1, 6))
 
 
@@ -28,14 +29,48 @@ def test_plan_round_trips_through_text(seed: int) -> None:
     assert FaultPlan.parse(str(plan)) == plan
 
 
-def test_every_fault_kind_has_traits_and_an_injector() -> None:
-    assert set(KIND_TRAITS) == set(INJECTORS) == set(FaultKind)
+def test_every_fault_kind_has_an_action() -> None:
+    assert set(ACTIONS) == set(kinds_of(Runtime.SIMULATOR))
+    assert {*kinds.GENERAL_KINDS, *kinds.UNCLEAN_SHUTDOWN_KINDS} <= set(ACTIONS)
+    assert all(kind.amount.choices for kind in kinds_of(Runtime.SIMULATOR).values() if kind.amount)
+
+
+def test_random_refusals_name_the_ports_of_simulated_nodes() -> None:
+    amount = kinds.KINDS["refuse"].amount
+    assert amount is not None and set(amount.choices) == {0, CLIENT_PORT, CONTROLLER_PORT}
+
+
+@pytest.mark.parametrize(
+    ("text", "meaning"),
+    [
+        ("kill 2", "kill n2"),
+        ("slow-disk n1", "slow-disk n1 50 ms"),
+        ("slow-disk n1 0", "slow-disk n1 0 ms"),
+        ("slow-disk n1 5000", "slow-disk n1 5000 ms"),
+        ("clock-skew n1 +5_000 ms", "clock-skew n1 5000 ms"),
+        ("disk-full n1", "disk-full n1"),
+        ("isolate-leader all", "isolate-leader all"),
+    ],
+)
+def test_omitted_parts_mean_what_they_mean_on_real_processes(text: str, meaning: str) -> None:
+    assert str(Fault.parse(f"1 ms +2 {text}")) == f"1 ms +2 {meaning}"
+
+
+def test_repeated_keyword_lines_add_up_and_overlook_means_ignore() -> None:
+    script = parse_script("break vote-once-per-epoch\nbreak truncate-by-epoch\noverlook Q11, Q11a\nignore D2")
+    assert str(script) == "break vote-once-per-epoch, truncate-by-epoch\nignore Q11, Q11a, D2\n"
 
 
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("# nothing\n10 ms +5 kil n1", "line 2: there is no fault 'kil'; did you mean 'kill'?"),
+        ("# nothing\n10 ms +5 kil n1", "line 2: there is no fault 'kil'. Did you mean kill?"),
+        ("10 ms +5 flap-leader n1", "flap-leader works only on real processes"),
+        ("10 ms +5 kill leader", "must be one machine"),
+        ("10 ms +5 cut n1 all", "must be one machine"),
+        ("10 ms +5 cut n1 n1", "node 1 is on both sides"),
+        ("10 ms +5 slow-network n1 2", "2 could be a node or an amount"),
+        ("seed 7", "line 1: expected a fault"),
         ("10 ms +5 cut n1", "needs a second machine"),
         ("10 ms +5 kill-all n1", "must be all"),
         ("10 ms +5 kill n1 n2", "unexpected text 'n2'"),
@@ -52,15 +87,15 @@ def test_every_fault_kind_has_traits_and_an_injector() -> None:
     ],
 )
 def test_invalid_plan_is_rejected_with_a_reason(text: str, message: str) -> None:
-    with pytest.raises(UnknownFault, match=r".*") as raised:
+    with pytest.raises(InvalidFault, match=r".*") as raised:
         FaultPlan.parse(text)
     assert message in str(raised.value)
 
 
 def test_small_clusters_get_no_faults_that_need_more_nodes() -> None:
     kinds = {fault.kind for seed in range(20) for fault in draw_plan(random.Random(seed), ALL, FIVE[:3]).faults}
-    assert not kinds & {FaultKind.MINORITY, FaultKind.RING}
-    assert {FaultKind.BRIDGE, FaultKind.WIPE} <= kinds
+    assert not kinds & {"minority", "ring"}
+    assert {"bridge", "wipe"} <= kinds
 
 
 SHORT = Profile(duration_ms=3_000, network=NetworkSettings())
@@ -88,7 +123,7 @@ def test_a_cluster_survives(script: str) -> None:
     assert result.violations == ()
     assert result.acknowledged > 50
     begun = [op.value["fault"] for op in result.history.operations if op.process == "nemesis" and op.value["phase"] == "begin"]
-    assert begun == [fault.kind.value for fault in plan.faults] + ["heal"]
+    assert begun == [fault.kind for fault in plan.faults] + ["heal"]
 
 
 @pytest.mark.slow

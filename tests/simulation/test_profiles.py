@@ -7,7 +7,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from raftkafka.simulation.faults.values import DATA_LOSS_KINDS
+from raftkafka.faults.kinds import DATA_LOSS_KINDS
 from raftkafka.simulation.profiles import Profile, ProfileError, load_profile, profile_from, profile_names
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.settings_paths import changed_settings, with_settings
@@ -34,7 +34,7 @@ def test_profiles_with_disk_loss_require_two_in_sync_replicas_for_group_offsets(
     [
         ("node_cont = 5", "there is no setting 'node_cont'; did you mean 'node_count'?"),
         ("node_count = '5'", "node_count is '5', but must be of type int"),
-        ("[faults]\nkinds = ['kil']", "there is no fault 'kil'; did you mean 'kill'?"),
+        ("[faults]\nkinds = ['kil']", "there is no fault 'kil'. Did you mean kill?"),
         ("[faults]\nkind = 5", "there is no setting 'faults.kind'"),
         ("[choices]\n'workload.partition' = [1]", "there is no setting 'partition'; did you mean 'partitions'?"),
         ("name = 'x'", "named after its file"),

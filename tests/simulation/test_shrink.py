@@ -8,7 +8,7 @@ import attrs
 import pytest
 
 from raftkafka.base.rules import Rule
-from raftkafka.simulation.faults import Fault, FaultKind, FaultPlan
+from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import Result
 from raftkafka.simulation.shrink import Budget, Case, Failure, NothingFails, SequentialEvaluator, Shrunk, shrink
@@ -19,14 +19,14 @@ Breaks = Callable[[Profile, FaultPlan], str | None]
 
 
 def kill(at_ms: int, node: str = "n1") -> Fault:
-    return Fault(at_ms=at_ms, duration_ms=1_234, kind=FaultKind.KILL, node=node)
+    return Fault(at_ms=at_ms, duration_ms=1_234, kind="kill", node=node)
 
 
 def pause(at_ms: int, node: str = "n2") -> Fault:
-    return Fault(at_ms=at_ms, duration_ms=987, kind=FaultKind.PAUSE, node=node)
+    return Fault(at_ms=at_ms, duration_ms=987, kind="pause", node=node)
 
 
-NOISE = tuple(Fault(at_ms=at_ms, duration_ms=300, kind=FaultKind.SLOW_DISK, node="n3", amount=200) for at_ms in range(137, 15_000, 731))
+NOISE = tuple(Fault(at_ms=at_ms, duration_ms=300, kind="slow-disk", node="n3", amount=200) for at_ms in range(137, 15_000, 731))
 
 
 def plan_of(*faults: Fault) -> FaultPlan:
@@ -62,19 +62,19 @@ class ParallelEvaluator:
 
 def pair_breaks(profile: Profile, plan: FaultPlan) -> str | None:
     """Violates D1 if n1 is killed and n2 is paused afterwards."""
-    kills = [fault.at_ms for fault in plan.faults if fault.kind is FaultKind.KILL and fault.node == "n1"]
-    pauses = [fault.at_ms for fault in plan.faults if fault.kind is FaultKind.PAUSE and fault.node == "n2"]
+    kills = [fault.at_ms for fault in plan.faults if fault.kind == "kill" and fault.node == "n1"]
+    pauses = [fault.at_ms for fault in plan.faults if fault.kind == "pause" and fault.node == "n2"]
     return "D1" if kills and pauses and min(kills) <= max(pauses) else None
 
 
 def test_only_the_two_relevant_faults_remain() -> None:
     shrunk = shrink_with(pair_breaks, plan_of(*NOISE, kill(4_321), pause(9_876), kill(12_000, "n3")))
-    assert [(fault.kind, fault.node) for fault in shrunk.plan.faults] == [(FaultKind.KILL, "n1"), (FaultKind.PAUSE, "n2")]
+    assert [(fault.kind, fault.node) for fault in shrunk.plan.faults] == [("kill", "n1"), ("pause", "n2")]
 
 
 def test_times_durations_and_settings_are_minimized() -> None:
     def breaks(profile: Profile, plan: FaultPlan) -> str | None:
-        long_enough = [fault for fault in plan.faults if fault.kind is FaultKind.KILL and fault.duration_ms >= 700 and fault.at_ms >= 1_500]
+        long_enough = [fault for fault in plan.faults if fault.kind == "kill" and fault.duration_ms >= 700 and fault.at_ms >= 1_500]
         return "D1" if long_enough and profile.duration_ms >= 3_000 and profile.workload.partitions >= 2 else None
 
     shrunk = shrink_with(breaks, plan_of(*NOISE, kill(4_321)))
@@ -86,7 +86,7 @@ def test_times_durations_and_settings_are_minimized() -> None:
 
 
 def test_amounts_keep_their_sign() -> None:
-    jump = Fault(at_ms=1_000, duration_ms=100, kind=FaultKind.WALL_CLOCK_JUMP, node="n1", amount=-600_000)
+    jump = Fault(at_ms=1_000, duration_ms=100, kind="wall-clock-jump", node="n1", amount=-600_000)
     shrunk = shrink_with(lambda profile, plan: "C1" if any(fault.amount <= -5_000 for fault in plan.faults) else None, plan_of(jump))
     assert -6_000 < shrunk.plan.faults[0].amount <= -5_000
 

@@ -10,7 +10,7 @@ from typing import Any
 import attrs
 import pytest
 
-from raftkafka.simulation.faults import Fault, FaultKind, FaultPlan
+from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import Result, run_seed
 from raftkafka.simulation.trace_recorder import RunRecorder, page_of
@@ -20,7 +20,7 @@ from raftkafka.trace.phrases import Category
 
 SEED = 3
 PROFILE = Profile(duration_ms=900)
-PLAN = FaultPlan((Fault(at_ms=200, duration_ms=300, kind=FaultKind.KILL, node="n2"),))
+PLAN = FaultPlan((Fault(at_ms=200, duration_ms=300, kind="kill", node="n2"),))
 
 
 def run(watch: Any = None) -> Result:

@@ -40,7 +40,7 @@ def test_seed_is_chosen_to_meet_the_given_conditions() -> None:
         ("check nobody.end == 1", "name 'nobody' is not defined"),
         ("check n1._machine", "may use only public names"),
         ("check n1.end ==", "not a valid expression"),
-        ("do kil n1", "did you mean 'kill'"),
+        ("do kil n1", "Did you mean kill"),
         ("do kill n9", "there is no node 'n9'"),
         ("wait a while", "expected a line like 'wait 200 ms'"),
         ("show view films", "expected view logs"),

@@ -12,7 +12,7 @@ import pytest
 
 import raftkafka
 from raftkafka.base.rule_texts import RULE_TEXTS
-from raftkafka.simulation.faults import FaultKind
+from raftkafka.faults.kinds import Runtime, kinds_of
 from raftkafka.simulation.invariants.registry import INVARIANTS
 from raftkafka.trace import phrases
 from tests.trace.viewer_scripts import evaluated, left_in_english, translated
@@ -55,7 +55,7 @@ def test_translations_use_only_placeholders_of_the_english_text() -> None:
 def test_safety_rules_invariants_and_faults_are_translated() -> None:
     rules = {sentence for text in RULE_TEXTS.values() for sentence in (text.sentence, text.hazard)}
     invariants = {invariant.statement for invariant in INVARIANTS.values()}
-    assert {*rules, *invariants, *(kind.value for kind in FaultKind)} - table("ko.js")["sentences"].keys() == set()
+    assert {*rules, *invariants, *kinds_of(Runtime.SIMULATOR)} - table("ko.js")["sentences"].keys() == set()
 
 
 def test_node_events_are_translated() -> None:

@@ -20,11 +20,12 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.faults.nodes import LocalNodes
 from raftkafka.cluster.faults.plans import scenario_plan
 from raftkafka.cluster.faults.scenarios import SCENARIOS, catalogue
-from raftkafka.cluster.faults.vocabulary import KINDS, InvalidFault, parse_fault
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.leadership import make_leader
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import BadRequest, integer_field, json_handler, read_json_body, string_field
+from raftkafka.faults.kinds import KINDS, InvalidFault
+from raftkafka.faults.parser import parse_fault
 
 Body = Mapping[str, Any]
 

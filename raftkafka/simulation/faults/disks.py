@@ -7,20 +7,17 @@ from __future__ import annotations
 
 import contextlib
 import random
-from collections.abc import Callable
 
 from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.simulation.cluster import LOG_DIR
 from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records, running_nodes
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import US_PER_MS
-from raftkafka.simulation.faults.values import Fault
+from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
 from raftkafka.simulation.world import World
 from raftkafka.storage.record_batch import CRC_START, batches
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.segment import LOG_SUFFIX
-
-Undo = Callable[[], None]
 
 EPOCH_BYTES = range(12, 16)
 KEPT_BY_WIPE = ("__cluster_metadata-0", "meta.properties")
@@ -32,12 +29,14 @@ REPAIR_AFTER_MS = 1_000
 """The delay after a restart before the simulated operator notices a corrupt log."""
 
 
+@ACTIONS.register("slow-disk")
 def slow_disk(world: World, fault: Fault) -> Undo:
     machine = world.machines[fault.node]
     machine.disk_behaviour.mean_extra_sync_us = fault.amount * US_PER_MS
     return machine.heal_disk
 
 
+@ACTIONS.register("slow-fsync")
 def slow_fsync(world: World, fault: Fault) -> Undo:
     def change(by_us: int) -> None:
         for machine in world.machines.values():
@@ -47,6 +46,7 @@ def slow_fsync(world: World, fault: Fault) -> Undo:
     return lambda: change(-fault.amount * US_PER_MS)
 
 
+@ACTIONS.register("fail-sync")
 def fail_sync(world: World, fault: Fault) -> Undo:
     """Makes every fsync fail. The page cache is undefined after a failed fsync, so the fault ends with a reboot."""
     if _must_skip(world, fault):
@@ -64,6 +64,7 @@ def fail_sync(world: World, fault: Fault) -> Undo:
     return undo
 
 
+@ACTIONS.register("disk-full")
 def disk_full(world: World, fault: Fault) -> Undo:
     """Leaves `amount` bytes of free space.
 
@@ -94,6 +95,7 @@ def disk_full(world: World, fault: Fault) -> Undo:
     return undo
 
 
+@ACTIONS.register("fail-directory")
 def fail_directory(world: World, fault: Fault) -> Undo:
     """Fails a log directory other than the one that holds the metadata log.
 
@@ -123,6 +125,7 @@ def fail_directory(world: World, fault: Fault) -> Undo:
     return undo
 
 
+@ACTIONS.register("wipe")
 def wipe(world: World, fault: Fault) -> Undo:
     """Kills the process and deletes all its partition logs, checkpoints and the clean shutdown marker.
 
@@ -139,6 +142,7 @@ def wipe(world: World, fault: Fault) -> Undo:
     return machine.start
 
 
+@ACTIONS.register("lose-disk")
 def lose_disk(world: World, fault: Fault) -> Undo:
     """Kills the process and replaces the whole disk, including the metadata log and the vote. The node returns as a different voter.
 
@@ -147,7 +151,7 @@ def lose_disk(world: World, fault: Fault) -> Undo:
     if _must_skip(world, fault):
         return lambda: None
     if world.is_changing_voters or not can_lose_disk(world, fault.node):
-        world.trace.line(fault.node, f"skips {fault.kind.value}: the quorum needs this voter")
+        world.trace.line(fault.node, f"skips {fault.kind}: the quorum needs this voter")
         return lambda: None
     machine = world.machines[fault.node]
     machine.kill()
@@ -155,6 +159,7 @@ def lose_disk(world: World, fault: Fault) -> Undo:
     return machine.start
 
 
+@ACTIONS.register("flip-bit")
 def flip_bit(world: World, fault: Fault) -> Undo:
     """Kills the process and flips a bit in the unsynced part of a log. `amount` seeds the choice of log and position."""
     if _must_skip(world, fault):
@@ -225,5 +230,5 @@ def _repair(world: World, name: str) -> None:
 def _must_skip(world: World, fault: Fault) -> bool:
     if can_lose_records(world, fault.node):
         return False
-    world.trace.line(fault.node, f"skips {fault.kind.value}: a partition has no other running in-sync replica")
+    world.trace.line(fault.node, f"skips {fault.kind}: a partition has no other running in-sync replica")
     return True

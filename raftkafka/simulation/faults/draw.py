@@ -19,20 +19,8 @@ import random
 
 import attrs
 
-from raftkafka.simulation.faults.values import ALL, DATA_LOSS_KINDS, KIND_TRAITS, UNCLEAN_SHUTDOWN_KINDS, Fault, FaultKind, FaultPlan
-
-BASIC_KINDS = (
-    FaultKind.KILL,
-    FaultKind.POWER_OFF,
-    FaultKind.PAUSE,
-    FaultKind.STOP,
-    FaultKind.CUT,
-    FaultKind.CUT_ONE_WAY,
-    FaultKind.DROP_CONNECTIONS,
-    FaultKind.SLOW_NETWORK,
-    FaultKind.SLOW_DISK,
-    FaultKind.WALL_CLOCK_JUMP,
-)
+from raftkafka.faults.kinds import ALL, BASIC_KINDS, DATA_LOSS_KINDS, KINDS, UNCLEAN_SHUTDOWN_KINDS
+from raftkafka.simulation.faults.values import Fault, FaultPlan
 
 
 @attrs.frozen(kw_only=True)
@@ -40,7 +28,7 @@ class FaultSettings:
     """Parameters for generating fault plans. `kind_share` is the probability that a plan includes each of `kinds`."""
 
     duration_ms: int = 20_000
-    kinds: tuple[FaultKind, ...] = BASIC_KINDS
+    kinds: tuple[str, ...] = BASIC_KINDS
     kind_share: float = 0.5
     mean_interval_ms: int = 1_500
     max_fault_ms: int = 6_000
@@ -53,7 +41,7 @@ class FaultSettings:
 
 def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...]) -> FaultPlan:
     """Returns a random fault plan."""
-    possible = [kind for kind in settings.kinds if KIND_TRAITS[kind].min_nodes <= len(nodes) and not KIND_TRAITS[kind].has_setting]
+    possible = [kind for kind in settings.kinds if KINDS[kind].min_nodes <= len(nodes) and not KINDS[kind].has_setting]
     if not possible:
         return FaultPlan()
     kinds = [kind for kind in possible if rng.random() < settings.kind_share] or [rng.choice(possible)]
@@ -77,11 +65,11 @@ def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...
         faults.append(fault)
 
 
-def _draw_fault(rng: random.Random, settings: FaultSettings, kind: FaultKind, nodes: tuple[str, ...], at_ms: int) -> Fault:
-    traits = KIND_TRAITS[kind]
+def _draw_fault(rng: random.Random, settings: FaultSettings, kind: str, nodes: tuple[str, ...], at_ms: int) -> Fault:
+    traits = KINDS[kind]
     node = rng.choice(nodes)
     peer = rng.choice([each for each in nodes if each != node]) if traits.has_peer else ""
-    amount = rng.choice(traits.amounts) if traits.amounts else 0
+    amount = rng.choice(traits.amount.choices) if traits.amount else 0
     if traits.is_lasting:
         duration_ms = rng.randint(settings.max_fault_ms // 4, settings.max_fault_ms)
     else:

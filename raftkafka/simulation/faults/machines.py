@@ -2,39 +2,40 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from raftkafka.simulation.events import US_PER_MS, Event
-from raftkafka.simulation.faults.values import Fault
+from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
 from raftkafka.simulation.world import World
 
-Undo = Callable[[], None]
 
-
+@ACTIONS.register("kill")
 def kill(world: World, fault: Fault) -> Undo:
     machine = world.machines[fault.node]
     machine.kill()
     return machine.start
 
 
+@ACTIONS.register("power-off")
 def power_off(world: World, fault: Fault) -> Undo:
     machine = world.machines[fault.node]
     machine.power_off()
     return machine.start
 
 
+@ACTIONS.register("pause")
 def pause(world: World, fault: Fault) -> Undo:
     machine = world.machines[fault.node]
     machine.pause()
     return machine.resume
 
 
+@ACTIONS.register("stop")
 def stop(world: World, fault: Fault) -> Undo:
     machine = world.machines[fault.node]
     machine.stop()
     return machine.start
 
 
+@ACTIONS.register("kill-all")
 def kill_all(world: World, fault: Fault) -> Undo:
     """Kills all processes at the same moment. No written data is lost."""
     for machine in world.machines.values():
@@ -47,6 +48,7 @@ def kill_all(world: World, fault: Fault) -> Undo:
     return undo
 
 
+@ACTIONS.register("rolling-restart")
 def rolling_restart(world: World, fault: Fault) -> Undo:
     """Gracefully shuts down and restarts one node after another, with `amount` ms between steps."""
     step_us = fault.amount * US_PER_MS
@@ -64,12 +66,14 @@ def rolling_restart(world: World, fault: Fault) -> Undo:
     return undo
 
 
+@ACTIONS.register("wall-clock-jump")
 def wall_clock_jump(world: World, fault: Fault) -> Undo:
     """Shifts a machine's wall clock permanently."""
     world.machines[fault.node].clock.wall_offset_ms += fault.amount
     return lambda: None
 
 
+@ACTIONS.register("clock-skew")
 def clock_skew(world: World, fault: Fault) -> Undo:
     clock = world.machines[fault.node].clock
     clock.wall_offset_ms += fault.amount
@@ -80,6 +84,7 @@ def clock_skew(world: World, fault: Fault) -> Undo:
     return undo
 
 
+@ACTIONS.register("clock-rate")
 def clock_rate(world: World, fault: Fault) -> Undo:
     """Makes a machine's clocks run fast or slow. The accumulated drift remains after the fault ends."""
     clock = world.machines[fault.node].clock
@@ -87,6 +92,7 @@ def clock_rate(world: World, fault: Fault) -> Undo:
     return lambda: clock.change_rate(-fault.amount)
 
 
+@ACTIONS.register("set")
 def set_setting(world: World, fault: Fault) -> Undo:
     """Changes a config permanently."""
     key, _, value = fault.setting.partition("=")

@@ -7,60 +7,69 @@ from the other nodes, which is where the worst bugs appear.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from itertools import pairwise
 
 from raftkafka.simulation.cluster_queries import controller_of, leaders_of
 from raftkafka.simulation.events import US_PER_MS, Event
-from raftkafka.simulation.faults.values import Fault
+from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
 from raftkafka.simulation.network import Route
 from raftkafka.simulation.world import World
 
-Undo = Callable[[], None]
 Paths = list[tuple[str, str]]
 
 SWIZZLE_STEP_MS = 100
 
 
+@ACTIONS.register("cut")
 def cut(world: World, fault: Fault) -> Undo:
     return _cut(world, _both_ways([(fault.node, fault.peer)]))
 
 
+@ACTIONS.register("cut-one-way")
 def cut_one_way(world: World, fault: Fault) -> Undo:
     return _cut(world, [(fault.node, fault.peer)])
 
 
+@ACTIONS.register("isolate")
 def isolate(world: World, fault: Fault) -> Undo:
     return _isolate(world, [fault.node])
 
 
+@ACTIONS.register("isolate-in")
 def isolate_in(world: World, fault: Fault) -> Undo:
     return _cut(world, [(other, fault.node) for other in world.machines if other != fault.node])
 
 
+@ACTIONS.register("isolate-out")
 def isolate_out(world: World, fault: Fault) -> Undo:
     return _cut(world, [(fault.node, other) for other in world.machines if other != fault.node])
 
 
+@ACTIONS.register("isolate-leader")
 def isolate_leader(world: World, fault: Fault) -> Undo:
     """Isolates a partition leader. `amount` selects among the partitions that currently have one."""
     leaders = leaders_of(world)
     return _isolate(world, [leaders[fault.amount % len(leaders)]] if leaders else [])
 
 
+@ACTIONS.register("isolate-controller")
 def isolate_controller(world: World, fault: Fault) -> Undo:
     controller = controller_of(world)
     return _isolate(world, [controller] if controller is not None else [])
 
 
+@ACTIONS.register("isolate-client")
 def isolate_client(world: World, fault: Fault) -> Undo:
     return _clog(world, _both_ways([(f"c{fault.amount}", node) for node in world.machines]))
 
 
+@ACTIONS.register("minority")
 def minority(world: World, fault: Fault) -> Undo:
     return _isolate(world, [fault.node, fault.peer])
 
 
+@ACTIONS.register("ring")
 def ring(world: World, fault: Fault) -> Undo:
     """Lets each node reach only its two neighbours in a ring. `amount` seeds the order of the ring."""
     order = list(world.machines)
@@ -69,16 +78,19 @@ def ring(world: World, fault: Fault) -> Undo:
     return _cut(world, [(one, other) for one in order for other in order if one != other and (one, other) not in neighbours])
 
 
+@ACTIONS.register("bridge")
 def bridge(world: World, fault: Fault) -> Undo:
     others = [name for name in world.machines if name != fault.node]
     half = len(others) // 2
     return _cut(world, _both_ways([(one, other) for one in others[:half] for other in others[half:]]))
 
 
+@ACTIONS.register("clog")
 def clog(world: World, fault: Fault) -> Undo:
     return _clog(world, _both_ways([(fault.node, fault.peer)]))
 
 
+@ACTIONS.register("swizzle-clog")
 def swizzle_clog(world: World, fault: Fault) -> Undo:
     """Holds back the traffic of some nodes, one node after another, and later releases it in random order, as FoundationDB's tests do."""
     rng = random.Random(fault.amount)
@@ -101,38 +113,46 @@ def swizzle_clog(world: World, fault: Fault) -> Undo:
     return undo
 
 
+@ACTIONS.register("drop-connections")
 def drop_connections(world: World, fault: Fault) -> Undo:
     world.network.drop_connections(fault.node, fault.peer)
     return lambda: None
 
 
+@ACTIONS.register("slow-network")
 def slow_network(world: World, fault: Fault) -> Undo:
     world.network.slow(fault.node, fault.peer, fault.amount * US_PER_MS)
     return lambda: world.network.slow(fault.node, fault.peer, 0)
 
 
+@ACTIONS.register("heavy-tails")
 def heavy_tails(world: World, fault: Fault) -> Undo:
     world.network.lengthen_tail(fault.amount * US_PER_MS)
     return lambda: world.network.lengthen_tail(0)
 
 
+@ACTIONS.register("slow-links")
 def slow_links(world: World, fault: Fault) -> Undo:
     world.network.add_round_trip(world.machines, fault.amount * US_PER_MS)
     return lambda: world.network.add_round_trip(world.machines, -fault.amount * US_PER_MS)
 
 
+@ACTIONS.register("refuse")
 def refuse(world: World, fault: Fault) -> Undo:
     return _refuse(world, fault, [(fault.node, fault.peer)])
 
 
+@ACTIONS.register("refuse-in")
 def refuse_in(world: World, fault: Fault) -> Undo:
     return _refuse(world, fault, [(other, fault.node) for other in world.machines if other != fault.node])
 
 
+@ACTIONS.register("refuse-out")
 def refuse_out(world: World, fault: Fault) -> Undo:
     return _refuse(world, fault, [(fault.node, other) for other in world.machines if other != fault.node])
 
 
+@ACTIONS.register("refuse-node")
 def refuse_node(world: World, fault: Fault) -> Undo:
     return _refuse(world, fault, _both_ways([(fault.node, other) for other in world.machines if other != fault.node]))
 

@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.quorum.control_frames import RaftFrame, decode_control
 from raftkafka.protocol.framing import frames_of
 from raftkafka.raft.roles import Leader
-from raftkafka.simulation.faults.values import Fault
+from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
 from raftkafka.simulation.network import Side
 from raftkafka.simulation.world import CONTROLLER_PORT, World
 
-Undo = Callable[[], None]
 
-
+@ACTIONS.register("drop-message")
 def drop_message(world: World, fault: Fault) -> Undo:
     from_us = world.now_us + fault.amount
 
@@ -30,6 +27,7 @@ def drop_message(world: World, fault: Fault) -> Undo:
     return lambda: None
 
 
+@ACTIONS.register("election-timeout")
 def election_timeout(world: World, fault: Fault) -> Undo:
     process = world.machines[fault.node].process
     if process is not None and isinstance(node := process.node, BrokerNode):

@@ -6,15 +6,12 @@ Neither fault touches a record, so no node is spared: a broker must recover from
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
 
 from raftkafka.simulation.cluster import LOG_DIR
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.faults.disks import KEPT_BY_WIPE
-from raftkafka.simulation.faults.values import Fault
+from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
 from raftkafka.simulation.world import World
-
-Undo = Callable[[], None]
 
 MAX_CHANGES = 12
 """About as many file changes as the longest sequence has: the swap of a cleaned segment."""
@@ -23,6 +20,7 @@ TEXT_FILES = ("leader-epoch-checkpoint", "replication-offset-checkpoint", "recov
 INDEXES = (".index", ".timeindex")
 
 
+@ACTIONS.register("kill-mid-step")
 def kill_mid_step(world: World, fault: Fault) -> Undo:
     """Kills the process just before one of its next renames, deletions or truncations of a file; the amount selects which.
 
@@ -39,6 +37,7 @@ def kill_mid_step(world: World, fault: Fault) -> Undo:
     return undo
 
 
+@ACTIONS.register("damage-derived-files")
 def damage_derived_files(world: World, fault: Fault) -> Undo:
     """Kills the process (odd amount) or shuts it down, and before the restart damages files that recovery can rebuild from the logs."""
     machine = world.machines[fault.node]

@@ -9,11 +9,9 @@ import random
 from collections.abc import Callable, Sequence
 
 from raftkafka.simulation.events import US_PER_MS
-from raftkafka.simulation.faults.values import Fault
+from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.world import World
-
-Undo = Callable[[], None]
 
 RESUME_JITTER_US = 5_000
 """Processes that stall together resume within this time of each other, in any order."""
@@ -21,16 +19,19 @@ LONGEST_DELAY_FACTOR = 5
 """On a busy machine, the longest scheduling delay is this multiple of the mean."""
 
 
+@ACTIONS.register("stall")
 def stall(world: World, fault: Fault) -> Undo:
     """Repeatedly stalls one process for `amount` ms."""
     return _stall_repeatedly(world, fault, [world.machines[fault.node]])
 
 
+@ACTIONS.register("stall-all")
 def stall_all(world: World, fault: Fault) -> Undo:
     """Repeatedly stalls all processes at the same moment for `amount` ms."""
     return _stall_repeatedly(world, fault, list(world.machines.values()))
 
 
+@ACTIONS.register("busy")
 def busy(world: World, fault: Fault) -> Undo:
     """Every process is descheduled at random, independently of the others, for `amount` ms on average and about a third of the time."""
     rng, mean_us = _rng_of(world, fault), fault.amount * US_PER_MS
@@ -83,4 +84,4 @@ def _repeat(world: World, action: Callable[[], int]) -> Undo:
 
 def _rng_of(world: World, fault: Fault) -> random.Random:
     """Returns a random number generator for this fault alone, so that removing other faults from the plan does not change it."""
-    return world.rng(f"{fault.kind.value}/{fault.node}/{fault.at_ms}")
+    return world.rng(f"{fault.kind}/{fault.node}/{fault.at_ms}")

@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections import Counter
 
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.faults.kinds import REFUSALS
 from raftkafka.metadata.session_timeouts import granted_timeout_ms
 from raftkafka.simulation.events import US_PER_MS
-from raftkafka.simulation.faults.values import REFUSALS, Fault, FaultKind
+from raftkafka.simulation.faults.values import Fault
 from raftkafka.simulation.invariants import failure_detection
 from raftkafka.simulation.invariants.memory import ClusterMemory
 from raftkafka.simulation.machine import Machine
@@ -22,7 +23,7 @@ FENCED, ELECTED, LAPSED = "broker-fenced", "controller-active", "session-lost"
 SETTLING_MS = 4_000
 """The time after the clients start during which the timeouts may still be adapting."""
 ELECTION_LIMIT_MS = 40_000
-SINGLE_NODE_STALLS = frozenset({FaultKind.STALL, FaultKind.STALL_ALL, FaultKind.BUSY, FaultKind.PAUSE, FaultKind.SLOW_FSYNC})
+SINGLE_NODE_STALLS = frozenset({"stall", "stall-all", "busy", "pause", "slow-fsync"})
 
 
 class FailureDetectionChecker:
@@ -32,7 +33,7 @@ class FailureDetectionChecker:
         self._session_timeout_ms = session_timeout_ms
         self._world = world
         self._memory = memory
-        self._kinds: set[FaultKind] = set()
+        self._kinds: set[str] = set()
         """The kinds of all faults so far."""
         self._fencings: Counter[int] = Counter()
         """The number of fencings of each broker since a fault last started or ended."""
@@ -77,7 +78,7 @@ class FailureDetectionChecker:
     def _had_only_shared_stalls(self) -> bool:
         if len(self._world.machines) == 1:
             return self._kinds <= SINGLE_NODE_STALLS
-        return self._kinds == {FaultKind.STALL_ALL}
+        return self._kinds == {"stall-all"}
 
     def _check_election(self) -> None:
         failure_detection.controller_is_elected(self._election_count, ELECTION_LIMIT_MS)

@@ -17,10 +17,11 @@ import attrs
 from raftkafka.base.data_files import COUNTEREXAMPLES
 from raftkafka.base.text_files import read_text_file
 from raftkafka.broker.config.loader import ConfigError
+from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import PROPERTIES, Profile, load_profile
-from raftkafka.simulation.script import ScriptError, parse_script
+from raftkafka.simulation.script import parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
 from raftkafka.teaching.labs.calls import Call, parameters_of
 from raftkafka.teaching.labs.contracts import CONTRACTS, mistake_in
@@ -131,7 +132,7 @@ def _labs_in(folder: Path) -> dict[str, Lab]:
             labs.append(_read_lab(path.absolute().parent))
         except KeyError as error:
             raise LabError(f"{path}: the key {error} is missing") from None
-        except (OSError, ValueError, TypeError, AttributeError, ConfigError, ScriptError, UnknownSetting) as error:
+        except (OSError, ValueError, TypeError, AttributeError, ConfigError, InvalidFault, UnknownSetting) as error:
             raise LabError(f"{path}: {error}") from None
     return {lab.name: lab for lab in sorted(labs, key=lambda lab: lab.order)}
 

@@ -9,7 +9,7 @@ import attrs
 
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.events import US_PER_MS, US_PER_SECOND
-from raftkafka.simulation.faults import Fault, FaultKind, FaultPlan
+from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.world import CLIENT_PORT
 from raftkafka.teaching.labs.calls import Call
 from raftkafka.teaching.labs.texts import Phrase, all_texts, say
@@ -63,7 +63,7 @@ def fault_name(fault: Fault) -> Phrase:
 
 def _described_kind(fault: Fault) -> str:
     """The texts for `refuse` speak of fetches, which is true only for the port that followers fetch from."""
-    return "other" if fault.kind is FaultKind.REFUSE and fault.amount != CLIENT_PORT else fault.kind.value
+    return "other" if fault.kind == "refuse" and fault.amount != CLIENT_PORT else fault.kind
 
 
 class EntryHistory:

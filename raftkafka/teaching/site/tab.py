@@ -8,10 +8,11 @@ from collections.abc import Callable
 from typing import Any
 
 from raftkafka.base.rules import BROKEN_RULES_KEY, UnknownRule, names_of, rule_named
+from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.faults.settings import ACKS, REPLICATION_FACTOR
 from raftkafka.simulation.profiles import DEFAULT, ProfileError, load_profile
 from raftkafka.simulation.run import Run
-from raftkafka.simulation.script import ScriptError, parse_script
+from raftkafka.simulation.script import parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
 from raftkafka.simulation.trace_recorder import RunRecorder, outcome_of, title_of
 from raftkafka.simulation.world import World
@@ -35,7 +36,7 @@ def run(script: str, random_faults: bool, send: Callable[[str], None]) -> None:
         given = parse_script(script)
         profile = with_settings(load_profile(given.profile or DEFAULT), given.settings)
         rules = tuple(rule_named(name) for name in given.broken_rules)
-    except (ScriptError, ProfileError, UnknownSetting, UnknownRule) as error:
+    except (InvalidFault, ProfileError, UnknownSetting, UnknownRule) as error:
         send_message("refused", text=str(error))
         return
     seed = 1 if given.seed is None else given.seed

@@ -21,8 +21,8 @@ from starlette.responses import Response
 from starlette.routing import Route
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from raftkafka.cluster.faults.vocabulary import InvalidFault
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.faults.kinds import InvalidFault
 from raftkafka.testing.http_api.openapi import document_text
 from raftkafka.testing.http_api.operations import JSON, OPERATIONS, Operation
 from raftkafka.testing.http_api.schemas import InvalidValue, Schema, validate

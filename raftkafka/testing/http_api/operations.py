@@ -9,7 +9,8 @@ import attrs
 
 from raftkafka.cluster.faults.plans import parse_plan, scenario_plan
 from raftkafka.cluster.faults.scenarios import catalogue
-from raftkafka.cluster.faults.vocabulary import HOUR_MS, parse_fault
+from raftkafka.faults.kinds import HOUR_MS
+from raftkafka.faults.parser import parse_fault
 from raftkafka.testing.cluster import HEALTHY_TIMEOUT_S
 from raftkafka.testing.http_api.schemas import Schema, array, boolean, fields, integer, nullable, number, settings, string
 from raftkafka.testing.http_api.session import Session

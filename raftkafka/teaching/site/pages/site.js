@@ -9,7 +9,7 @@ function scriptOf(run) {
   const lines = [`seed ${run.seed}`];
   if (run.profile) lines.push(`profile ${run.profile}`);
   if (run.broken.length) lines.push(`break ${run.broken.join(", ")}`);
-  if (run.ignored_invariants.length) lines.push(`overlook ${run.ignored_invariants.join(", ")}`);
+  if (run.ignored_invariants.length) lines.push(`ignore ${run.ignored_invariants.join(", ")}`);
   for (const [path, value] of Object.entries(run.settings)) lines.push(`set ${path} ${value}`);
   return `${[...lines, ...(run.plan || [])].join("\n")}\n`;
 }
@@ -23,7 +23,8 @@ function readAddress() {
     part: Number(given.get("run")) - 1,
     at: Number(given.get("at")) || 0,
     run: isEmpty ? { seed: 7, profile: "", broken: [], ignored_invariants: [], settings: { duration_ms: 10000 }, plan: [] } : {
-      seed: given.get("seed") || "1", profile: given.get("profile") || "", broken: list("break", ","), ignored_invariants: list("overlook", ","),
+      seed: given.get("seed") || "1", profile: given.get("profile") || "", broken: list("break", ","),
+      ignored_invariants: [...list("ignore", ","), ...list("overlook", ",")], // Older links use the second name.
       settings: Object.fromEntries(list("set", ",").map((each) => each.split(":"))), plan: given.has("plan") ? list("plan", ";") : null,
     },
   };
@@ -33,7 +34,7 @@ function addressOf(run, at) {
   const parts = [`seed=${run.seed}`];
   if (run.profile) parts.push(`profile=${run.profile}`);
   if (run.broken.length) parts.push(`break=${run.broken.join(",")}`);
-  if (run.ignored_invariants.length) parts.push(`overlook=${run.ignored_invariants.join(",")}`);
+  if (run.ignored_invariants.length) parts.push(`ignore=${run.ignored_invariants.join(",")}`);
   const settings = Object.entries(run.settings).map(([path, value]) => `${path}:${value}`);
   if (settings.length) parts.push(`set=${settings.join(",")}`);
   if (run.plan) parts.push(`plan=${encodeURIComponent(run.plan.join(";"))}`);

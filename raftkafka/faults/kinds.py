@@ -1,0 +1,280 @@
+"""The table of all kinds of fault. Each runtime registers its action for a kind beside the implementation, with `Actions.register`."""
+
+from __future__ import annotations
+
+import difflib
+import enum
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from typing import TypeVar
+
+import attrs
+
+A = TypeVar("A")
+
+ALL = "all"
+"""The target of a fault that affects the whole cluster."""
+HOUR_MS = 3_600_000
+YEAR_MS = 365 * 24 * HOUR_MS
+
+
+class InvalidFault(ValueError):
+    """A text is not a valid fault or plan, or the cluster does not support it. Nothing was injected."""
+
+
+class Runtime(enum.Enum):
+    """Where a fault is injected. A runtime rejects a kind that it lacks, and never replaces it by an approximation."""
+
+    SIMULATOR = "in the simulator"
+    REAL = "on real processes"
+
+
+class Needs(enum.Enum):
+    """What a fault requires of a real cluster, apart from control of its processes and of the links between its nodes."""
+
+    FAULT_FILE = "raftkafka nodes, because the nodes inject it themselves"
+    CONTROL_SOCKET = (
+        "a temporary raftkafka cluster (of a chaos run or a test), because only a node's parent process can alter its responses"
+    )
+
+
+@attrs.frozen
+class Amount:
+    """The number that a kind takes. The simulator's random plans pick one of `choices`. Real processes accept `low` to `high`.
+
+    An amount without a unit selects something, such as a partition. By default it is random on real processes, and 0 in the simulator.
+    """
+
+    unit: str
+    default: int | None
+    choices: tuple[int, ...]
+    low: int = 0
+    high: int = 1 << 32
+
+
+@attrs.frozen
+class Kind:
+    """A kind of fault. `target` is its default target, and `duration_s` is the range of its duration in a random chaos run."""
+
+    summary: str
+    target: str = "any"
+    duration_s: tuple[float, float] = (5.0, 15.0)
+    only: Runtime | None = None
+    has_peer: bool = False
+    is_cluster_wide: bool = False
+    amount: Amount | None = None
+    options: tuple[str, ...] = ()
+    has_setting: bool = False
+    needs: Needs | None = None
+    min_nodes: int = 1
+    """The smallest cluster for which the simulator's random plans choose this kind."""
+    is_lasting: bool = False
+    """Whether the fault matters only if it lasts for seconds. The simulator's random plans then avoid very short durations."""
+
+
+def _ms(default: int, *choices: int, high: int = 60_000) -> Amount:
+    return Amount("ms", default, choices, low=1, high=high)
+
+
+def _clock_offset(*choices: int) -> Amount:
+    return Amount("ms", 600_000, choices, low=-YEAR_MS, high=YEAR_MS)
+
+
+def _on_requests(summary: str, *options: str, amount: Amount | None = None) -> Kind:
+    return Kind(
+        summary, ALL, (1, 3), _REAL, amount=amount, options=("api", "client", "times", "skip", *options), needs=Needs.CONTROL_SOCKET
+    )
+
+
+_SIMULATOR, _REAL, _FILE = Runtime.SIMULATOR, Runtime.REAL, Needs.FAULT_FILE
+_SELECTOR = Amount("", None, tuple(range(1, 1_000)))
+_PORT = Amount("", None, (0, 9092, 19092, 19092))
+"""The client port or the controller port of a simulated node. 0 means both."""
+_STALL = _ms(700, 700, 850, 950, 1_050, 1_200, 1_600, 2_500, 3_200)
+"""The choices are close to the default broker session timeout (1 s) and to the one that most profiles use (3 s)."""
+
+_cluster_wide = partial(Kind, target=ALL, is_cluster_wide=True)
+_on_link = partial(Kind, has_peer=True, min_nodes=2)
+_refusal = partial(Kind, only=_SIMULATOR, amount=_PORT, min_nodes=2, is_lasting=True)
+
+SECTIONS: Mapping[str, Mapping[str, Kind]] = {
+    "Processes": {
+        "kill": Kind("crash a node with SIGKILL, and restart it later", duration_s=(4, 10)),
+        "kill-with-lag": Kind(
+            "stop a node's replication for this long and then crash it, so that its last acks=1 records are truncated",
+            "leader",
+            (2, 6),
+            only=_REAL,
+            amount=_ms(300),
+        ),
+        "kill-all": _cluster_wide("crash all nodes at once; the page cache survives", duration_s=(1, 3)),
+        "kill-mid-step": Kind("crash a node between two file changes of one step", only=_SIMULATOR, amount=_SELECTOR),
+        "power-off": Kind("crash a node and lose what it has not fsynced", only=_SIMULATOR),
+        "stop": Kind("shut a node down gracefully, and restart it later", duration_s=(1, 6)),
+        "rolling-restart": _cluster_wide(
+            "restart every node gracefully; each is down for this long, and recovers before the next one stops",
+            duration_s=(1, 3),
+            amount=_ms(500, 200, 1_000, 3_000),
+        ),
+        "pause": Kind("pause a node with SIGSTOP, and resume it later", duration_s=(3, 15)),
+        "stall": Kind("pause a node again and again for this long", amount=_STALL),
+        "stall-all": _cluster_wide("pause all nodes together again and again for this long", amount=_STALL),
+        "busy": _cluster_wide(
+            "deschedule every node often for about this long", only=_SIMULATOR, amount=_ms(50, 20, 50, 150), is_lasting=True
+        ),
+        "set": _cluster_wide("change a config of the cluster or of its producers permanently", only=_SIMULATOR, has_setting=True),
+    },
+    "Leadership": {
+        "elect-leader": Kind("elect another in-sync replica, or the peer, as the leader", "leader", (2, 6), only=_REAL, has_peer=True),
+        "flap-leader": Kind("elect another leader again and again, at this interval", "leader", (3, 8), only=_REAL, amount=_ms(300)),
+        "reassign": Kind("move a partition off its leader, and later back", "leader", (2, 6), only=_REAL),
+        "unclean-election": Kind(
+            "let a follower miss the records of this long, crash the leader and elect that follower, which loses acknowledged records",
+            "leader",
+            (5, 8),
+            only=_REAL,
+            amount=_ms(2_000, high=HOUR_MS),
+        ),
+        "election-timeout": Kind("let the Raft election timer of a node expire now; a leader has none", only=_SIMULATOR),
+    },
+    "Disks and clocks": {
+        "wipe": Kind("crash a node and delete its partition logs, if other in-sync replicas have the records", "any", (1, 5), min_nodes=3),
+        "lose-disk": Kind("crash a node and replace its disk, so that it returns with a new directory id", only=_SIMULATOR, min_nodes=3),
+        "flip-bit": Kind("crash a node and flip a bit in a log that recovery scans", only=_SIMULATOR, amount=_SELECTOR, min_nodes=3),
+        "damage-derived-files": Kind("restart a node with damaged indexes, snapshots or checkpoints", only=_SIMULATOR, amount=_SELECTOR),
+        "fail-directory": Kind("fail a log directory, which later recovers or is replaced", only=_SIMULATOR, amount=_SELECTOR),
+        "fail-sync": Kind("make every fsync of a node fail", only=_SIMULATOR),
+        "slow-disk": Kind(
+            "make every append and fsync of a node this much slower", amount=_ms(50, 20, 200, 1_000, high=2_000), needs=_FILE
+        ),
+        "slow-fsync": _cluster_wide(
+            "make every fsync of all nodes this much slower", amount=_ms(250, 100, 250, 500, high=10_000), needs=_FILE, is_lasting=True
+        ),
+        "disk-full": Kind(
+            "leave a node this much free space; it exits when a write fails, and is restarted later",
+            duration_s=(3, 8),
+            amount=Amount("bytes", 0, (0, 1_000, 20_000), high=1 << 40),
+            needs=_FILE,
+        ),
+        "clock-skew": Kind(
+            "shift a node's wall clock, and later shift it back", amount=_clock_offset(-5_000, -300, 300, 5_000), needs=_FILE
+        ),
+        "wall-clock-jump": Kind(
+            "shift a node's wall clock until the cluster is healed",
+            duration_s=(2, 4),
+            amount=_clock_offset(-600_000, -5_000, 5_000, 600_000),
+            needs=_FILE,
+        ),
+        "clock-rate": Kind(
+            "make a node's clocks run fast or slow", only=_SIMULATOR, amount=Amount("ppm", 100_000, (-100_000, -1_000, 1_000, 100_000))
+        ),
+    },
+    "Between nodes": {
+        "isolate": Kind("isolate a node from all other nodes", min_nodes=2),
+        "isolate-in": Kind("drop a node's inbound traffic from other nodes", min_nodes=2),
+        "isolate-out": Kind("drop a node's outbound traffic to other nodes", min_nodes=2),
+        "isolate-leader": _cluster_wide("isolate a partition leader", amount=_SELECTOR, min_nodes=2),
+        "isolate-controller": _cluster_wide("isolate the active controller", min_nodes=2),
+        "cut": _on_link("drop the traffic between a node and its peer"),
+        "cut-one-way": _on_link("drop the traffic from a node to its peer"),
+        "one-way": Kind("drop the outbound or the inbound traffic of a node, on some or all of its links", only=_REAL),
+        "minority": Kind("isolate a node and its peer from the other nodes", has_peer=True, min_nodes=5),
+        "halves": _cluster_wide("isolate the largest possible minority from the majority", only=_REAL),
+        "bridge": Kind("split the other nodes into two halves that reach only this node", min_nodes=3),
+        "ring": _cluster_wide("let every node reach a different majority", amount=_SELECTOR, min_nodes=4),
+        "partition": _cluster_wide("one of isolate, isolate-leader, bridge, one-way, ring and halves, chosen at random", only=_REAL),
+        "slow-network": _on_link("delay the traffic from a node to its peer", amount=_ms(100, 5, 50, 500)),
+        "slow-links": _cluster_wide(
+            "add this much to the round trip between any two nodes", amount=_ms(100, 100, 260, 500), min_nodes=2, is_lasting=True
+        ),
+        "delay": Kind("delay each link of a node by a random time up to this long", only=_REAL, amount=_ms(300)),
+        "heavy-tails": _cluster_wide("delay a few of all messages for very long", only=_SIMULATOR, amount=_ms(200, 20, 200, 2_000)),
+        "clog": _on_link("hold back the traffic between a node and its peer, and deliver it later", only=_SIMULATOR),
+        "swizzle-clog": _cluster_wide("clog some nodes, and release them in random order", only=_SIMULATOR, amount=_SELECTOR, min_nodes=2),
+        "drop-connections": _on_link("reset the connections between a node and its peer", duration_s=(1, 2), needs=_FILE),
+        "drop-message": _on_link("lose the next Raft message to the peer after this many microseconds", only=_SIMULATOR, amount=_SELECTOR),
+        "refuse": _refusal("reset and refuse the connections from a node to its live peer", has_peer=True),
+        "refuse-in": _refusal("reset and refuse the connections from all other nodes to a node"),
+        "refuse-out": _refusal("reset and refuse the connections from a node to all other nodes"),
+        "refuse-node": _refusal("reset and refuse the connections between a node and all other nodes"),
+    },
+    "Between clients and brokers": {
+        "isolate-client": _cluster_wide("hold back the traffic of one client; the amount 4 means c4", only=_SIMULATOR, amount=_SELECTOR),
+        "isolate-clients": Kind("drop the traffic between a broker and all clients", "leader", (3, 8), only=_REAL, needs=_FILE),
+        "delay-clients": Kind("delay everything that a broker sends to clients", "leader", only=_REAL, amount=_ms(300), needs=_FILE),
+        "drop-client-connections": Kind("reset all client connections of a broker", ALL, (1, 2), only=_REAL, needs=_FILE),
+        "drop-response": _on_requests("execute requests, and close the connection instead of responding", "execute"),
+        "delay-responses": _on_requests("delay the responses to requests", amount=_ms(500, high=HOUR_MS)),
+        "inject-error": _on_requests("reject requests with an error code", "error", "execute"),
+    },
+}
+KINDS: Mapping[str, Kind] = {name: kind for section in SECTIONS.values() for name, kind in section.items()}
+ALIASES = {"rolling": "rolling-restart"}
+
+NETWORK_PARTITIONS = (
+    *("isolate", "isolate-in", "isolate-out", "isolate-leader", "isolate-controller", "cut", "cut-one-way", "one-way", "minority"),
+    *("halves", "bridge", "ring", "partition"),
+)
+FAILOVER_KINDS = ("kill", "kill-with-lag", "pause", "wipe", "disk-full", *NETWORK_PARTITIONS)
+"""Faults that cause a failover only if they last until the cluster has detected them."""
+DATA_LOSS_KINDS = ("power-off", "wipe", "lose-disk", "flip-bit", "fail-sync")
+"""Faults after which a simulated replica may be missing records that it acknowledged."""
+UNCLEAN_SHUTDOWN_KINDS = ("kill", "kill-mid-step", "damage-derived-files", "kill-all", "disk-full", "fail-directory", *DATA_LOSS_KINDS)
+"""Faults that end a simulated process without a clean shutdown."""
+REFUSALS = ("refuse", "refuse-in", "refuse-out", "refuse-node")
+"""Faults that refuse connections to a live process."""
+BASIC_KINDS = (
+    "kill",
+    "power-off",
+    "pause",
+    "stop",
+    "cut",
+    "cut-one-way",
+    "drop-connections",
+    "slow-network",
+    "slow-disk",
+    "wall-clock-jump",
+)
+"""The faults of a profile that names none."""
+GENERAL_KINDS = (
+    *BASIC_KINDS,
+    *("kill-all", "rolling-restart", "wipe", "flip-bit", "fail-sync", "disk-full", "isolate", "isolate-in", "isolate-out"),
+    *("isolate-leader", "isolate-controller", "minority", "ring", "bridge", "clog", "swizzle-clog", "heavy-tails", "clock-skew"),
+    *("clock-rate", "stall", "stall-all", "busy", "slow-fsync", "slow-links", *REFUSALS),
+)
+"""The faults of a profile with `kinds = "all"`, which need neither special nodes nor an explicit plan. Seeds depend on the order."""
+
+
+def kinds_of(runtime: Runtime) -> dict[str, Kind]:
+    """Returns the kinds that a runtime supports."""
+    return {name: kind for name, kind in KINDS.items() if kind.only in (None, runtime)}
+
+
+def kind_named(word: str, runtime: Runtime) -> str:
+    """Returns the name of a kind, given that name or an alias. Raises `InvalidFault` with a suggestion."""
+    name, supported = ALIASES.get(word.lower(), word.lower()), kinds_of(runtime)
+    if name in supported:
+        return name
+    listed = f"The faults {runtime.value} are: {', '.join(supported)}."
+    if name in KINDS and (only := KINDS[name].only):
+        raise InvalidFault(f"{name} works only {only.value}. {listed}")
+    raise InvalidFault(f"there is no fault {word!r}. {suggestion(name, supported)}{listed}")
+
+
+def suggestion(word: str, names: Iterable[str]) -> str:
+    """Returns a hint that names the closest match, or an empty string."""
+    near = difflib.get_close_matches(word, list(names), n=1, cutoff=0.5)
+    return f"Did you mean {near[0]}? " if near else ""
+
+
+class Actions(dict[str, A]):
+    """The functions with which one runtime injects faults, by the name of the kind."""
+
+    def register(self, *names: str) -> Callable[[A], A]:
+        """Returns a decorator that makes a function the action of these kinds."""
+
+        def decorate(action: A) -> A:
+            self.update(dict.fromkeys(names, action))
+            return action
+
+        return decorate

@@ -1,0 +1,198 @@
+"""The text that describes one fault.
+
+    KIND [TARGET [PEER]] [AMOUNT [UNIT]] [KEY=VALUE ...]
+
+    kill leader:orders:0
+    slow-network n1 n2+n3 50 ms
+    inject-error all api=Fetch error=NOT_LEADER_OR_FOLLOWER times=3
+
+Invariant: `parse_fault(str(fault)) == fault`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+
+import attrs
+
+from raftkafka.base.errors import ErrorCode
+from raftkafka.faults.kinds import ALL, KINDS, InvalidFault, Kind, Runtime, kind_named, kinds_of
+
+MAX_TEXT_LENGTH = 1_000
+MAX_NODE_ID = 25
+"""A bare number up to this one may be meant as a node, because a local cluster can have that many."""
+
+TARGETS = (
+    "n2, n1+n2, any, all, controller, leader[:TOPIC[:PARTITION]], follower[:TOPIC[:PARTITION]], group-coordinator[:GROUP], "
+    "transaction-coordinator[:ID], zone[:NAME]"
+)
+_NODES = re.compile(r"n?[0-9]{1,9}(\+n?[0-9]{1,9})*")
+_ROLE = re.compile(
+    r"any|all|controller|(leader|follower)(:[A-Za-z0-9._-]+(:[0-9]{1,9})?)?|(group-coordinator|transaction-coordinator|zone)(:.+)?"
+)
+_INTEGER = re.compile(r"[-+]?[0-9](_?[0-9]){0,99}")
+_OPTION = re.compile(r"[a-z]+=.*")
+
+
+class InvalidTarget(InvalidFault):
+    """The target or the peer of a fault is invalid."""
+
+
+@attrs.frozen(kw_only=True)
+class Requests:
+    """Which client requests a fault affects, and how. `server.fault_injection.FaultRule` explains the fields."""
+
+    api: str = "Produce"
+    client: str | None = None
+    times: int | None = None
+    skip: int = 0
+    error: str | None = None
+    execute: bool | None = None
+    """Whether the broker executes the request. By default it does so for a dropped response, but not for an injected error."""
+
+
+@attrs.frozen(kw_only=True)
+class Fault:
+    """One fault. An empty `peer` means all other nodes, or any other node where the kind needs only one."""
+
+    kind: str
+    target: str
+    peer: str = ""
+    amount: int | None = None
+    requests: Requests = Requests()
+    setting: str = ""
+    """The `key=value` of a `set` fault."""
+
+    def __str__(self) -> str:
+        kind = KINDS[self.kind]
+        amount = [] if self.amount is None or kind.amount is None else [str(self.amount), kind.amount.unit]
+        given = attrs.asdict(self.requests, filter=lambda field, value: value != field.default)
+        options = [f"{key}={str(value).lower() if isinstance(value, bool) else value}" for key, value in given.items()]
+        return " ".join(filter(None, [self.kind, self.target, self.peer, *amount, *options, self.setting]))
+
+    @property
+    def named_nodes(self) -> tuple[int, ...]:
+        """The nodes that the target and the peer name by their ids."""
+        return (*node_ids_in(self.target), *node_ids_in(self.peer))
+
+
+def parse_fault(text: str, runtime: Runtime = Runtime.REAL) -> Fault:
+    """Parses one fault, and fills in the default target and amount. Raises `InvalidFault`."""
+    if runtime is Runtime.REAL and len(text) > MAX_TEXT_LENGTH:
+        raise InvalidFault(f"a fault may have at most {MAX_TEXT_LENGTH} characters, but this one has {len(text)}.")
+    if not text.strip():
+        raise InvalidFault(f"no fault is named. The faults are: {', '.join(kinds_of(runtime))}.")
+    first, *words = text.split()
+    name = kind_named(first, runtime)
+    try:
+        return _parse_arguments(name, words, runtime)
+    except InvalidFault as error:
+        raise type(error)(f"{text.strip()!r}: {error}") from None
+
+
+def node_ids_in(target: str) -> tuple[int, ...]:
+    """Returns the ids in a target such as `n1+n2`, or none if the target names a role."""
+    return tuple(dict.fromkeys(int(each.lstrip("n")) for each in target.split("+"))) if _NODES.fullmatch(target) else ()
+
+
+def target_of(node_ids: Iterable[int]) -> str:
+    """Returns the target that names these nodes."""
+    return "+".join(f"n{node_id}" for node_id in node_ids)
+
+
+def api_key_of(name: str) -> int:
+    """Returns the key of the API with this name. Raises `InvalidFault`."""
+    from raftkafka.protocol.registry import APIS
+
+    for api in APIS.values():
+        if api.name.lower() == name.lower():
+            return api.key
+    raise InvalidFault(f"there is no API {name!r}. The APIs are: {', '.join(api.name for api in APIS.values())}.")
+
+
+def error_code_of(name: str | int) -> ErrorCode:
+    """Returns the error code with this name or number. Raises `InvalidFault`."""
+    try:
+        code = ErrorCode[name] if isinstance(name, str) else ErrorCode(name)
+    except (KeyError, ValueError):
+        raise InvalidFault(f"there is no error {name!r}. Pass the name of a Kafka error code, such as NOT_LEADER_OR_FOLLOWER.") from None
+    if code is ErrorCode.NONE:
+        raise InvalidFault("NONE is not an error: it would report success for a request that was not executed.")
+    return code
+
+
+def _parse_arguments(name: str, words: list[str], runtime: Runtime) -> Fault:
+    kind = KINDS[name]
+    setting = words.pop() if kind.has_setting and words and "=" in words[-1] else ""
+    rest = [word for word in words if not _OPTION.fullmatch(word)]
+    amount = _take_amount(rest, kind, runtime)
+    targets = [_checked_target(word) for word in rest[: 1 + kind.has_peer]]
+    if len(rest) > len(targets):
+        raise InvalidFault(f"unexpected text {' '.join(rest[len(targets) :])!r}.")
+    target, peer = [*(targets or [kind.target]), ""][:2]
+    if kind.is_cluster_wide and target != ALL:
+        raise InvalidFault(f"the target of {name} must be all.")
+    if both := set(node_ids_in(target)) & set(node_ids_in(peer)):
+        raise InvalidTarget(f"node {min(both)} is on both sides.")
+    requests = _parse_options(name, [word for word in words if _OPTION.fullmatch(word)])
+    return Fault(kind=name, target=target, peer=peer, amount=amount, requests=requests, setting=setting)
+
+
+def _take_amount(words: list[str], kind: Kind, runtime: Runtime) -> int | None:
+    """Removes the amount and its unit from the end of `words`, and returns it. The unit is optional unless the number could be a node."""
+    amount = kind.amount
+    if amount is None:
+        return None
+    if len(words) > 1 and words[-1] == amount.unit and _INTEGER.fullmatch(words[-2]):
+        words[-2:] = [words[-2] + amount.unit]
+    if not words or not _INTEGER.fullmatch(words[-1].removesuffix(amount.unit)):
+        return amount.default
+    word = words.pop()
+    value = int(word.removesuffix(amount.unit))
+    is_in_place_of_node = len(words) < 1 + kind.has_peer
+    if amount.unit and word.isdecimal() and is_in_place_of_node and 1 <= value <= MAX_NODE_ID:
+        target = ALL if kind.is_cluster_wide else f"n{value}"
+        raise InvalidFault(
+            f"{value} could be a node or an amount. Write '{value} {amount.unit}' for the amount, or '{target}' for the target."
+        )
+    if runtime is Runtime.REAL and not amount.low <= value <= amount.high:
+        raise InvalidFault(f"the amount must be between {amount.low} and {f'{amount.high} {amount.unit}'.strip()}.")
+    return value
+
+
+def _checked_target(word: str) -> str:
+    if node_ids := node_ids_in(word):
+        return target_of(node_ids)
+    if not _ROLE.fullmatch(word):
+        raise InvalidTarget(f"{word!r} is not a node name or a role. The targets are: {TARGETS}.")
+    return word
+
+
+def _parse_options(name: str, words: Sequence[str]) -> Requests:
+    options = dict(word.split("=", 1) for word in words)
+    allowed = KINDS[name].options
+    for key in options:
+        if key not in allowed:
+            hint = f" Its options are: {', '.join(allowed)}." if allowed else ""
+            raise InvalidFault(f"{name} has no option {key}.{hint}")
+    if "api" in options:
+        api_key_of(options["api"])
+    if "error" in options:
+        error_code_of(options["error"])
+    if options.get("execute", "true") not in ("true", "false"):
+        raise InvalidFault("execute must be true or false.")
+    return Requests(
+        api=options.get("api", Requests().api),
+        client=options.get("client"),
+        times=_count(options, "times"),
+        skip=_count(options, "skip") or 0,
+        error=options.get("error"),
+        execute=options["execute"] == "true" if "execute" in options else None,
+    )
+
+
+def _count(options: Mapping[str, str], key: str) -> int | None:
+    if key in options and not re.fullmatch(r"[0-9]{1,15}", options[key]):
+        raise InvalidFault(f"{key} must be a number of requests, not {options[key]!r}.")
+    return int(options[key]) if key in options else None

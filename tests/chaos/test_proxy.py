@@ -18,6 +18,7 @@ from jepsen_like.chaos import run
 from jepsen_like.chaos.proxy import Proxies, node_of_connection
 from jepsen_like.chaos.systems import Cluster
 from raftkafka.cluster.systems import Node, System
+from raftkafka.cluster.waiting import TIMEOUT_S
 
 SHORT_S = 0.15
 
@@ -31,8 +32,8 @@ def wire() -> Iterator[tuple[Proxies, socket.socket, socket.socket]]:
         with socket.create_connection(("127.0.0.1", port)) as one:
             two, _ = listener.accept()
             with two:
-                one.settimeout(5)
-                two.settimeout(5)
+                one.settimeout(TIMEOUT_S)
+                two.settimeout(TIMEOUT_S)
                 yield proxies, one, two
     proxies.close()
 
@@ -45,7 +46,7 @@ def silent(sock: socket.socket) -> bool:
     except TimeoutError:
         return True
     finally:
-        sock.settimeout(5)
+        sock.settimeout(TIMEOUT_S)
 
 
 def test_data_and_close_are_forwarded_in_both_directions(wire: tuple[Proxies, socket.socket, socket.socket]) -> None:
@@ -102,7 +103,7 @@ def test_new_connection_is_not_forwarded_during_a_partition() -> None:
             with pytest.raises(TimeoutError):
                 listener.accept()
             proxies.shape(cuts=(), delays_ms={})
-            listener.settimeout(5)
+            listener.settimeout(TIMEOUT_S)
             listener.accept()[0].close()
     proxies.close()
 
@@ -112,15 +113,15 @@ def test_proxy_survives_a_connection_that_was_reset_before_it_was_accepted() -> 
 
     def pids() -> dict[int, int]:
         busy.set()
-        released.wait(30)
+        released.wait(TIMEOUT_S)
         return {}
 
     proxies = Proxies(pids=pids)
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.settimeout(30)
+        listener.settimeout(TIMEOUT_S)
         address = ("127.0.0.1", proxies.add(node_id=2, target_port=listener.getsockname()[1]))
         with socket.create_connection(address):
-            assert busy.wait(30)
+            assert busy.wait(TIMEOUT_S)
             with socket.create_connection(address) as reset:
                 reset.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             released.set()

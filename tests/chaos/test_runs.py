@@ -120,7 +120,7 @@ def test_script_runs_on_an_existing_cluster_and_leaves_it_healthy(tmp_path: Path
         while run.poll() is None:
             producer.produce("orders", value="x", on_delivery=lambda error, _: rejected.append(error) if error else None)
             producer.poll(0.01)
-        assert producer.flush(30) == 0
+        assert producer.flush(TIMEOUT_S) == 0
         output = run.stdout.read() if run.stdout is not None else ""
         assert run.returncode == 0, output
         assert rejected == []

@@ -6,6 +6,8 @@ import sys
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from raftkafka.cluster.waiting import TIMEOUT_S
+
 
 def copy(bootstrap: str, source: str, target: str) -> None:
     """Runs a consume-transform-produce loop that commits the consumed offsets in the same transaction as the produced records."""
@@ -14,7 +16,7 @@ def copy(bootstrap: str, source: str, target: str) -> None:
     consumer = Consumer(
         {"bootstrap.servers": bootstrap, "group.id": f"copy-{source}", "auto.offset.reset": "earliest", "enable.auto.commit": False}
     )
-    producer.init_transactions(30)
+    producer.init_transactions(TIMEOUT_S)
     partitions = consumer.list_topics(source, 20).topics[source].partitions
     consumer.assign(consumer.committed([TopicPartition(source, partition) for partition in partitions], 20))
     while True:
@@ -25,8 +27,8 @@ def copy(bootstrap: str, source: str, target: str) -> None:
                 producer.produce(target, message.value(), partition=message.partition())
             offsets = {message.partition(): (message.offset() or 0) + 1 for message in messages}
             positions = [TopicPartition(source, partition, offset) for partition, offset in offsets.items()]
-            producer.send_offsets_to_transaction(positions, consumer.consumer_group_metadata(), 30)
-            producer.commit_transaction(30)
+            producer.send_offsets_to_transaction(positions, consumer.consumer_group_metadata(), TIMEOUT_S)
+            producer.commit_transaction(TIMEOUT_S)
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ from confluent_kafka.admin import AdminClient
 
 from raftkafka.cluster import commands
 from raftkafka.cluster.layout import existing_layout
+from raftkafka.cluster.waiting import TIMEOUT_S
 from tests.cluster.real_cluster import free_first_port
 
 pytestmark = pytest.mark.cluster
@@ -23,15 +24,15 @@ def test_client_needs_only_the_advertised_host(host: str, tmp_path: Path, monkey
         advertised = [node.advertised for node in existing_layout("dev").nodes]
         assert [each.rpartition(":")[0] for each in advertised] == [host, host]
         bootstrap = {"bootstrap.servers": advertised[0]}
-        brokers = AdminClient(bootstrap).list_topics(timeout=10).brokers.values()
+        brokers = AdminClient(bootstrap).list_topics(timeout=TIMEOUT_S).brokers.values()
         assert sorted(f"{each.host}:{each.port}" for each in brokers) == sorted(advertised)
         producer = Producer(bootstrap)
         for partition in range(10):
             producer.produce(f"topic-{partition}", value=str(partition))  # ten topics, so that both brokers lead some
-        assert producer.flush(20) == 0
+        assert producer.flush(TIMEOUT_S) == 0
         consumer = Consumer({**bootstrap, "group.id": "group", "auto.offset.reset": "earliest"})
         consumer.subscribe(["^topic-"])
-        messages = consumer.consume(10, timeout=20)
+        messages = consumer.consume(10, timeout=TIMEOUT_S)
         assert sorted(int(message.value() or b"-1") for message in messages) == list(range(10))
         consumer.close()
     finally:

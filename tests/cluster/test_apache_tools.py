@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import ToolResult, run_tool
 
@@ -50,7 +50,7 @@ def filled_topic(shared_cluster: RealCluster, topic: str) -> str:
     for partition, count in ((0, 3), (1, 2), (2, 1)):
         for number in range(count):
             client.produce(topic, key=f"k{partition}", value=f"v{number}", partition=partition)
-    assert client.flush(10) == 0
+    assert client.flush(TIMEOUT_S) == 0
     return topic
 
 
@@ -293,7 +293,7 @@ def test_dump_log_reads_our_segments_and_indexes(shared_cluster: RealCluster, to
     client = Producer({"bootstrap.servers": shared_cluster.bootstrap, "enable.idempotence": True, "batch.size": 8000, "linger.ms": 5})
     for number in range(3000):
         client.produce(topic, key=b"key", value=b"value %d " % number + bytes(500), headers=[("h", b"x")], partition=0)
-    assert client.flush(20) == 0
+    assert client.flush(TIMEOUT_S) == 0
     directory = shared_cluster.node(shared_cluster.leader_of(topic, 0)).data_dir / f"{topic}-0"
     segment, index, time_index = (directory / f"{0:020}.{kind}" for kind in ("log", "index", "timeindex"))
     assert len(list(directory.glob("*.log"))) == 2

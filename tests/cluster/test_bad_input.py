@@ -18,7 +18,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.broker.handlers import SUPPORTED_APIS
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
@@ -28,7 +28,6 @@ from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
 
-TIMEOUT_S = 5.0
 TOPIC = "bystander"
 PRODUCE_VERSION = 9
 
@@ -222,7 +221,7 @@ def test_bad_batch_is_rejected_and_not_appended(broker: RealCluster, bystander: 
 def end_offset(broker: RealCluster) -> int:
     client = Consumer({"bootstrap.servers": broker.bootstrap, "group.id": "nobody"})
     try:
-        return int(client.get_watermark_offsets(TopicPartition(TOPIC, 0), timeout=10)[1])
+        return int(client.get_watermark_offsets(TopicPartition(TOPIC, 0), timeout=TIMEOUT_S)[1])
     finally:
         client.close()
 
@@ -260,7 +259,7 @@ def unstarted(tmp_path: Path) -> RealCluster:
 
 def run_broker(*arguments: str) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "raftkafka.cli.main", "broker", *arguments]
-    return subprocess.run(command, capture_output=True, text=True, timeout=20, env={**os.environ})
+    return subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S, env={**os.environ})
 
 
 @pytest.mark.parametrize("name", BAD_SETTINGS)
@@ -321,7 +320,7 @@ def test_corrupt_unflushed_log_is_truncated_and_the_rest_is_served(own_cluster: 
     assert 25 <= len(left) <= 27, "nearly every record is a batch of its own"
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
     producer.produce("well", b"on we go")
-    assert producer.flush(10) == 0
+    assert producer.flush(TIMEOUT_S) == 0
 
 
 def test_torn_segment_tail_is_truncated_and_the_rest_is_served(own_cluster: Callable[..., RealCluster]) -> None:
@@ -340,7 +339,7 @@ def fill(cluster: RealCluster, topic: str) -> None:
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all", "batch.num.messages": 1})
     for number in range(50):
         producer.produce(topic, b"%d" % number)
-    assert producer.flush(10) == 0
+    assert producer.flush(TIMEOUT_S) == 0
 
 
 def damage_batch(path: Path, *, index: int, position: int) -> None:

@@ -17,7 +17,7 @@ from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
 from raftkafka.cluster.balance_demo.reasons import fetch_balance
 from raftkafka.cluster.balance_demo.run import BYTES_PER_SECOND, LIMIT, PARTITIONS, TOPIC, create_topic_with_one_leader, shifted
 from raftkafka.cluster.balance_demo.sampler import LoadSampler, balanced_after_s, peak_to_mean
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterResponse
 from tests.cluster.real_cluster import RealCluster
 
@@ -130,7 +130,7 @@ def _throttles(cluster: RealCluster) -> list[str]:
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     resources = [ConfigResource(ConfigResource.Type.BROKER, str(node_id)) for node_id in cluster.node_ids]
     resources.append(ConfigResource(ConfigResource.Type.TOPIC, TOPIC))
-    found = [entry for resource in resources for entry in admin.describe_configs([resource])[resource].result(10).values()]
+    found = [entry for resource in resources for entry in admin.describe_configs([resource])[resource].result(TIMEOUT_S).values()]
     return [entry.name for entry in found if ".replication.throttled." in entry.name and not entry.is_default]
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import run_tool
 
@@ -44,7 +44,7 @@ def write_round(cluster: RealCluster, number: int, *, deleted: range) -> Table:
         producer.produce(TOPIC, key=name, value=None if key in deleted else value)
         if key not in deleted:
             table[name] = value
-    assert producer.flush(20) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     return table
 
 
@@ -52,12 +52,12 @@ def read_all(cluster: RealCluster) -> tuple[Table, list[int]]:
     """Returns the latest value of each key, and the offsets of all remaining records."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody", "enable.auto.commit": False})
     try:
-        _, end_offset = consumer.get_watermark_offsets(TopicPartition(TOPIC, 0), timeout=10)
+        _, end_offset = consumer.get_watermark_offsets(TopicPartition(TOPIC, 0), timeout=TIMEOUT_S)
         consumer.assign([TopicPartition(TOPIC, 0, OFFSET_BEGINNING)])
         table: Table = {}
         offsets: list[int] = []
         while not offsets or offsets[-1] < end_offset - 1:
-            message = consumer.poll(10)
+            message = consumer.poll(TIMEOUT_S)
             assert message is not None, f"nothing after {offsets[-1:]}, the partition ends at {end_offset}"
             assert message.error() is None, message.error()
             offset, key, value = message.offset(), message.key(), message.value()

@@ -10,7 +10,7 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
@@ -27,7 +27,7 @@ def admin(shared_cluster: RealCluster) -> AdminClient:
 def topic(admin: AdminClient, fresh_name: Names) -> str:
     """A new topic of four partitions."""
     name = fresh_name("confluent")
-    admin.create_topics([NewTopic(name, num_partitions=4, replication_factor=3)])[name].result(10)
+    admin.create_topics([NewTopic(name, num_partitions=4, replication_factor=3)])[name].result(TIMEOUT_S)
     return name
 
 
@@ -63,7 +63,7 @@ def produce_all(client: Producer, topic: str, values: list[bytes], **more: objec
     for value in values:
         client.produce(topic, value=value, on_delivery=delivered, **more)
         client.poll(0)
-    assert client.flush(20) == 0
+    assert client.flush(TIMEOUT_S) == 0
     return done
 
 
@@ -89,7 +89,7 @@ def read_partition(cluster: RealCluster, topic: str, partition: int, count: int)
 
 def test_created_topic_is_usable_at_once_and_described(shared_cluster: RealCluster, admin: AdminClient, topic: str) -> None:
     produced = produce_all(producer(shared_cluster), topic, [b"first"], partition=3)
-    described = admin.list_topics(topic, timeout=10).topics[topic]
+    described = admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic]
     assert produced[0].offset() == 0
     assert sorted(described.partitions) == [0, 1, 2, 3]
     assert all(sorted(each.isrs) == [1, 2, 3] for each in described.partitions.values())
@@ -102,7 +102,7 @@ def test_keys_null_keys_null_values_headers_and_timestamps_round_trip(shared_clu
     client.produce(topic, key=None, value=b"no key", partition=0)
     client.produce(topic, key=b"tombstone", value=None, partition=0)
     client.produce(topic, key=b"", value=b"", partition=0)
-    assert client.flush(10) == 0
+    assert client.flush(TIMEOUT_S) == 0
     first, *others = read_partition(shared_cluster, topic, 0, 4)
     assert (first.key(), first.value(), first.headers(), first.timestamp()[1]) == (b"k", b"v", headers, 1_700_000_000_123)
     assert [(each.key(), each.value(), each.headers()) for each in others] == [
@@ -125,7 +125,7 @@ def test_broker_accepts_almost_a_megabyte_and_rejects_a_larger_message(shared_cl
     assert produce_all(client, topic, [large], partition=0)[0].offset() == 0
     errors: list[KafkaError | None] = []
     client.produce(topic, value=bytes(2_000_000), partition=0, on_delivery=lambda error, _: errors.append(error))
-    assert client.flush(10) == 0
+    assert client.flush(TIMEOUT_S) == 0
     assert [error and error.code() for error in errors] == [KafkaError.MSG_SIZE_TOO_LARGE]
     assert read_partition(shared_cluster, topic, 0, 1)[0].value() == large
 
@@ -186,7 +186,7 @@ def test_group_resumes_after_the_committed_offset(shared_cluster: RealCluster, t
     with consumer(shared_cluster, group) as client:
         client.subscribe([topic])
         client.commit(message=read(client, 6)[-1], asynchronous=False)
-        assert [each.offset for each in client.committed([TopicPartition(topic, 0)], timeout=10)] == [6]
+        assert [each.offset for each in client.committed([TopicPartition(topic, 0)], timeout=TIMEOUT_S)] == [6]
     with consumer(shared_cluster, group) as client:
         client.subscribe([topic])
         assert [each.value() for each in read(client, 4)] == [b"6", b"7", b"8", b"9"]
@@ -205,11 +205,11 @@ def test_offsets_by_time_and_watermarks(shared_cluster: RealCluster, topic: str)
     client = producer(shared_cluster)
     for timestamp in (1_000_000, 2_000_000, 3_000_000):
         client.produce(topic, value=b"x", partition=0, timestamp=timestamp)
-    assert client.flush(10) == 0
+    assert client.flush(TIMEOUT_S) == 0
     with consumer(shared_cluster, "nobody") as reader:
-        assert reader.get_watermark_offsets(TopicPartition(topic, 0), timeout=10) == (0, 3)
+        assert reader.get_watermark_offsets(TopicPartition(topic, 0), timeout=TIMEOUT_S) == (0, 3)
         asked = [TopicPartition(topic, 0, timestamp) for timestamp in (0, 1_500_000, 9_000_000)]
-        assert [reader.offsets_for_times([each], timeout=10)[0].offset for each in asked] == [0, 1, -1]
+        assert [reader.offsets_for_times([each], timeout=TIMEOUT_S)[0].offset for each in asked] == [0, 1, -1]
 
 
 def test_fetch_beyond_the_log_end_is_out_of_range(shared_cluster: RealCluster, topic: str) -> None:
@@ -221,17 +221,17 @@ def test_fetch_beyond_the_log_end_is_out_of_range(shared_cluster: RealCluster, t
 
 
 def test_partitions_are_added_and_topic_is_deleted(shared_cluster: RealCluster, admin: AdminClient, topic: str) -> None:
-    admin.create_partitions([NewPartitions(topic, 6)])[topic].result(10)
-    assert len(admin.list_topics(topic, timeout=10).topics[topic].partitions) == 6
+    admin.create_partitions([NewPartitions(topic, 6)])[topic].result(TIMEOUT_S)
+    assert len(admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions) == 6
     produce_all(producer(shared_cluster), topic, [b"new"], partition=5)
-    admin.delete_topics([topic])[topic].result(10)
-    assert topic not in admin.list_topics(timeout=10).topics
+    admin.delete_topics([topic])[topic].result(TIMEOUT_S)
+    assert topic not in admin.list_topics(timeout=TIMEOUT_S).topics
 
 
 def test_configs_of_a_topic_are_described_and_altered(admin: AdminClient, topic: str) -> None:
     resource = ConfigResource(ConfigResource.Type.TOPIC, topic, set_config={"retention.ms": "12345"})
-    admin.alter_configs([resource])[resource].result(10)
-    found = admin.describe_configs([ConfigResource(ConfigResource.Type.TOPIC, topic)])[resource].result(10)
+    admin.alter_configs([resource])[resource].result(TIMEOUT_S)
+    found = admin.describe_configs([ConfigResource(ConfigResource.Type.TOPIC, topic)])[resource].result(TIMEOUT_S)
     assert (found["retention.ms"].value, found["retention.ms"].is_default) == ("12345", False)
     assert (found["cleanup.policy"].value, found["cleanup.policy"].is_default) == ("delete", True)
 
@@ -248,13 +248,13 @@ def test_invalid_topics_are_rejected_with_their_error_code(
     admin: AdminClient, name: str, partitions: int, replicas: int, code: int
 ) -> None:
     with pytest.raises(KafkaException) as rejection:
-        admin.create_topics([NewTopic(name, num_partitions=partitions, replication_factor=replicas)])[name].result(10)
+        admin.create_topics([NewTopic(name, num_partitions=partitions, replication_factor=replicas)])[name].result(TIMEOUT_S)
     assert rejection.value.args[0].code() == code
 
 
 def test_existing_topic_is_rejected(admin: AdminClient, topic: str) -> None:
     with pytest.raises(KafkaException) as rejection:
-        admin.create_topics([NewTopic(topic, num_partitions=1, replication_factor=1)])[topic].result(10)
+        admin.create_topics([NewTopic(topic, num_partitions=1, replication_factor=1)])[topic].result(TIMEOUT_S)
     assert rejection.value.args[0].code() == KafkaError.TOPIC_ALREADY_EXISTS
 
 
@@ -264,27 +264,27 @@ def test_groups_are_listed_described_and_deleted(shared_cluster: RealCluster, ad
     with consumer(shared_cluster, group) as client:
         client.subscribe([topic])
         client.commit(message=read(client, 1)[0], asynchronous=False)
-        described = admin.describe_consumer_groups([group])[group].result(10)
+        described = admin.describe_consumer_groups([group])[group].result(TIMEOUT_S)
         assert (described.state.name, len(described.members)) == ("STABLE", 1)
-        assert group in {each.group_id for each in admin.list_consumer_groups().result(10).valid}
+        assert group in {each.group_id for each in admin.list_consumer_groups().result(TIMEOUT_S).valid}
         with pytest.raises(KafkaException) as rejection:
-            admin.delete_consumer_groups([group])[group].result(10)
+            admin.delete_consumer_groups([group])[group].result(TIMEOUT_S)
         assert rejection.value.args[0].code() == KafkaError.NON_EMPTY_GROUP
-    admin.delete_consumer_groups([group])[group].result(10)
-    assert group not in {each.group_id for each in admin.list_consumer_groups().result(10).valid}
+    admin.delete_consumer_groups([group])[group].result(TIMEOUT_S)
+    assert group not in {each.group_id for each in admin.list_consumer_groups().result(TIMEOUT_S).valid}
 
 
 def test_transaction_commits_records_and_offsets_atomically(shared_cluster: RealCluster, topic: str, fresh_name: Names) -> None:
     client, group = producer(shared_cluster, **{"transactional.id": fresh_name("transactional")}), fresh_name("group")
-    client.init_transactions(20)
+    client.init_transactions(TIMEOUT_S)
     with consumer(shared_cluster, group) as reader:
         reader.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(2)])
         for value, offset, end in ((b"kept", 5, client.commit_transaction), (b"dropped", 9, client.abort_transaction), (b"last", 7, None)):
             client.begin_transaction()
             for partition in range(2):
                 client.produce(topic, value, partition=partition)
-            client.send_offsets_to_transaction([TopicPartition(topic, 3, offset)], reader.consumer_group_metadata(), 20)
+            client.send_offsets_to_transaction([TopicPartition(topic, 3, offset)], reader.consumer_group_metadata(), TIMEOUT_S)
             (end or client.commit_transaction)(20)
         assert sorted(message.value() for message in read(reader, 4)) == [b"kept", b"kept", b"last", b"last"]
-        (committed,) = reader.committed([TopicPartition(topic, 3)], timeout=10)
+        (committed,) = reader.committed([TopicPartition(topic, 3)], timeout=TIMEOUT_S)
         assert committed.offset == 7

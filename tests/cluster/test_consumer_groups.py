@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.tools.librdkafka.clients import retry_offset_fetch
@@ -90,7 +90,7 @@ class Readers:
 
     def read_all(self, others: frozenset[int] = frozenset()) -> None:
         """Waits until every produced record has been consumed. `others` holds the records that external consumers have read."""
-        assert self.producer.flush(20) == 0
+        assert self.producer.flush(TIMEOUT_S) == 0
 
         def all_read() -> bool:
             self._poll()
@@ -106,7 +106,7 @@ class Readers:
 
         def all_committed() -> bool:
             self._poll()
-            committed = self.consumers[0].committed([TopicPartition(self.topic, each) for each in ends], timeout=10)
+            committed = self.consumers[0].committed([TopicPartition(self.topic, each) for each in ends], timeout=TIMEOUT_S)
             return {each.partition: each.offset for each in committed} == ends
 
         wait_until(all_committed, what=f"commits of {dict(ends)}")
@@ -180,11 +180,11 @@ def test_group_migrates_between_protocols_under_load(own_cluster: Start, readers
     admin = AdminClient({"bootstrap.servers": readers.cluster.bootstrap})
 
     def kind() -> str:
-        return str(admin.list_consumer_groups().result(10).valid[0].type.name)
+        return str(admin.list_consumer_groups().result(TIMEOUT_S).valid[0].type.name)
 
     def is_stable() -> bool:
         readers.run_for(0.2)
-        return str(admin.list_consumer_groups().result(10).valid[0].state.name) == "STABLE"
+        return str(admin.list_consumer_groups().result(TIMEOUT_S).valid[0].state.name) == "STABLE"
 
     settings = {"partition.assignment.strategy": strategy}
     old = [readers.start("classic", **settings) for _ in range(3)]

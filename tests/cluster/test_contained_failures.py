@@ -13,6 +13,7 @@ from raftkafka.client.connection import connect
 from raftkafka.cluster.processes import pid_of
 from raftkafka.cluster.screen import failures_report
 from raftkafka.cluster.snapshot import view_of
+from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.protocol.messages.metadata import MetadataRequest
@@ -46,7 +47,7 @@ def test_broker_keeps_serving_after_unexpected_exceptions(
     latest = ListOffsetsTopic(name="t", partitions=[ListOffsetsPartition(partition_index=0, timestamp=-3)])
 
     async def ask() -> str:
-        async with connect("127.0.0.1", node.port, client_id="test", timeout_s=10) as connection:
+        async with connect("127.0.0.1", node.port, client_id="test", timeout_s=TIMEOUT_S) as connection:
             quotas = await connection.request(DescribeClientQuotasRequest())
             assert quotas.error_code == ErrorCode.UNKNOWN_SERVER_ERROR
             offsets = await connection.request(ListOffsetsRequest(replica_id=-1, topics=[latest]))

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.testing import Cluster
 from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 from tests.balancing import NO_BALANCING
@@ -96,7 +96,7 @@ def test_producer_that_closes_idle_connections_sends_offsets_after_the_group_coo
     commit_offset()
     cluster.kill(coordinator)
     try:
-        wait_until(lambda: coordinator not in producer.list_topics(timeout=30).brokers)
+        wait_until(lambda: coordinator not in producer.list_topics(timeout=TIMEOUT_S).brokers)
         commit_offset()
     finally:
         cluster.start(coordinator)

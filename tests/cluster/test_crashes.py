@@ -15,7 +15,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Producer, To
 from confluent_kafka.admin import AdminClient
 
 from raftkafka.cluster.processes import send_signal, start_process
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import PARTITIONS, Load, load_on
 
@@ -136,7 +136,7 @@ def produce_one(cluster: RealCluster, topic: str, value: bytes, *, partition: in
     errors: list[KafkaError | None] = []
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all"} | settings)
     producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: errors.append(error))
-    assert producer.flush(20) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     return errors[0]
 
 
@@ -193,12 +193,12 @@ def member_of(cluster: RealCluster, group: str, topic: str) -> Consumer:
 
 def committed_offsets(members: list[Consumer]) -> dict[int, int]:
     """Returns the committed offsets of the members' assigned partitions."""
-    return {each.partition: each.offset for member in members for each in member.committed(member.assignment(), timeout=10)}
+    return {each.partition: each.offset for member in members for each in member.committed(member.assignment(), timeout=TIMEOUT_S)}
 
 
 def coordinator_of(cluster: RealCluster, group: str) -> int:
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    return int(admin.describe_consumer_groups([group])[group].result(10).coordinator.id)
+    return int(admin.describe_consumer_groups([group])[group].result(TIMEOUT_S).coordinator.id)
 
 
 def test_graceful_leader_shutdown_causes_only_a_short_gap(own_cluster: Start) -> None:

@@ -13,6 +13,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from raftkafka.cluster import commands
 from raftkafka.cluster.layout import existing_layout
 from raftkafka.cluster.ports import free_range
+from raftkafka.cluster.waiting import TIMEOUT_S
 from tests.broker.dashboard_metrics import missing
 
 pytestmark = pytest.mark.cluster
@@ -30,10 +31,12 @@ def test_every_node_exposes_every_dashboard_series(tmp_path: Path, monkeypatch: 
 
         def pages() -> list[str]:
             work(servers)
-            return [urllib.request.urlopen(f"http://127.0.0.1:{node.http_port}/metrics", timeout=10).read().decode() for node in nodes]
+            return [
+                urllib.request.urlopen(f"http://127.0.0.1:{node.http_port}/metrics", timeout=TIMEOUT_S).read().decode() for node in nodes
+            ]
 
         client = AdminClient({"bootstrap.servers": servers})
-        client.create_topics([NewTopic("orders", 3, 3)])["orders"].result(10)
+        client.create_topics([NewTopic("orders", 3, 3)])["orders"].result(TIMEOUT_S)
         for _ in range(ROUNDS):
             absent = [missing(page) for page in pages()]
             if not any(absent):
@@ -48,7 +51,7 @@ def work(servers: str) -> None:
     producer = Producer({"bootstrap.servers": servers})
     for number in range(300):
         producer.produce("orders", str(number), partition=number % 3)
-    assert producer.flush(10) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     settings = {"bootstrap.servers": servers, "group.id": "readers", "auto.offset.reset": "earliest"}
     consumer = Consumer(settings)
     consumer.subscribe(["orders"])

@@ -17,7 +17,7 @@ import pytest
 from confluent_kafka import Producer
 
 from raftkafka.cluster.layout import ClusterError, NodeState
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import Load
@@ -129,7 +129,7 @@ def test_interrupted_scale_out_resumes_and_a_dead_node_can_be_removed(own_cluste
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all"})
     for number in range(400):
         producer.produce("big", bytes(10_000), partition=number % 4)
-    assert producer.flush(30) == 0
+    assert producer.flush(TIMEOUT_S) == 0
 
     command = [sys.executable, "-m", "raftkafka.cli.main", "cluster", "scale-out", "--name", "test", "--throttle", "20000"]
     environment = os.environ | {"RAFTKAFKA_HOME": str(cluster.layout.directory.parent), "PYTHONUNBUFFERED": "1"}
@@ -140,7 +140,7 @@ def test_interrupted_scale_out_resumes_and_a_dead_node_can_be_removed(own_cluste
         lines.append(process.stdout.readline())
         assert lines[-1], f"it ended too early: {lines} {process.stderr and process.stderr.read()}"
     process.send_signal(signal.SIGINT)
-    _, errors = process.communicate(timeout=20)
+    _, errors = process.communicate(timeout=TIMEOUT_S)
     assert (process.returncode, "interrupted" in errors) == (1, True), errors
     cluster.reload()
     assert [node.node_id for node in cluster.layout.in_state(NodeState.JOINING)] == [4]

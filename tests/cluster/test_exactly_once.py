@@ -16,7 +16,7 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.java.applications import ask_connect, connect_worker, word_count
 from tests.ports import unused_ports
@@ -40,7 +40,7 @@ def test_a_file_is_copied_and_its_words_are_counted_exactly_once(own_cluster: Ca
     cluster = own_cluster()
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     for made in admin.create_topics([NewTopic("lines", 1, 3), NewTopic("counts", PARTITIONS, 3)]).values():
-        made.result(20)
+        made.result(TIMEOUT_S)
     path = tmp_path / "lines.txt"
     written: list[str] = []
 

@@ -18,7 +18,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.broker.config.loader import config_from_entries
 from raftkafka.broker.config.properties import parse_properties
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.metadata.config_defs import BROKER_DEFS
 
 pytestmark = pytest.mark.cluster
@@ -53,7 +53,7 @@ def run(tmp_path: Path) -> Iterator[Run]:
             for process in group.values():
                 process.send_signal(signal.SIGTERM)
             for path, process in group.items():
-                assert process.wait(timeout=20) == 0, path.with_suffix(".log").read_text()
+                assert process.wait(timeout=TIMEOUT_S) == 0, path.with_suffix(".log").read_text()
     finally:
         for process in processes.values():
             process.kill()
@@ -92,7 +92,7 @@ def _wait_for_brokers(admin: AdminClient, brokers: set[int]) -> None:
 def _produce_and_ask_for_brokers(bootstrap: str, *, brokers: set[int], replicas: int) -> None:
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
     _wait_for_brokers(admin, brokers)
-    admin.create_topics([NewTopic("t", num_partitions=3, replication_factor=replicas)])["t"].result(15)
+    admin.create_topics([NewTopic("t", num_partitions=3, replication_factor=replicas)])["t"].result(TIMEOUT_S)
     errors: list[KafkaError | None] = []
 
     def delivered(error: KafkaError | None, _: Message) -> None:
@@ -101,7 +101,7 @@ def _produce_and_ask_for_brokers(bootstrap: str, *, brokers: set[int], replicas:
     producer = Producer({"bootstrap.servers": bootstrap, "acks": "all"})
     for partition in range(3):
         producer.produce("t", b"x", partition=partition, on_delivery=delivered)
-    assert producer.flush(15) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     assert errors == [None] * 3
 
 
@@ -137,7 +137,7 @@ def test_each_listener_advertises_its_own_address(run: Run, free_ports: FreePort
     run([file], {"19092": controller})
     for bootstrap, address in ((f"127.0.0.1:{lan}", ("127.0.0.1", lan)), (f"127.0.0.1:{wan}", ("localhost", wan))):
         _wait_for_brokers(AdminClient({"bootstrap.servers": bootstrap, "log_level": 0}), {1})
-        (broker,) = AdminClient({"bootstrap.servers": bootstrap}).list_topics(timeout=15).brokers.values()
+        (broker,) = AdminClient({"bootstrap.servers": bootstrap}).list_topics(timeout=TIMEOUT_S).brokers.values()
         assert (str(broker.host), broker.port) == address
 
 

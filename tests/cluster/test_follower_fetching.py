@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
@@ -61,22 +61,22 @@ def test_committed_records_are_read_from_a_follower(tmp_path: Path) -> None:
         leader = cluster.leader_of(TOPIC)
         follower = next(node_id for node_id in cluster.node_ids if node_id != leader)
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "writer", "linger.ms": 0})
-        producer.init_transactions(20)
+        producer.init_transactions(TIMEOUT_S)
         expected = []
         for number in range(10):
             producer.begin_transaction()
             values = [b"%d/%d" % (number, each) for each in range(5)]
             for value in values:
                 producer.produce(TOPIC, value, partition=0)
-                producer.flush(10)
+                producer.flush(TIMEOUT_S)
             if number % 3 == 0:
-                producer.abort_transaction(10)
+                producer.abort_transaction(TIMEOUT_S)
             else:
-                producer.commit_transaction(10)
+                producer.commit_transaction(TIMEOUT_S)
                 expected += values
         producer.begin_transaction()
         producer.produce(TOPIC, b"open", partition=0)
-        assert producer.flush(10) == 0
+        assert producer.flush(TIMEOUT_S) == 0
         for restarts in (False, True):
             if restarts:
                 cluster.kill(follower)
@@ -89,7 +89,7 @@ def test_committed_records_are_read_from_a_follower(tmp_path: Path) -> None:
                 assert reader.values == expected
                 assert reader.fetches_from == follower
                 if restarts:
-                    producer.commit_transaction(10)
+                    producer.commit_transaction(TIMEOUT_S)
                     wait_until(lambda reader=reader: reader.read()[-1] == b"open", what="the record that was open")  # type: ignore[misc]
                     assert reader.values == [*expected, b"open"]
             finally:

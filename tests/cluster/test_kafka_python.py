@@ -13,7 +13,7 @@ from kafka.codec import has_lz4, has_snappy
 from kafka.errors import TopicAlreadyExistsError
 from kafka.structs import OffsetAndMetadata
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
@@ -73,7 +73,7 @@ def test_records_round_trip(shared_cluster: RealCluster, topic: str, codec: str 
     with closing(producer(shared_cluster, compression_type=codec)) as client:
         futures = [client.send(topic, key=b"k", value=b"value %d" % number, headers=headers, partition=0) for number in range(300)]
         futures += [client.send(topic, key=None, value=b"no key", partition=0), client.send(topic, key=b"gone", value=None, partition=0)]
-        assert [future.get(timeout=20).offset for future in futures] == list(range(302))
+        assert [future.get(timeout=TIMEOUT_S).offset for future in futures] == list(range(302))
     with closing(consumer(shared_cluster)) as client:
         client.assign([TopicPartition(topic, 0)])
         *first, no_key, tombstone = read(client, 302)
@@ -86,7 +86,7 @@ def test_records_round_trip(shared_cluster: RealCluster, topic: str, codec: str 
 def test_message_of_almost_a_megabyte(shared_cluster: RealCluster, topic: str) -> None:
     large = bytes(range(256)) * 4000
     with closing(producer(shared_cluster, max_request_size=2_000_000)) as client:
-        client.send(topic, value=large, partition=2).get(timeout=20)
+        client.send(topic, value=large, partition=2).get(timeout=TIMEOUT_S)
     with closing(consumer(shared_cluster)) as client:
         client.assign([TopicPartition(topic, 2)])
         assert read(client, 1)[0].value == large
@@ -117,14 +117,14 @@ def test_group_rebalances_when_a_member_joins_and_leaves(shared_cluster: RealClu
         for event in leave:
             event.set()
         for thread in threads:
-            thread.join(timeout=20)
+            thread.join(timeout=TIMEOUT_S)
 
 
 def test_group_resumes_after_the_committed_offset(shared_cluster: RealCluster, topic: str, fresh_name: Names) -> None:
     group = fresh_name("group")
     with closing(producer(shared_cluster)) as client:
         for number in range(10):
-            client.send(topic, value=b"%d" % number, partition=1).get(timeout=20)
+            client.send(topic, value=b"%d" % number, partition=1).get(timeout=TIMEOUT_S)
     with closing(consumer(shared_cluster, topic, group=group)) as client:
         read(client, 10)
         client.seek(TopicPartition(topic, 1), 6)
@@ -137,7 +137,7 @@ def test_group_resumes_after_the_committed_offset(shared_cluster: RealCluster, t
 def test_offsets_by_time_and_watermarks(shared_cluster: RealCluster, topic: str) -> None:
     with closing(producer(shared_cluster)) as client:
         for timestamp in (1_000_000, 2_000_000, 3_000_000):
-            client.send(topic, value=b"x", partition=0, timestamp_ms=timestamp).get(timeout=20)
+            client.send(topic, value=b"x", partition=0, timestamp_ms=timestamp).get(timeout=TIMEOUT_S)
     partition = TopicPartition(topic, 0)
     with closing(consumer(shared_cluster)) as client:
         assert (client.beginning_offsets([partition])[partition], client.end_offsets([partition])[partition]) == (0, 3)
@@ -147,7 +147,7 @@ def test_offsets_by_time_and_watermarks(shared_cluster: RealCluster, topic: str)
 
 def test_admin_describes_topics_quorum_and_producers(shared_cluster: RealCluster, admin: KafkaAdminClient, topic: str) -> None:
     with closing(producer(shared_cluster)) as client:
-        client.send(topic, value=b"x", partition=0).get(timeout=20)
+        client.send(topic, value=b"x", partition=0).get(timeout=TIMEOUT_S)
     assert topic in admin.list_topics()
     described = admin.describe_topics([topic])[0]
     assert sorted(sorted(each["isr_nodes"]) for each in described["partitions"]) == [[1, 2, 3]] * 4
@@ -170,7 +170,7 @@ def test_transaction_commits_records_and_offsets_atomically(shared_cluster: Real
             client.send_offsets_to_transaction({TopicPartition(topic, 3): OffsetAndMetadata(offset, "", -1)}, group)
             end()
         client.begin_transaction()
-        client.send(topic, value=b"last", partition=0).get(timeout=20)
+        client.send(topic, value=b"last", partition=0).get(timeout=TIMEOUT_S)
         client.commit_transaction()
         reader.assign([TopicPartition(topic, partition) for partition in range(2)])
         reader.seek_to_beginning()

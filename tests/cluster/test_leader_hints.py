@@ -9,6 +9,7 @@ import trio
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.connection import connect
+from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.protocol.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic, MetadataResponse
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, ProduceResponse, TopicProduceData
@@ -36,7 +37,7 @@ def test_not_leader_error_names_the_leader_and_its_address(shared_cluster: RealC
 
 
 async def send_to_non_leader(port: int, topic: str) -> tuple[ProduceResponse, FetchResponse]:
-    async with connect("127.0.0.1", port, client_id="hints", timeout_s=10) as connection:
+    async with connect("127.0.0.1", port, client_id="hints", timeout_s=TIMEOUT_S) as connection:
         metadata: MetadataResponse = await connection.request(MetadataRequest(topics=[MetadataRequestTopic(name=topic)]))
         topic_id = metadata.topics[0].topic_id
         data = TopicProduceData(name=topic, topic_id=topic_id, partition_data=[PartitionProduceData(index=0, records=RECORDS)])

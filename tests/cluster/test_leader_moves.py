@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
+from raftkafka.cluster.waiting import TIMEOUT_S
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import end_offset
 
@@ -46,11 +47,11 @@ def counted(cluster: RealCluster) -> Counter[bytes]:
     """Returns how many times each value occurs in the topic."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "count", "enable.partition.eof": False})
     places = [TopicPartition(TOPIC, index, OFFSET_BEGINNING) for index in range(PARTITIONS)]
-    expected = sum(end_offset(consumer, place.topic, place.partition, timeout_s=10) for place in places)
+    expected = sum(end_offset(consumer, place.topic, place.partition, timeout_s=TIMEOUT_S) for place in places)
     consumer.assign(places)
     found: Counter[bytes] = Counter()
     while sum(found.values()) < expected:
-        messages = consumer.consume(10_000, timeout=20)
+        messages = consumer.consume(min(10_000, expected - sum(found.values())), timeout=TIMEOUT_S)
         assert messages, f"only {sum(found.values())} of {expected} records could be read"
         found.update(message.value() for message in messages)
     consumer.close()

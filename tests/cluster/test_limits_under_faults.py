@@ -16,7 +16,7 @@ from raftkafka.client.cluster import open_cluster
 from raftkafka.client.connection import RequestFailed, connect
 from raftkafka.cluster.processes import start_process
 from raftkafka.cluster.securing import security_of
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterRequest
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from raftkafka.protocol.messages.describe_failures import DescribeFailuresRequest
@@ -54,7 +54,7 @@ def test_new_leader_limits_the_size_of_responses_and_requests(own_cluster: Start
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
     for _ in range(12):
         producer.produce("orders", bytes(MIB // 2))
-    assert producer.flush(30) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     killed = cluster.leader_of("orders")
     cluster.kill(killed)
 

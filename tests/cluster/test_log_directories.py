@@ -16,7 +16,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId, random_id
 from raftkafka.client.cluster import open_cluster
 from raftkafka.cluster.processes import send_signal
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
@@ -111,7 +111,7 @@ class Load:
             value = b"%d" % self._next
             self._producer.produce(TOPIC, value=value, partition=self._next % PARTITIONS, on_delivery=self._delivered)
             self._next += 1
-        assert self._producer.flush(20) == 0
+        assert self._producer.flush(TIMEOUT_S) == 0
 
     def _delivered(self, error: object, message: object) -> None:
         if error is not None:

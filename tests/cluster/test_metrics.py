@@ -10,6 +10,7 @@ import pytest
 from raftkafka.cluster import commands
 from raftkafka.cluster.layout import existing_layout
 from raftkafka.cluster.ports import free_range
+from raftkafka.cluster.waiting import TIMEOUT_S
 
 pytestmark = pytest.mark.cluster
 
@@ -21,7 +22,7 @@ def test_make_cluster_prints_the_metrics_addresses(
     try:
         commands.up(name="test", node_count=2, first_port=free_range(2))
         line = next(line for line in capsys.readouterr().out.splitlines() if line.startswith("metrics"))
-        pages = [urllib.request.urlopen(address, timeout=10).read().decode() for address in line.split()[1:]]
+        pages = [urllib.request.urlopen(address, timeout=TIMEOUT_S).read().decode() for address in line.split()[1:]]
         assert len(pages) == 2
         for page in pages:
             assert "\nkafka_controller_kafkacontroller_activebrokercount 2\n" in page

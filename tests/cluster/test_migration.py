@@ -15,7 +15,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 from raftkafka.cluster import systems
 from raftkafka.cluster.bench.measures import start_and_wait
 from raftkafka.cluster.layout import ClusterError
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.testing import Cluster
 from tests.java.apache_kafka import java_command, kafka_home
 
@@ -74,7 +74,7 @@ class Application:
 
     def stop(self) -> None:
         self._stop.set()
-        self._thread.join(30)
+        self._thread.join(TIMEOUT_S)
 
     def consume_rest(self, consumer: Consumer) -> bool:
         """Continues to consume with a consumer of the other cluster. Returns whether all records have been consumed."""
@@ -92,7 +92,7 @@ class Application:
             self.read += read
             if read:
                 consumer.commit(asynchronous=False)
-        assert producer.flush(30) == 0
+        assert producer.flush(TIMEOUT_S) == 0
         consumer.close()
 
 
@@ -123,13 +123,13 @@ def committed(bootstrap: str, topic: str) -> int:
 
 def create(bootstrap: str, topic: str) -> None:
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
-    admin.create_topics([NewTopic(topic, PARTITIONS, 1, config=SETTINGS)])[topic].result(30)
+    admin.create_topics([NewTopic(topic, PARTITIONS, 1, config=SETTINGS)])[topic].result(TIMEOUT_S)
 
 
 def settings_of(bootstrap: str, topic: str) -> dict[str, str]:
     resource = ConfigResource(ConfigResource.Type.TOPIC, topic)
     admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
-    described = admin.describe_configs([resource])[resource].result(30)
+    described = admin.describe_configs([resource])[resource].result(TIMEOUT_S)
     return {key: described[key].value for key in SETTINGS}
 
 
@@ -172,4 +172,4 @@ def test_running_application_migrates_between_clusters(part: int, way: str, ours
     finally:
         application.stop()
         mirror_maker.terminate()
-        mirror_maker.wait(30)
+        mirror_maker.wait(TIMEOUT_S)

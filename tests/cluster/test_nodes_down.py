@@ -8,7 +8,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 from confluent_kafka.admin import AdminClient, NewPartitions
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import end_offset
@@ -24,10 +24,10 @@ def test_topics_partitions_and_the_first_group_are_created_while_a_node_is_stopp
     cluster.stop(3)
     cluster.create_topic("new", partitions=2, replicas=3)
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    admin.create_partitions([NewPartitions("old", 3)])["old"].result(15)
+    admin.create_partitions([NewPartitions("old", 3)])["old"].result(TIMEOUT_S)
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
     producer.produce("new", b"first")
-    assert producer.flush(15) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g", "auto.offset.reset": "earliest"})
     try:
         consumer.subscribe(["new"])
@@ -54,7 +54,7 @@ def test_two_of_three_nodes_recover_after_all_were_killed(own_cluster: Start) ->
         producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all", "enable.idempotence": True})
         for number in range(600):
             producer.produce("orders", b"%d" % (sent + number), partition=number % 6)
-        assert producer.flush(15) == 0
+        assert producer.flush(TIMEOUT_S) == 0
         sent += 600
         cluster.kill(1, 2, 3)
         cluster.start(*({1, 2, 3} - {missing}))
@@ -68,6 +68,6 @@ def test_two_of_three_nodes_recover_after_all_were_killed(own_cluster: Start) ->
 def ends_of(cluster: RealCluster, topic: str, partitions: int) -> list[int]:
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "ends"})
     try:
-        return [end_offset(consumer, topic, partition, timeout_s=15) for partition in range(partitions)]
+        return [end_offset(consumer, topic, partition, timeout_s=TIMEOUT_S) for partition in range(partitions)]
     finally:
         consumer.close()

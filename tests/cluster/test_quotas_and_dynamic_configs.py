@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.java.tool_server import run_tool
 
@@ -56,7 +56,7 @@ def test_producer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
         begun = time.monotonic()
         for _ in range(60):
             producer.produce("produced", b"x" * 10_000)
-        assert producer.flush(30) == 0
+        assert producer.flush(TIMEOUT_S) == 0
         elapsed_s[client_id] = time.monotonic() - begun
         producer.poll(0)
     assert elapsed_s["quick"] < 1.5
@@ -85,7 +85,7 @@ def test_consumer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "batch.num.messages": 2})
     for _ in range(60):
         producer.produce("consumed", b"x" * 10_000)
-    assert producer.flush(10) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     configs(cluster, "--alter", "--client", "reader", "--add-config", f"consumer_byte_rate={RATE}")
     settings: dict[str, Any] = {
         "bootstrap.servers": cluster.bootstrap,
@@ -115,7 +115,7 @@ def produce_error(cluster: RealCluster, topic: str, size_bytes: int) -> KafkaErr
     errors: list[KafkaError | None] = []
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "message.max.bytes": 2_000_000})
     producer.produce(topic, b"x" * size_bytes, on_delivery=lambda error, message: errors.append(error))
-    assert producer.flush(10) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     return errors[0]
 
 

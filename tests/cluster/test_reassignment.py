@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import ToolResult
 from tests.java.tool_server import run_tool
@@ -89,7 +89,7 @@ def fill(cluster: RealCluster, topic: str, count: int, *, partitions: int) -> No
     for partition in range(partitions):
         for number in range(count):
             producer.produce(topic, f"{number:08d}".encode() + b"x" * (RECORD_BYTES - 8), partition=partition)
-    assert producer.flush(30) == 0
+    assert producer.flush(TIMEOUT_S) == 0
 
 
 @pytest.fixture
@@ -189,7 +189,7 @@ def test_throttled_reassignment_under_load_survives_a_node_crash(make: Callable[
         stop.set()
         writer.join()
     mover.reassign("--verify")
-    assert producer.flush(20) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     assert mover.describe()[0].startswith("0\tLeader: 3\tReplicas: 3,2")
     values = _read_all(cluster, mover.topic)
     assert set(map(str, acknowledged)) <= set(values[1_000:])
@@ -199,11 +199,11 @@ def test_throttled_reassignment_under_load_survives_a_node_crash(make: Callable[
 def _read_all(cluster: RealCluster, topic: str) -> list[str]:
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "none", "enable.auto.commit": False})
     partition = TopicPartition(topic, 0, 0)
-    _, end = consumer.get_watermark_offsets(partition, timeout=10)
+    _, end = consumer.get_watermark_offsets(partition, timeout=TIMEOUT_S)
     consumer.assign([partition])
     values: list[str] = []
     while len(values) < end:
-        message = consumer.poll(10)
+        message = consumer.poll(TIMEOUT_S)
         assert message is not None and message.error() is None
         values.append((message.value() or b"").decode())
     consumer.close()

@@ -19,7 +19,7 @@ from kafka import KafkaProducer
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster import systems
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.cluster import secured_system
@@ -85,7 +85,7 @@ def _write_for(producer: Producer, seconds: float) -> tuple[int, list[KafkaError
     while time.monotonic() < end:
         producer.produce(TOPIC, b"x", on_delivery=on_delivery)
         producer.poll(0.01)
-    assert producer.flush(15) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     return len(acknowledged), [error for error in rejected if error]
 
 
@@ -105,7 +105,7 @@ def test_kafka_python_reauthenticates_while_producing(system: systems.System) ->
     while time.monotonic() < end:
         sent.append(producer.send(TOPIC, b"x"))
         time.sleep(0.01)
-    assert {future.get(timeout=15).topic for future in sent} == {TOPIC}
+    assert {future.get(timeout=TIMEOUT_S).topic for future in sent} == {TOPIC}
     producer.close()
 
 

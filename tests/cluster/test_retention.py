@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.admin._config import AlterConfigOpType, ConfigEntry, ConfigResource
 from confluent_kafka.admin._resource import ResourceType
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import batches
 from tests.cluster.real_cluster import RealCluster
@@ -31,13 +31,13 @@ def produce(cluster: RealCluster, topic: str, values: list[bytes]) -> None:
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "linger.ms": 0, "acks": "all"})
     for value in values:
         producer.produce(topic, value)
-        assert producer.flush(15) == 0
+        assert producer.flush(TIMEOUT_S) == 0
 
 
 def bounds(cluster: RealCluster, topic: str) -> tuple[int, int]:
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "bounds"})
     try:
-        low, high = consumer.get_watermark_offsets(TopicPartition(topic, 0), timeout=15)
+        low, high = consumer.get_watermark_offsets(TopicPartition(topic, 0), timeout=TIMEOUT_S)
         return low, high
     finally:
         consumer.close()
@@ -50,7 +50,7 @@ def first_value(cluster: RealCluster, topic: str, offset: int) -> tuple[int, byt
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "first", "auto.offset.reset": "earliest"})
     try:
         consumer.assign([TopicPartition(topic, 0, offset)])
-        message = consumer.poll(20)
+        message = consumer.poll(TIMEOUT_S)
         assert message is not None and message.error() is None
         found = message.offset()
         assert found is not None
@@ -63,7 +63,7 @@ def alter(cluster: RealCluster, topic: str, **configs: str) -> None:
     entries = [ConfigEntry(name.replace("_", "."), value, incremental_operation=AlterConfigOpType.SET) for name, value in configs.items()]
     resource = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=entries)
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-    admin.incremental_alter_configs([resource])[resource].result(15)
+    admin.incremental_alter_configs([resource])[resource].result(TIMEOUT_S)
 
 
 def files(home: Path, topic: str, suffix: str) -> list[Path]:
@@ -74,7 +74,7 @@ def delete_before(cluster: RealCluster, topic: str, offset: int) -> int:
     """Deletes the records before `offset`, and returns the new low watermark."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     (future,) = admin.delete_records([TopicPartition(topic, 0, offset)]).values()
-    return int(future.result(20).low_watermark)
+    return int(future.result(TIMEOUT_S).low_watermark)
 
 
 def test_records_are_deleted_by_time_by_size_and_on_request(own_cluster: StartCluster, tmp_path: Path) -> None:

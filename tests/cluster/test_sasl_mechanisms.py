@@ -25,7 +25,7 @@ from kafka.net.sasl.oauth import AbstractTokenProvider as KafkaPythonTokens
 from raftkafka.cluster import systems
 from raftkafka.cluster.certificates import CertificateAuthority
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster import secured_system
 from tests.cluster.secured_system import ADMIN, PASSWORDS
 from tests.java.apache_kafka import java_command
@@ -87,10 +87,10 @@ def listeners(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str,
         wait_until(lambda: secured_system.is_responding(running), what="a response to the admin user")
         plaintext_listener = Listener("SASL_PLAINTEXT", running.bootstrap, folder)
         admin = AdminClient(_rdkafka(plaintext_listener, "PLAIN"))
-        admin.create_topics([NewTopic(TOPIC, 1, 1)])[TOPIC].result(15)
+        admin.create_topics([NewTopic(TOPIC, 1, 1)])[TOPIC].result(TIMEOUT_S)
         for mechanism in (ScramMechanism.SCRAM_SHA_256, ScramMechanism.SCRAM_SHA_512):
             credential = UserScramCredentialUpsertion(ADMIN, ScramCredentialInfo(mechanism, 4096), PASSWORDS[ADMIN].encode())
-            admin.alter_user_scram_credentials([credential])[ADMIN].result(15)
+            admin.alter_user_scram_credentials([credential])[ADMIN].result(TIMEOUT_S)
         tls_listener = Listener("SASL_SSL", systems.second_address(running.layout.node(1)), folder)
         yield {listener.protocol: listener for listener in (plaintext_listener, tls_listener)}
     finally:
@@ -111,7 +111,7 @@ def _rdkafka(listener: Listener, mechanism: str) -> dict[str, Any]:
 def with_confluent_kafka(listener: Listener, mechanism: str) -> None:
     producer, written = Producer(_rdkafka(listener, mechanism)), []
     producer.produce(TOPIC, b"x", on_delivery=lambda error, _: written.append(error))
-    assert producer.flush(15) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     assert written == [None]
 
 
@@ -134,7 +134,7 @@ def _python_login(listener: Listener, mechanism: str, tokens: object) -> dict[st
 
 def with_kafka_python(listener: Listener, mechanism: str) -> None:
     producer = KafkaProducer(**_python_login(listener, mechanism, _Tokens()), ssl_cafile=listener.authority)
-    assert producer.send(TOPIC, b"x").get(timeout=15).topic == TOPIC
+    assert producer.send(TOPIC, b"x").get(timeout=TIMEOUT_S).topic == TOPIC
     producer.close()
 
 

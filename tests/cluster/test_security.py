@@ -43,7 +43,7 @@ from raftkafka.cluster.securing import (
     http_password,
     security_of,
 )
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest, ScramCredentialUpsertion
@@ -95,7 +95,7 @@ async def _prepare(cluster: RealCluster) -> None:
     admin = AdminClient(_rdkafka(cluster, "PLAIN"))
     from confluent_kafka.admin import NewTopic
 
-    admin.create_topics([NewTopic(TOPIC, 1, 3)])[TOPIC].result(15)
+    admin.create_topics([NewTopic(TOPIC, 1, 3)])[TOPIC].result(TIMEOUT_S)
 
 
 def _credentials(folder: Path, mechanism: str) -> tuple[str, str]:
@@ -131,7 +131,7 @@ def test_confluent_kafka_writes_and_reads(secured_cluster: RealCluster, mechanis
     value = f"of {mechanism}".encode()
     rejected: list[KafkaError] = []
     producer.produce(TOPIC, value, on_delivery=lambda error, message: rejected.append(error) if error else None)
-    assert producer.flush(15) == 0 and not rejected
+    assert producer.flush(TIMEOUT_S) == 0 and not rejected
     consumer = Consumer(_rdkafka(secured_cluster, mechanism, group_id="bobs", auto_offset_reset="earliest", enable_auto_commit=False))
     consumer.subscribe([TOPIC])
     try:
@@ -149,7 +149,7 @@ def test_kafka_python_and_aiokafka_write_and_read(secured_cluster: RealCluster, 
     trusted = str(folder / TRUSTED)
     login = {"security_protocol": "SASL_SSL", "sasl_mechanism": mechanism, "sasl_plain_username": user, "sasl_plain_password": password}
     producer = KafkaProducer(bootstrap_servers=secured_cluster.bootstrap.split(","), ssl_cafile=trusted, **login)
-    written = producer.send(TOPIC, b"x").get(timeout=15)
+    written = producer.send(TOPIC, b"x").get(timeout=TIMEOUT_S)
     producer.close()
     reading = {"group_id": "bobs", "auto_offset_reset": "earliest", "enable_auto_commit": False}
     consumer = KafkaConsumer(TOPIC, bootstrap_servers=secured_cluster.bootstrap.split(","), ssl_cafile=trusted, **reading, **login)
@@ -177,7 +177,7 @@ def test_kafka_python_and_aiokafka_write_and_read(secured_cluster: RealCluster, 
 
 def test_user_name_that_needs_escaping_authenticates(secured_cluster: RealCluster) -> None:
     producer = Producer(_rdkafka(secured_cluster, "SCRAM-SHA-256") | {"sasl.username": ODD_NAME})
-    assert list(producer.list_topics(timeout=10).topics) == [TOPIC], "the user must see no other topic"
+    assert list(producer.list_topics(timeout=TIMEOUT_S).topics) == [TOPIC], "the user must see no other topic"
 
 
 @pytest.mark.parametrize(
@@ -205,7 +205,7 @@ def test_unauthenticated_peer_learns_nothing(secured_cluster: RealCluster) -> No
             assert _plaintext_response(port, encode_request(3, 12, 1, "x", MetadataRequest(topics=None))) == b""
         for path in ("/", "/metrics", "/film", "/nowhere"):
             with pytest.raises(urllib.error.HTTPError) as rejected:
-                urllib.request.urlopen(f"http://{http_address(node)}{path}", timeout=5)
+                urllib.request.urlopen(f"http://{http_address(node)}{path}", timeout=TIMEOUT_S)
             assert rejected.value.code == 401
             assert TOPIC not in rejected.value.read().decode()
 
@@ -228,7 +228,7 @@ def test_unauthenticated_peer_learns_nothing(secured_cluster: RealCluster) -> No
 
 
 def _plaintext_response(port: int, frame: bytes) -> bytes:
-    with socket.create_connection(("127.0.0.1", port), timeout=5) as connection:
+    with socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S) as connection:
         connection.sendall(frame)
         try:
             received = connection.recv(1000)
@@ -244,7 +244,7 @@ def test_metrics_are_served_with_the_password(secured_cluster: RealCluster) -> N
     manager = urllib.request.HTTPPasswordMgrWithDefaultRealm()
     address = f"http://{http_address(secured_cluster.layout.nodes[0])}/metrics"
     manager.add_password(None, address, ADMIN_NAME, password)
-    with urllib.request.build_opener(urllib.request.HTTPBasicAuthHandler(manager)).open(address, timeout=5) as page:
+    with urllib.request.build_opener(urllib.request.HTTPBasicAuthHandler(manager)).open(address, timeout=TIMEOUT_S) as page:
         assert b"kafka_server" in page.read()
 
 
@@ -369,7 +369,7 @@ def test_security_is_enabled_without_downtime(own_cluster: Callable[..., RealClu
 
     opened = cluster.bootstrap
     output = secure_it()
-    assert producer.flush(20) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     assert not rejected
     assert sent > 50
     secured_cluster = re.search(r"secured +(\S+)", output)
@@ -382,7 +382,7 @@ def test_security_is_enabled_without_downtime(own_cluster: Callable[..., RealClu
         read = 0
         try:
             while read < sent:
-                message = consumer.poll(10)
+                message = consumer.poll(TIMEOUT_S)
                 assert message is not None, f"{read} of {sent} came"
                 read += len(records_of(consumer, [message]))
         finally:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import pytest
 from confluent_kafka import Producer, ShareConsumer
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
@@ -56,7 +56,7 @@ def write(cluster: RealCluster, count: int) -> None:
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "acks": "all", "enable.idempotence": True})
     for number in range(count):
         producer.produce(TOPIC, value=str(number), partition=number % PARTITIONS)
-    assert producer.flush(20) == 0
+    assert producer.flush(TIMEOUT_S) == 0
 
 
 def lines_of(paths: Iterable[Path]) -> list[MemberEvent]:

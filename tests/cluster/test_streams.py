@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from tests.cluster.real_cluster import RealCluster
@@ -34,11 +34,11 @@ def test_words_are_counted_once_while_a_member_and_the_coordinator_die(own_clust
         for number in range(len(written), len(written) + 200):
             written.append(f"{number} word{number % 5}")
             producer.produce("lines", written[-1], partition=0)
-        assert producer.flush(20) == 0
+        assert producer.flush(TIMEOUT_S) == 0
 
     def members() -> int:
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap})  # An older client would wait for the coordinator that was killed.
-        return len(admin.describe_consumer_groups([GROUP])[GROUP].result(10).members)
+        return len(admin.describe_consumer_groups([GROUP])[GROUP].result(TIMEOUT_S).members)
 
     homes = [tmp_path / name for name in ("one", "two")]
     for home in homes:

@@ -14,7 +14,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.cluster import TRANSACTION_COORDINATOR, ClusterClient, open_cluster
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
 from raftkafka.protocol.messages.end_txn import EndTxnRequest
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
@@ -31,7 +31,7 @@ VALUES = 3_000
 def create(cluster: RealCluster, *topics: str, partitions: int = 2) -> None:
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     for made in admin.create_topics([NewTopic(topic, partitions, 3) for topic in topics]).values():
-        made.result(10)
+        made.result(TIMEOUT_S)
 
 
 def committed_values(cluster: RealCluster, topic: str, *, count: int, partitions: int = 2) -> list[bytes]:
@@ -59,7 +59,7 @@ def test_repeatedly_killed_copy_loop_copies_each_value_once(shared_cluster: Real
     producer = Producer({"bootstrap.servers": shared_cluster.bootstrap})
     for number in range(VALUES):
         producer.produce(source, b"%d" % number, partition=number % 2)
-    assert producer.flush(20) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     command = [sys.executable, "-m", "tests.cluster.copy_loop", shared_cluster.bootstrap, source, target]
     for _ in range(3):
         with subprocess.Popen(command) as copying:

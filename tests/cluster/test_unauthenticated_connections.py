@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.cluster.waiting import TIMEOUT_S
 from tests.cluster.secured_system import ADMIN, as_user, secured_system
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -28,7 +29,7 @@ def connected(port: int, first_bytes: bytes) -> Iterator[list[socket.socket]]:
     with contextlib.ExitStack() as stack:
         connections = []
         for _ in range(CONNECTIONS):
-            connection = stack.enter_context(socket.create_connection(("127.0.0.1", port), timeout=10))
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", port), timeout=TIMEOUT_S))
             connection.sendall(first_bytes)
             connections.append(connection)
         yield connections

@@ -15,7 +15,7 @@ from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, C
 
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.processes import send_signal, start_process, wait_until_exited
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import load_on
@@ -45,7 +45,7 @@ def joining_node(cluster: RealCluster, directory: Path, node_id: int, *, joins: 
         yield node
     finally:
         send_signal(node, signal.SIGKILL)
-        wait_until_exited(node, timeout_s=5)
+        wait_until_exited(node, timeout_s=TIMEOUT_S)
 
 
 @contextmanager
@@ -109,7 +109,7 @@ def test_a_node_joins_the_quorum_and_its_leader_leaves_under_load(
     def produce() -> None:
         for _ in range(50):
             producer.produce("load", b"x", on_delivery=lambda error, message: failed.append(error) if error else None)
-        assert producer.flush(10) == 0
+        assert producer.flush(TIMEOUT_S) == 0
 
     with joining_node(cluster, tmp_path / "joining", 4) as node:
         quorum = Quorum(f"127.0.0.1:{node.port}", capsys)
@@ -174,7 +174,7 @@ def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
             wait_until(lambda: quorum.voters() == [1, 2, 3, 4], what="node 4 is a voter")
             moved = unused_ports(1)[0]
             send_signal(node, signal.SIGTERM)
-            assert wait_until_exited(node, timeout_s=20)
+            assert wait_until_exited(node, timeout_s=TIMEOUT_S)
             text = node.properties_path.read_text()
             node.properties_path.write_text(
                 text.replace(f"CONTROLLER://127.0.0.1:{node.controller_port}", f"CONTROLLER://127.0.0.1:{moved}")

@@ -17,13 +17,12 @@ from itertools import pairwise
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 from tests.cluster.real_cluster import RealCluster
 
 PARTITIONS = 3
 _PAUSE_S = 0.002
-_READ_TIMEOUT_S = 30.0
 
 
 class Writer:
@@ -58,7 +57,7 @@ class Writer:
     def ack_count(self) -> int:
         return len(self.ack_times)
 
-    def wait_for_acks(self, count: int = 100, *, timeout_s: float = 40.0) -> None:
+    def wait_for_acks(self, count: int = 100, *, timeout_s: float = TIMEOUT_S) -> None:
         """Waits until `count` more records are acknowledged in every partition."""
         goal = {partition: len(self.acknowledged[partition]) + count for partition in range(PARTITIONS)}
         wait_until(
@@ -205,14 +204,14 @@ def read_all(cluster: RealCluster, topic: str) -> dict[int, list[tuple[int, int]
 
 
 def _read_partition(client: Consumer, topic: str, partition: int) -> list[tuple[int, int]]:
-    end = end_offset(client, topic, partition, timeout_s=20)
+    end = end_offset(client, topic, partition, timeout_s=TIMEOUT_S)
     client.assign([TopicPartition(topic, partition, OFFSET_BEGINNING)])
     records: list[tuple[int, int]] = []
-    deadline = time.monotonic() + _READ_TIMEOUT_S
+    deadline = time.monotonic() + TIMEOUT_S
     while not records or records[-1][0] < end - 1:
         if end == 0:
             break
-        assert time.monotonic() < deadline, f"{topic}-{partition}: {len(records)} records, not {end}, in {_READ_TIMEOUT_S:.0f} s"
+        assert time.monotonic() < deadline, f"{topic}-{partition}: {len(records)} records, not {end}, in {TIMEOUT_S:.0f} s"
         for message in client.consume(1000, 0.5):
             assert message.error() is None, message.error()
             records.append((message.offset(), int(message.value())))

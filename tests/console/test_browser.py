@@ -9,6 +9,7 @@ import time
 import pytest
 from confluent_kafka import Consumer, ShareConsumer
 
+from raftkafka.cluster.waiting import TIMEOUT_S
 from tests.console.browser import NEEDS_BROWSER, TIMEOUT_MS, Running, click, dialog_of, expect, playwright, row_of, submit
 
 pytestmark = NEEDS_BROWSER
@@ -88,7 +89,7 @@ def test_counts_leave_out_internal_topics(page: playwright.Page, cluster: Runnin
     page.goto("/#/topics")
     page.get_by_label("Show internal topics").check()
     expect(row_of(page, "__consumer_offsets")).to_be_visible()
-    visible = sum(len(topic.partitions) for name, topic in cluster.admin.list_topics(timeout=30).topics.items() if name[0] != "_")
+    visible = sum(len(topic.partitions) for name, topic in cluster.admin.list_topics(timeout=TIMEOUT_S).topics.items() if name[0] != "_")
     page.goto("/#/overview")
     expect(page.locator(".counts .total")).to_have_text(str(visible))
     page.wait_for_function(

@@ -11,6 +11,7 @@ from starlette.requests import Request
 
 from raftkafka.client.cluster import open_cluster
 from raftkafka.client.connection import RequestFailed
+from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.console.console import Console
 from raftkafka.console.routes.exporter import Page, routes, scrape
 from raftkafka.console.target import Target
@@ -36,7 +37,7 @@ async def test_metrics_have_the_names_and_labels_of_kafka_exporter(shared_cluste
     producer = Producer({"bootstrap.servers": shared_cluster.bootstrap})
     for number in range(5):
         producer.produce(topic, str(number), timestamp=1_700_000_000_000 + number)
-    assert producer.flush(20) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     consumer = Consumer({"bootstrap.servers": shared_cluster.bootstrap, "group.id": group})
     consumer.commit(offsets=[TopicPartition(topic, 0, 2)], asynchronous=False)
     consumer.close()

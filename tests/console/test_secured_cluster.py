@@ -15,6 +15,7 @@ import pytest
 from starlette.routing import Route
 
 from raftkafka.base.program import program
+from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.console.app import application
 from raftkafka.console.console import Console
 from raftkafka.console.target import Target
@@ -35,7 +36,7 @@ class Page:
     def open(self, path: str, body: dict[str, Any] | None = None, **headers: str) -> Any:
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.address + path, data, {"authorization": self.authorization, **headers})
-        return urllib.request.urlopen(request, timeout=20)
+        return urllib.request.urlopen(request, timeout=TIMEOUT_S)
 
     def get(self, path: str) -> Any:
         with self.open(path) as answer:

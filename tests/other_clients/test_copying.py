@@ -21,7 +21,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.client.cluster import open_cluster
 from raftkafka.cluster.securing import ADMIN, ADMIN_NAME, FOLDER, TRUSTED, USER, USER_NAME, security_of
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.metadata.acls import AclResource, Operation
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.secured_system import allow
@@ -103,7 +103,7 @@ def test_a_topic_is_copied_exactly_once_while_each_broker_is_killed(command: lis
     as_user = {"BOOTSTRAP": cluster.bootstrap, "LOGIN": USER_NAME, "PASSWORD": password_in(keys / USER), "VARIANT": variant}
     admin = AdminClient(as_admin)
     for created in admin.create_topics([NewTopic(topic, PARTITIONS, 3) for topic in ("source", "copy")]).values():
-        created.result(15)
+        created.result(TIMEOUT_S)
     producer = Producer(as_admin | {"enable.idempotence": True})
     written: list[int] = []
     copied: list[int] = []
@@ -112,7 +112,7 @@ def test_a_topic_is_copied_exactly_once_while_each_broker_is_killed(command: lis
         for number in range(len(written), len(written) + RECORDS_PER_KILL):
             producer.produce("source", str(number), partition=number % PARTITIONS)
             written.append(number)
-        assert producer.flush(30) == 0
+        assert producer.flush(TIMEOUT_S) == 0
 
     def wait_for_copies(count: int) -> None:
         def are_there() -> bool:
@@ -136,4 +136,4 @@ def test_a_topic_is_copied_exactly_once_while_each_broker_is_killed(command: lis
         wait_for_copies(len(written))
         assert sorted(copied) == written
         protocol = ConsumerGroupType.CONSUMER if variant == "consumer-protocol" else ConsumerGroupType.CLASSIC
-        assert admin.describe_consumer_groups([NAME])[NAME].result(15).type == protocol
+        assert admin.describe_consumer_groups([NAME])[NAME].result(TIMEOUT_S).type == protocol

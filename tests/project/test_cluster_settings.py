@@ -17,6 +17,7 @@ from raftkafka.cluster.node_files import settings_of, write_node_files
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.cluster.settings import node_settings
 from raftkafka.cluster.stored_settings import with_settings
+from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.testing import Cluster
 
 
@@ -97,6 +98,7 @@ def test_test_cluster_takes_both_options() -> None:
         cluster.create_topic("orders")
         admin = AdminClient(cluster.confluent_config())
         topic, broker = (
-            admin.describe_configs([each])[each].result(30) for each in (ConfigResource("topic", "orders"), ConfigResource("broker", "1"))
+            admin.describe_configs([each])[each].result(TIMEOUT_S)
+            for each in (ConfigResource("topic", "orders"), ConfigResource("broker", "1"))
         )
         assert (topic["retention.ms"].value, broker["broker.session.timeout.ms"].value) == ("60000", "9000")

@@ -22,6 +22,7 @@ from raftkafka.cluster.node_health import NodeHealth
 from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.cluster.status import status_of
 from raftkafka.cluster.topics_screen import MAX_LINES, partitions_report, waiting_report
+from raftkafka.cluster.waiting import TIMEOUT_S
 
 
 def partition(topic: str, number: int, isr: tuple[int, ...]) -> PartitionView:
@@ -127,7 +128,7 @@ def watched(*options: str, until: str, times: int) -> tuple[str, int]:
             with contextlib.suppress(OSError):  # Linux signals the end of the output with an error
                 while more := os.read(screen, 1 << 16):
                     seen += more
-            code = process.wait(timeout=10)  # on macOS a process cannot exit until its terminal output has been read
+            code = process.wait(timeout=TIMEOUT_S)  # on macOS a process cannot exit until its terminal output has been read
         finally:
             process.kill()
             os.close(screen)

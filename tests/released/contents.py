@@ -20,6 +20,8 @@ from typing import Any
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, ResourceType
 
+from raftkafka.cluster.waiting import TIMEOUT_S
+
 TOPICS: Mapping[str, tuple[int, dict[str, str]]] = {
     "orders": (6, {}),
     "hello.kafka": (1, {"retention.ms": "172800000000000"}),
@@ -74,21 +76,21 @@ def describe(bootstrap: str, *, skipped_topics: Collection[str] = ()) -> dict[st
     consumer = Consumer({"bootstrap.servers": bootstrap, **READ_TO_THE_END})
     topics = {
         f"{name}-{number}": _partition(consumer, name, number, sorted(partition.replicas))
-        for name, topic in admin.list_topics(timeout=20).topics.items()
+        for name, topic in admin.list_topics(timeout=TIMEOUT_S).topics.items()
         if not name.startswith("__") and name not in skipped_topics
         for number, partition in topic.partitions.items()
     }
     consumer.close()
     groups = {}
     for group in GROUPS:
-        offsets = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(20).topic_partitions
+        offsets = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(TIMEOUT_S).topic_partitions
         groups[group] = {f"{each.topic}-{each.partition}": [each.offset, each.metadata] for each in offsets}
     configs = {}
     for kind, name in [*((ResourceType.TOPIC, topic) for topic in TOPICS), (ResourceType.BROKER, "1")]:
         # the ConfigSource values of dynamic topic configs (1), and of dynamic per-broker (2) and cluster-wide (3) configs
         own = (1,) if kind is ResourceType.TOPIC else (2, 3)
         (described,) = admin.describe_configs([ConfigResource(kind, name)]).values()
-        configs[f"{kind.name}:{name}"] = {key: entry.value for key, entry in described.result(20).items() if entry.source in own}
+        configs[f"{kind.name}:{name}"] = {key: entry.value for key, entry in described.result(TIMEOUT_S).items() if entry.source in own}
     return {"topics": topics, "groups": groups, "configs": configs}
 
 
@@ -145,7 +147,7 @@ def _partition(consumer: Consumer, topic: str, number: int, replicas: list[int])
     consumer.assign([TopicPartition(topic, number, low)])
     digest, count, table = hashlib.sha256(), 0, {}
     while True:
-        message = consumer.poll(20)
+        message = consumer.poll(TIMEOUT_S)
         assert message is not None, f"{topic}-{number} does not end"
         if message.error():
             break
@@ -171,7 +173,7 @@ def _ends(consumer: Consumer, partition: TopicPartition) -> tuple[int, int]:
 
 def _wait(futures: Mapping[Any, Future[Any]]) -> None:
     for future in futures.values():
-        future.result(30)
+        future.result(TIMEOUT_S)
 
 
 def _fill_and_write(bootstrap: str, path: Path) -> int:

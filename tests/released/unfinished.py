@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from confluent_kafka import Consumer, Message, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.protocol.messages.end_txn import EndTxnRequest
 from raftkafka.tools.librdkafka.clients import records_of
 from tests.released.requests import TRANSACTION, coordinator_request, describe_transaction
@@ -35,7 +35,7 @@ def finish_transactions(bootstrap: str, transactions: Mapping[str, Sequence[int]
             assert read_values(bootstrap, name, "read_committed") == [], f"{name} no longer holds back the last stable offset"
         is_fenced = name == "open-to-fence"
         if is_fenced:
-            Producer({"bootstrap.servers": bootstrap, "transactional.id": name}).init_transactions(30)
+            Producer({"bootstrap.servers": bootstrap, "transactional.id": name}).init_transactions(TIMEOUT_S)
         commit = EndTxnRequest(transactional_id=name, producer_id=producer_id, producer_epoch=epoch, committed=True)
         error_code = coordinator_request(bootstrap, TRANSACTION, name, commit, version=5 if name == "open-890" else 3).error_code
         if is_fenced or not has_timed_out:

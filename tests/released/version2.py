@@ -19,7 +19,7 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from raftkafka.protocol.messages.describe_client_quotas import DescribeClientQuotasRequest
@@ -77,11 +77,11 @@ def read_values(bootstrap: str, topic: str, isolation_level: str) -> list[str]:
     """Returns the values of all partitions of a topic, sorted."""
     consumer = Consumer({"bootstrap.servers": bootstrap, **contents.READ_TO_THE_END, "isolation.level": isolation_level})
     try:
-        unfinished = set(consumer.list_topics(topic, timeout=20).topics[topic].partitions)
+        unfinished = set(consumer.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions)
         consumer.assign([TopicPartition(topic, partition, 0) for partition in unfinished])
         values = []
         while unfinished:
-            message = consumer.poll(20)
+            message = consumer.poll(TIMEOUT_S)
             assert message is not None, f"no end of partitions {unfinished} of {topic} within 20 s"
             if message.error() is None:
                 values.append(message.value().decode())
@@ -94,13 +94,13 @@ def read_values(bootstrap: str, topic: str, isolation_level: str) -> list[str]:
 
 def committed_offsets(admin: AdminClient, group: str) -> dict[str, int]:
     """Returns a group's committed offsets by partition."""
-    result = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(20)
+    result = admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result(TIMEOUT_S)
     return {f"{each.topic}-{each.partition}": each.offset for each in result.topic_partitions if each.offset >= 0}
 
 
 def _group_configs(admin: AdminClient, group: str) -> dict[str, str]:
     (described,) = admin.describe_configs([ConfigResource(ResourceType.GROUP, group)]).values()
-    return {key: entry.value for key, entry in described.result(20).items() if entry.source == ConfigSource.GROUP_CONFIG.value}
+    return {key: entry.value for key, entry in described.result(TIMEOUT_S).items() if entry.source == ConfigSource.GROUP_CONFIG.value}
 
 
 def _group_types(bootstrap: str) -> dict[str, str]:
@@ -141,7 +141,7 @@ def _share_start_offsets(bootstrap: str, group: str) -> dict[str, int]:
 
 
 def _users(admin: AdminClient) -> dict[str, Any]:
-    users = admin.describe_user_scram_credentials().result(20)
+    users = admin.describe_user_scram_credentials().result(TIMEOUT_S)
     return {name: sorted([each.mechanism.name, each.iterations] for each in user.scram_credential_infos) for name, user in users.items()}
 
 
@@ -174,7 +174,7 @@ def _sees_guarded_topic(broker: str, *, user: str, mechanism: str, password: str
 def _acls(admin: AdminClient) -> dict[str, str]:
     everything = AclBindingFilter(ResourceType.ANY, None, ResourcePatternType.ANY, None, None, AclOperation.ANY, AclPermissionType.ANY)
     acls = {}
-    for acl in admin.describe_acls(everything).result(20):
+    for acl in admin.describe_acls(everything).result(TIMEOUT_S):
         resource = f"{acl.restype.name} {acl.resource_pattern_type.name} {acl.name}"
         acls[f"{resource} {acl.principal} {acl.host} {acl.operation.name}"] = acl.permission_type.name
     return acls

@@ -14,6 +14,7 @@ import trio
 from raftkafka.base.ids import NodeId
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NotAPeer
+from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.server.clock import NodeClock
 from raftkafka.server.disk import PosixDisk
 from raftkafka.server.listeners import AdmissionControl, Identify
@@ -118,8 +119,8 @@ class Client:
         await self.stream.send_all(framed(payload))
 
     async def receive(self) -> bytes:
-        """Returns the payload of the next frame. Fails after 5 s, and raises `EndOfChannel` if the server has closed the connection."""
-        with trio.fail_after(5):
+        """Returns the payload of the next frame. Raises `EndOfChannel` if the server has closed the connection."""
+        with trio.fail_after(TIMEOUT_S):
             (size_bytes,) = struct.unpack(">i", await self._exactly(4))
             return await self._exactly(size_bytes)
 
@@ -130,7 +131,7 @@ class Client:
     async def closed_by_server(self) -> bool:
         """Waits for the server to close the connection, and discards any bytes until then."""
         try:
-            with trio.fail_after(5):
+            with trio.fail_after(TIMEOUT_S):
                 while await self.stream.receive_some():
                     pass
         except trio.BrokenResourceError:

@@ -217,7 +217,7 @@ async def test_clients_up_to_the_limit_do_not_keep_other_nodes_out(tmp_path: Pat
 
 async def test_provisional_connection_may_authenticate_and_stays_provisional(tmp_path: Path) -> None:
     async with running_server(
-        tmp_path, admission_control=FakeAdmissionControl(Admission()), identify=identify, max_connections=1, provisional_timeout_ms=60_000
+        tmp_path, admission_control=FakeAdmissionControl(Admission()), identify=identify, max_connections=1, provisional_timeout_ms=600_000
     ) as server:
         _, client, node = [await server.connect() for _ in range(3)]
         assert await client.round_trip(b"entering") == await node.round_trip(b"entering") == b"entering"
@@ -233,7 +233,7 @@ async def test_oldest_provisional_connection_is_closed_first(tmp_path: Path) -> 
         identify=identify,
         max_connections=1,
         max_beyond_limits=3,
-        provisional_timeout_ms=60_000,
+        provisional_timeout_ms=600_000,
     ) as server:
         clients = [await server.connect() for _ in range(20)]
         node = await server.connect()
@@ -244,7 +244,7 @@ async def test_oldest_provisional_connection_is_closed_first(tmp_path: Path) -> 
 
 async def test_an_unauthorized_claim_to_be_a_node_does_not_get_past_a_limit(tmp_path: Path) -> None:
     async with running_server(
-        tmp_path, admission_control=FakeAdmissionControl(Admission()), identify=identify, max_connections=1, provisional_timeout_ms=60_000
+        tmp_path, admission_control=FakeAdmissionControl(Admission()), identify=identify, max_connections=1, provisional_timeout_ms=600_000
     ) as server:
         first, second = [await server.connect() for _ in range(2)]
         assert await first.round_trip(b"e unauthorized") == b"e unauthorized"
@@ -269,7 +269,7 @@ async def test_nodes_do_not_use_up_the_connections_of_their_address(tmp_path: Pa
 
 async def test_beyond_the_connection_rate_a_client_is_closed_after_the_wait_and_a_node_is_served(tmp_path: Path) -> None:
     admission_control = FakeAdmissionControl(Admission("too fast", allows_nodes=True, close_after_ms=200))
-    async with running_server(tmp_path, admission_control=admission_control, identify=identify, provisional_timeout_ms=60_000) as server:
+    async with running_server(tmp_path, admission_control=admission_control, identify=identify, provisional_timeout_ms=600_000) as server:
         first = await server.connect()
         assert await first.round_trip(b"e client") == b"e client"
         begun = trio.current_time()

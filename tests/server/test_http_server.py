@@ -12,7 +12,7 @@ import pytest
 import trio
 
 from raftkafka.broker.config.listeners import HostPort
-from raftkafka.cluster.waiting import async_wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, async_wait_until
 from raftkafka.server import http_server
 from raftkafka.server.http_server import Exchange, HttpServer, Route
 
@@ -56,7 +56,7 @@ async def round_trip(server: HttpServer, *requests: str) -> str:
     """Sends the requests on one connection, and returns everything received until the server closes it."""
     await async_wait_until(lambda: server.port)
     stream = await trio.open_tcp_stream("127.0.0.1", server.port)
-    with trio.fail_after(5):
+    with trio.fail_after(TIMEOUT_S):
         await stream.send_all("".join(requests).encode())
         return b"".join([chunk async for chunk in stream]).decode()
 
@@ -186,13 +186,14 @@ async def test_address_in_use_is_retried(monkeypatch: pytest.MonkeyPatch) -> Non
             assert " 200 " in await round_trip(server, get("/hello"))
 
 
-async def test_connections_above_the_limit_are_closed() -> None:
+async def test_connections_above_the_limit_are_closed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftkafka.server.http_server.REQUEST_SECONDS", 600.0)  # No connection is closed for its silence.
     async with opened(max_connections=2) as (server, _):
         await async_wait_until(lambda: server.port)
         connect = partial(trio.open_tcp_stream, "127.0.0.1", server.port)
         idle = [await connect(), await connect()]
         await async_wait_until(lambda: server.open_count == 2)
-        with trio.fail_after(5):
+        with trio.fail_after(TIMEOUT_S):
             assert await (await connect()).receive_some() == b""
         await idle[0].aclose()
         await async_wait_until(lambda: server.open_count == 1)

@@ -19,7 +19,7 @@ import trio.testing
 
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import DiskError
-from raftkafka.cluster.waiting import async_wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, async_wait_until
 from raftkafka.server import driver as driver_module
 from raftkafka.server.clock import NodeClock
 from raftkafka.server.disk import PosixDisk
@@ -177,7 +177,7 @@ async def test_failed_persist_is_reported_to_the_node(tmp_path: Path, monkeypatc
 
 async def test_sigterm_triggers_graceful_shutdown(tmp_path: Path) -> None:
     node = FakeNode()
-    with trio.fail_after(5):
+    with trio.fail_after(TIMEOUT_S):
         async with running_server(tmp_path, node=node) as server:
             client = await server.connect()
             await client.round_trip(b"e")

@@ -14,7 +14,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 from raftkafka.cluster.process_table import command_line_of
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.operating_system import can_fork_brokers
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
@@ -39,7 +39,7 @@ def send(bootstrap: str, topic: str, *values: str, client: str = "test", **setti
 
     for value in values:
         producer.produce(topic, value=value, partition=0, on_delivery=delivered)
-        assert producer.flush(20) == 0
+        assert producer.flush(TIMEOUT_S) == 0
     return offsets
 
 
@@ -47,9 +47,12 @@ def read(bootstrap: str, topic: str, group: str, count: int) -> list[str]:
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": group, "auto.offset.reset": "earliest", "log_level": 0})
     consumer.subscribe([topic])
     values: list[str] = []
-    deadline = time.monotonic() + 20
-    while len(values) < count and time.monotonic() < deadline:
-        values += [(message.value() or b"").decode() for message in records_of(consumer, consumer.consume(1, 0.2))]
+
+    def has_read_all() -> bool:
+        values.extend((message.value() or b"").decode() for message in records_of(consumer, consumer.consume(1, 0.2)))
+        return len(values) >= count
+
+    wait_until(has_read_all, what=f"{count} records of {topic}", interval_s=0)
     consumer.close()
     return values
 
@@ -72,12 +75,12 @@ def test_network_partition_is_in_effect_when_isolate_returns(kafka: Kafka) -> No
     cluster, topic = kafka.cluster, kafka.topic(config={"min.insync.replicas": "2"})
     producer = Producer({"bootstrap.servers": kafka.bootstrap, "enable.idempotence": True, "linger.ms": 0, "log_level": 0})
     producer.produce(topic, value="before")
-    assert producer.flush(10) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     leader = cluster.leader_of(topic)
     cluster.isolate(leader)
     began = time.monotonic()
     producer.produce(topic, value="after")
-    assert producer.flush(20) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     assert time.monotonic() - began > 0.3, "the leader acknowledged what its followers cannot have"
     assert cluster.leader_of(topic) != leader
 
@@ -87,10 +90,11 @@ def test_new_idempotent_producers_start_while_a_leader_is_isolated(kafka: Kafka)
     topic = kafka.topic()
     kafka.cluster.isolate(kafka.cluster.leader_of(topic))
     settings = {"bootstrap.servers": kafka.bootstrap, "enable.idempotence": True, "linger.ms": 0, "log_level": 0}
-    producers = [Producer(settings) for _ in range(10)]
+    never = {"socket.timeout.ms": 300_000}  # A producer must not get there by giving up on its request.
+    producers = [Producer(settings | never) for _ in range(10)]
     for producer in producers:
         producer.produce(topic, value="a")
-    assert [producer.flush(8) for producer in producers] == [0] * len(producers)
+    assert [producer.flush(TIMEOUT_S) for producer in producers] == [0] * len(producers)
 
 
 def test_faults_are_removed_before_the_next_test(kafka: Kafka) -> None:
@@ -106,7 +110,7 @@ def test_elected_leader_is_found_by_clients(kafka: Kafka) -> None:
         kafka.cluster.elect_leader(node_id, topic)
         assert kafka.cluster.leader_of(topic) == node_id
         producer.produce(topic, value=str(node_id))
-        assert producer.flush(10) == 0
+        assert producer.flush(TIMEOUT_S) == 0
     assert read(kafka.bootstrap, topic, kafka.group(), 3) == ["1", "2", "3"]
 
 

@@ -15,7 +15,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource
 
 from raftkafka.cluster.process_table import command_line_of, is_paused
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
 from tests.testing.test_cluster import pid_of, send
@@ -32,7 +32,7 @@ def records_of(kafka: Kafka, topic: str) -> list[Any]:
     consumer = Consumer({**kafka.confluent_config(), "group.id": "unused", "enable.auto.commit": False, "fetch.wait.max.ms": 10})
     consumer.assign([TopicPartition(topic, 0, 0)])
     records = []
-    while (message := consumer.poll(30)) is not None and message.value() != b"end":
+    while (message := consumer.poll(TIMEOUT_S)) is not None and message.value() != b"end":
         records.append(message)
     consumer.close()
     return records
@@ -44,7 +44,7 @@ def values_of(kafka: Kafka, topic: str) -> list[str]:
 
 def replicas_of(kafka: Kafka, topic: str) -> list[int]:
     admin = AdminClient(kafka.confluent_config())
-    return list(admin.list_topics(topic, timeout=30).topics[topic].partitions[0].replicas)
+    return list(admin.list_topics(topic, timeout=TIMEOUT_S).topics[topic].partitions[0].replicas)
 
 
 def log_bytes(cluster: Cluster, node_id: int, topic: str) -> int:
@@ -71,7 +71,7 @@ def produce(producer: Producer, topic: str, value: str) -> float:
 @contextlib.contextmanager
 def client_socket(cluster: Cluster, node_id: int) -> Iterator[socket.socket]:
     host, port = cluster.bootstrap_servers.split(",")[node_id - 1].split(":")
-    with socket.create_connection((host, int(port)), timeout=30) as connection:
+    with socket.create_connection((host, int(port)), timeout=TIMEOUT_S) as connection:
         yield connection
 
 
@@ -131,7 +131,7 @@ def test_unclean_election_loses_acknowledged_records_and_restores_the_topic(kafk
     wait_until(lambda: replicas_of(kafka, topic) == replicas)
     admin = AdminClient(kafka.confluent_config())
     (described,) = admin.describe_configs([ConfigResource(ConfigResource.Type.TOPIC, topic)]).values()
-    assert described.result(30)["min.insync.replicas"].value == "2"
+    assert described.result(TIMEOUT_S)["min.insync.replicas"].value == "2"
 
 
 def is_truncated_by_a_crash(kafka: Kafka) -> bool:

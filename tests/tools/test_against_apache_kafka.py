@@ -14,7 +14,7 @@ import pytest
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, ResourcePatternType, ResourceType
 
 from raftkafka.cluster.systems import System
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.java.apache_kafka import run_tool as run_as_process
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, both, ours_only, replacing, run_ours, with_bootstrap
@@ -139,7 +139,7 @@ def denied(apache: System) -> System:
     rules = [AclBinding(ResourceType.TOPIC, "secret", *everything), AclBinding(ResourceType.GROUP, "secrets", *everything)]
     admin = AdminClient({"bootstrap.servers": apache.bootstrap})
     for made in admin.create_acls(rules).values():
-        made.result(10)
+        made.result(TIMEOUT_S)
     return apache
 
 

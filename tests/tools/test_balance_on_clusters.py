@@ -15,7 +15,7 @@ import pytest
 from confluent_kafka import Producer
 
 from raftkafka.cluster import systems
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
@@ -53,7 +53,7 @@ def load_on(cluster: RealCluster, topic: str, partitions: int) -> Iterator[None]
     finally:
         stop.set()
         writer.join()
-        producer.flush(20)
+        producer.flush(TIMEOUT_S)
 
 
 def test_balance_shows_load_and_plans_no_moves_when_balanced(balancing_cluster: Callable[..., RealCluster]) -> None:

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka import Producer
 
+from raftkafka.cluster.waiting import TIMEOUT_S
 from tests.cluster.real_cluster import RealCluster
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, both, ours_only, replacing, sorted_lines, with_bootstrap
@@ -36,7 +37,7 @@ def filled(our_cluster: RealCluster) -> RealCluster:
     for topic in ("ours", "java"):
         for index in range(30):
             producer.produce(topic, b"value", partition=index % 3)
-    assert producer.flush(20) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     return our_cluster
 
 

@@ -17,7 +17,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import ToolResult
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.testing import Cluster
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster
@@ -108,7 +108,7 @@ def test_producer_prompts_on_a_terminal_and_flushes_on_a_signal(
         os.write(ours, b"hello\n")
         assert read_until(ours, "hello\r\n>").endswith(">")
         process.send_signal(number)
-        assert process.wait(20) == exit_code
+        assert process.wait(TIMEOUT_S) == exit_code
     finally:
         process.kill()
         os.close(ours)
@@ -125,7 +125,7 @@ def test_interrupted_consumer_prints_its_record_count(
         assert process.stdout.readline() == "plain\n"
         time.sleep(0.3)
         process.send_signal(number)
-        assert process.wait(20) == exit_code
+        assert process.wait(TIMEOUT_S) == exit_code
         assert process.stderr.read() == "Processed a total of 5 messages\n"
         assert process.stdout.read().endswith("shutdown_complete\n")
 
@@ -142,7 +142,7 @@ def test_consumer_exits_quietly_when_stdout_is_closed(cluster: RealCluster, fres
         process.stdout.close()
         producer.produce(gone, b"second")
         producer.flush()
-        assert process.wait(20) == 0
+        assert process.wait(TIMEOUT_S) == 0
         assert process.stderr.read().startswith("Unable to write to standard out, closing consumer.\nProcessed a total of ")
 
 
@@ -375,7 +375,7 @@ def landed_records(cluster: RealCluster, topic: str, count: int) -> list[tuple[o
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "landed"})
     consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
     try:
-        found = consumer.consume(count, timeout=20)
+        found = consumer.consume(count, timeout=TIMEOUT_S)
     finally:
         consumer.close()
     assert len(found) == count

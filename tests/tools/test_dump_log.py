@@ -10,6 +10,7 @@ from confluent_kafka import Consumer, Producer
 
 from raftkafka.base.ids import DirectoryId, NodeId, TopicId
 from raftkafka.cluster import systems
+from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.group.records import CommittedOffset, GroupMetadata, MemberMetadata, group_record, offset_record
 from raftkafka.metadata.image import MetadataImage, to_snapshot
 from raftkafka.metadata.records import PartitionRecord, TopicRecord, encode_batch
@@ -228,7 +229,7 @@ def test_offsets_log_written_by_apache_kafka_is_decoded(
     for protocol in ("classic", "consumer"):
         consumer = Consumer({**bootstrap, "group.id": f"dumped-{protocol}", "group.protocol": protocol, "auto.offset.reset": "earliest"})
         consumer.subscribe(["dumped"])
-        assert consumer.consume(1, timeout=30)
+        assert consumer.consume(1, timeout=TIMEOUT_S)
         consumer.commit(asynchronous=False)
         consumer.close()
     logs = [path for path in apache_cluster.nodes[0].directory.rglob(f"__consumer_offsets-*/{NAME}.log") if path.stat().st_size]

@@ -120,7 +120,7 @@ class Terminal:
 
     def _is_joined(self, group: str) -> bool:
         admin = AdminClient({"bootstrap.servers": self.address, "log_level": 0})
-        described = admin.describe_consumer_groups([group])[group].result(timeout=10)
+        described = admin.describe_consumer_groups([group])[group].result(timeout=TIMEOUT_S)
         return bool(described.state == ConsumerGroupState.STABLE)
 
     def nodes(self) -> list[psutil.Process]:

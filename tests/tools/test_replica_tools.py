@@ -15,7 +15,7 @@ import pytest
 from confluent_kafka import Producer
 
 from raftkafka.cluster.apache_kafka import ToolResult
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.test_log_directories import Cluster as TwoDirectories
 from tests.java.tool_server import run_tool
@@ -59,7 +59,7 @@ def replicas(our_cluster: TwoDirectories) -> TwoDirectories:
         for number in range(count):
             producer.produce(topic, partition=number % 2, value=bytes(10_000))
             producer.poll(0)
-    assert producer.flush(30) == 0
+    assert producer.flush(TIMEOUT_S) == 0
     return our_cluster
 
 

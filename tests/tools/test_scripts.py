@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.tools.registry import SCRIPTS
 from raftkafka.tools.scripts import write_scripts
 from tests.ports import unused_ports
@@ -136,7 +136,7 @@ def test_node_is_formatted_started_and_stopped(scripts: Path, tmp_path: Path) ->
     try:
         assert run(scripts / "kafka-topics", *where, "--list").stdout == "born\n"
         assert run(scripts / "kafka-server-stop", "--node-id", "4711").returncode == 0
-        assert foreground.wait(timeout=20) == 0
+        assert foreground.wait(timeout=TIMEOUT_S) == 0
     finally:
         foreground.kill()
         foreground.wait()

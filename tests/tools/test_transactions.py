@@ -12,7 +12,7 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.tools.compare import HasBootstrap, assert_same, both, ours_only
 from tests.tools.transaction_fixtures import DONE_ID, OPEN_ID, begin, leave_hanging, transactional_producer
 
@@ -100,7 +100,7 @@ def last_stable_offset(cluster: HasBootstrap) -> int:
     """Returns the last stable offset of partition 0."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "none", "isolation.level": "read_committed"})
     try:
-        _, end = consumer.get_watermark_offsets(TopicPartition(TOPIC, 0), timeout=10)
+        _, end = consumer.get_watermark_offsets(TopicPartition(TOPIC, 0), timeout=TIMEOUT_S)
         return int(end)
     finally:
         consumer.close()
@@ -113,7 +113,7 @@ def test_force_terminate_fences_the_producer(cluster: HasBootstrap, command: tup
     ended = ours_only(cluster, TOOL, *command, "to-be-ended")
     assert (ended.exit_code, ended.stdout, ended.stderr) == (0, "", "")
     with pytest.raises(KafkaException):
-        producer.commit_transaction(10)
+        producer.commit_transaction(TIMEOUT_S)
 
 
 def test_read_committed_consumer_matches_apache_kafka(cluster: HasBootstrap) -> None:

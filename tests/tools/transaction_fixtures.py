@@ -10,6 +10,7 @@ from confluent_kafka import Producer
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient, open_cluster
+from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from raftkafka.storage.record_batch import Record, build_batch
@@ -21,7 +22,7 @@ OPEN_ID, DONE_ID = "open-one", "done-one"
 def transactional_producer(bootstrap: str, transactional_id: str) -> Producer:
     """Returns a producer whose transactions are initialized."""
     producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": transactional_id, "log_level": 0})
-    producer.init_transactions(30)
+    producer.init_transactions(TIMEOUT_S)
     return producer
 
 
@@ -30,12 +31,12 @@ def begin(producer: Producer, topic: str, partitions: int) -> None:
     producer.begin_transaction()
     for partition in range(partitions):
         producer.produce(topic, b"in a transaction", partition=partition)
-    assert producer.flush(30) == 0
+    assert producer.flush(TIMEOUT_S) == 0
 
 
 async def new_producer_id(cluster: ClusterClient) -> int:
     """Returns a producer id without a transactional id. It retries, because a broker that has just started has no ids yet."""
-    with trio.fail_after(20):
+    with trio.fail_after(TIMEOUT_S):
         while True:
             response = await cluster.send(InitProducerIdRequest(transactional_id=None, transaction_timeout_ms=-1))
             if response.error_code == 0:
@@ -67,7 +68,7 @@ def leave_hanging(bootstrap: str, topic: str) -> int:
                 if partition.partition_index == 0
             )
             code = ErrorCode.NOT_ENOUGH_REPLICAS
-            with trio.fail_after(20):
+            with trio.fail_after(TIMEOUT_S):
                 while code == ErrorCode.NOT_ENOUGH_REPLICAS:  # On a busy host a follower may join the ISR late.
                     response = await cluster.send(request, leader_id, max_version=LAST_PRODUCE_BEFORE_TV2)
                     code = response.responses[0].partition_responses[0].error_code

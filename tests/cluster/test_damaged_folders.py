@@ -116,13 +116,13 @@ def test_node_whose_partition_was_deleted_copies_it_again(state: str, folder: Lo
         producer.produce("orders", b"precious", partition=partition)
     assert producer.flush(60) == 0
     checkpoint = layout.node(1).data_dir / "replication-offset-checkpoint"
-    eventually(lambda: checkpoint.exists() and checkpoint.read_text().count("orders") == 3, timeout_s=60, what="a checkpoint")
+    wait_until(lambda: checkpoint.exists() and checkpoint.read_text().count("orders") == 3, what="a checkpoint")
     if state == "shut down":
         assert folder.run("down") == 0
     elif state == "killed":
         for pid in folder.pids():
             os.kill(pid, signal.SIGKILL)
-        eventually(lambda: not folder.pids(), timeout_s=60, what="the nodes exit")
+        wait_until(lambda: not folder.pids(), what="the nodes exit")
     for partition in range(3):
         shutil.rmtree(layout.node(1).data_dir / f"orders-{partition}")
     if state == "running":

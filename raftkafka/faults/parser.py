@@ -151,11 +151,10 @@ def _take_amount(words: list[str], kind: Kind, runtime: Runtime) -> int | None:
     word = words.pop()
     value = int(word.removesuffix(amount.unit))
     is_in_place_of_node = len(words) < 1 + kind.has_peer
-    if amount.unit and word.isdecimal() and is_in_place_of_node and 1 <= value <= MAX_NODE_ID:
-        target = ALL if kind.is_cluster_wide else f"n{value}"
-        raise InvalidFault(
-            f"{value} could be a node or an amount. Write '{value} {amount.unit}' for the amount, or '{target}' for the target."
-        )
+    if word.isdecimal() and is_in_place_of_node and 1 <= value <= MAX_NODE_ID and (amount.unit or kind.is_cluster_wide):
+        as_amount = f"{value} {amount.unit}" if amount.unit else f"{ALL} {value}"
+        as_target = ALL if kind.is_cluster_wide else f"n{value}"
+        raise InvalidFault(f"{value} could be a node or an amount. Write {as_amount!r} for the amount, or {as_target!r} for the target.")
     if runtime is Runtime.REAL and not amount.low <= value <= amount.high:
         raise InvalidFault(f"the amount must be between {amount.low} and {f'{amount.high} {amount.unit}'.strip()}.")
     return value

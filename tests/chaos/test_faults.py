@@ -55,6 +55,7 @@ def test_every_plan_line_of_the_simulator_is_understood_or_rejected_by_name() ->
         ("slow-disk 2 ms", Fault(kind="slow-disk", target="any", amount=2)),
         ("slow-disk 2 2", Fault(kind="slow-disk", target="n2", amount=2)),
         ("slow-network 1 2 5", Fault(kind="slow-network", target="n1", peer="n2", amount=5)),
+        ("isolate-leader all 2", Fault(kind="isolate-leader", target="all", amount=2)),
         ("disk-full 0", Fault(kind="disk-full", target="any", amount=0)),
         ("stall n2", Fault(kind="stall", target="n2", amount=700)),
         ("clock-skew controller -5000 ms", Fault(kind="clock-skew", target="controller", amount=-5000)),
@@ -92,8 +93,8 @@ def test_invalid_fault_is_rejected_with_the_reason(text: str, reason: str) -> No
 
 def test_bare_number_that_could_be_a_node_is_never_an_amount() -> None:
     assert MAX_NODE_ID == MAX_NODES
-    with_unit = [name for name, kind in KINDS.items() if kind.amount and kind.amount.unit]
-    for text in [*(f"{name} 2" for name in with_unit), "slow-network n1 2", "slow-network 1 2", "delay-responses 2 api=Fetch"]:
+    with_amount = [name for name, kind in KINDS.items() if kind.amount]
+    for text in [*(f"{name} 2" for name in with_amount), "slow-network n1 2", "slow-network 1 2", "delay-responses 2 api=Fetch"]:
         with pytest.raises(InvalidFault, match="2 could be a node or an amount"):
             parse_fault(text)
 

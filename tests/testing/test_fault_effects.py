@@ -328,6 +328,8 @@ def test_zone_is_a_rack_and_a_plan_returns_after_recovery() -> None:
         assert pid_of(cluster, 1) != pid
         with pytest.raises(ClusterError, match="there is no topic"):
             cluster.run_plan("0 ms +10 kill leader")
+        with pytest.raises(ClusterError, match=r"^line 1: 'set node_count 5' works only in the simulator"):
+            cluster.run_plan("set node_count 5\n0 ms +10 pause n1")
 
 
 @pytest.mark.long

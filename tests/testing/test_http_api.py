@@ -145,6 +145,8 @@ def test_invalid_requests_get_a_reason(api: Api) -> None:
         ("POST", "/v1/faults", {"fault": "kill leader:nothing"}, 409, "there is no topic nothing"),
         ("POST", "/v1/scenarios/leader-crush", None, 400, "Did you mean leader-crash"),
         ("POST", "/v1/plans", {"plan": "kill n1"}, 400, "line 1"),
+        ("POST", "/v1/plans", {"plan": "break truncate-by-epoch\n0 ms +1 pause n1"}, 400, "works only in the simulator"),
+        ("POST", "/v1/faults", {"fault": "slow-disk 2"}, 400, "could be a node or an amount"),
         ("POST", "/v1/inject-error", {"api": "Produce", "error": "NOPE"}, 409, "there is no error 'NOPE'"),
         ("POST", "/v1/topics", {"name": "a b"}, 409, "was not created"),
         ("GET", "/v1/nodes/one/log", None, 400, "node_id must be of type integer"),

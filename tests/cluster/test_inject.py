@@ -7,6 +7,7 @@ import signal
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -75,3 +76,9 @@ def test_node_that_was_down_before_stays_down_and_is_not_awaited(cluster: RealCl
 def test_fault_that_cannot_be_injected_is_an_error(cluster: RealCluster, fault: str, code: int, reason: str) -> None:
     found, output = run(cluster, "inject", fault)
     assert (found, reason in output) == (code, True), output
+
+
+def test_plan_that_disables_a_safety_rule_is_rejected(cluster: RealCluster, tmp_path: Path) -> None:
+    (tmp_path / "my.plan").write_text("break truncate-by-epoch\n0 ms +1 pause n1\n")
+    code, output = run(cluster, "inject", "--plan", str(tmp_path / "my.plan"))
+    assert (code, "line 1: 'break truncate-by-epoch' works only in the simulator" in output) == (2, True), output

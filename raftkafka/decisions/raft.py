@@ -26,9 +26,10 @@ def grant_vote(
 ) -> bool:
     """Returns whether a node votes for a candidate. `voted_for` is the node's vote in `current_term`. (Paper 5.2, 5.4.1)"""
     if candidate_term < current_term:
-        return False
+        return False  # The request is stale.
     if candidate_term == current_term and voted_for not in (None, candidate_id):
-        return False
+        return False  # The node has voted for another candidate in this term.
+    # The candidate's log must be at least as up to date: a later last term wins, and with equal terms the longer log wins.
     return (candidate_last_log_term, candidate_last_log_index) >= (last_log_term, last_log_index)
 
 

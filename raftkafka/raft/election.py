@@ -30,6 +30,10 @@ from raftkafka.raft.roles import Candidate, Follower, Leader, Prospective, Unatt
 from raftkafka.raft.state import RaftState
 from raftkafka.raft.voters import encode_voters
 
+MAX_FAILED_ROUNDS = 8
+"""The timeout of a round doubles after each failed round, up to this many times."""
+LEADER_IS_ALIVE = "a leader is alive"
+
 
 def on_election_timeout(state: RaftState, now_ms: int) -> None:
     """Handles the election timeout of a node that is not the leader."""
@@ -37,7 +41,7 @@ def on_election_timeout(state: RaftState, now_ms: int) -> None:
         case Follower(leader_id=leader_id):
             state.observe("leader-timed-out", leader=leader_id, epoch=state.epoch)
         case Prospective() | Candidate():
-            state.failed_rounds = min(state.failed_rounds + 1, 8)
+            state.failed_rounds = min(state.failed_rounds + 1, MAX_FAILED_ROUNDS)
             state.observe("round-undecided", epoch=state.epoch)
         case _:
             pass
@@ -113,7 +117,7 @@ def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, n
             role.votes[source] = response.granted
             if response.granted and isinstance(role, Candidate):
                 role.leader_heard_ms = max(role.leader_heard_ms, now_ms - response.leader_silence_ms)
-                role.leader_is_unreachable &= response.leader_is_unreachable
+                role.leader_is_unreachable = role.leader_is_unreachable and response.leader_is_unreachable
         else:
             role.votes.setdefault(source, False)  # The voter's disk was replaced, so the real voter is unlikely to respond.
         _count_votes(state, now_ms)
@@ -123,17 +127,17 @@ def _count_votes(state: RaftState, now_ms: int) -> None:
     """Ends the round as soon as a majority has granted its vote, or can no longer do so."""
     role = state.role
     assert isinstance(role, Prospective | Candidate)
-    granted = sum(role.votes.values())
-    rejected = sum(1 for voter in state.other_voters if not role.votes.get(voter, voter not in state.lost_peers))
-    if granted >= state.majority:
+    granted = [voter for voter, is_granted in role.votes.items() if is_granted]
+    rejected = [voter for voter in state.other_voters if voter not in granted and (voter in role.votes or voter in state.lost_peers)]
+    if len(granted) >= state.majority:
         if isinstance(role, Prospective):
             start_election(state, now_ms)
         else:
             become_leader(state, now_ms)
-    elif len(state.voters) - rejected < state.majority:
+    elif len(state.voters) - len(rejected) < state.majority:
         state.observe("round-lost", epoch=state.epoch, round="pre-vote" if isinstance(role, Prospective) else "vote")
         state.role = Unattached(deadline_ms=now_ms + state.short_timeout_ms())
-        state.failed_rounds = min(state.failed_rounds + 1, 8)
+        state.failed_rounds = min(state.failed_rounds + 1, MAX_FAILED_ROUNDS)
 
 
 def become_leader(state: RaftState, now_ms: int) -> None:
@@ -161,31 +165,70 @@ def become_leader(state: RaftState, now_ms: int) -> None:
 
 
 def on_vote_request(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> None:
-    """Grants or rejects a vote or a pre-vote."""
-    rejection = _rejection_reason(state, source, request, now_ms)
-    if request.pre_vote:
-        _respond_to_pre_vote(state, source, request, rejection, now_ms)
+    """Grants or rejects a vote. (Paper 5.2, 5.4.1)"""
+    if _sticks_to_leader(state, request, now_ms):
+        _respond(state, source, request, LEADER_IS_ALIVE, now_ms)
         return
-    adopts_epoch = request.epoch > state.epoch and (request.transfer or not state.follows_live_leader(now_ms))
-    if adopts_epoch:
+
+    # An epoch that has a leader needs no more votes. Otherwise the node votes once per epoch, and only for an up-to-date log.
+    epoch_has_leader = request.epoch == state.epoch and state.leader_id is not None
+    is_granted = not epoch_has_leader and _would_vote(state, source, request, epoch=request.epoch)
+
+    # The node adopts a higher epoch even if it rejects the candidate.
+    if request.epoch > state.epoch:
         state.become_unattached(request.epoch, deadline_ms=_deadline_in_new_epoch(state, now_ms), reason=f"node {source} asks for votes")
-    if rejection is None:
-        state.write_vote(request.epoch, source)
+
+    if is_granted:
+        state.write_vote(request.epoch, source)  # The response waits until the vote is durable.
         state.role = Unattached(deadline_ms=now_ms + state.election_timeout_ms())
+    _respond(state, source, request, None if is_granted else _describe_rejection(state, request), now_ms)
+
+
+def on_pre_vote_request(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> None:
+    """Tells the requester whether it would get this node's vote in the next epoch. The epoch and the vote do not change. (Thesis 9.6)"""
+    if _sticks_to_leader(state, request, now_ms):
+        rejection = LEADER_IS_ALIVE
+    elif request.epoch >= state.epoch and _would_vote(state, source, request, epoch=request.epoch + 1):
+        rejection = None
+    else:
+        rejection = _describe_rejection(state, request)
+    _adjust_timing(state, source, request, now_ms, is_granted=rejection is None)
     _respond(state, source, request, rejection, now_ms)
+    if rejection is not None and not state.counts_as_voter(source, request.directory_id):
+        # The requester does not know that it is no longer a voter. It must ask the leader for the log, as observers do.
+        send_leader_hint(state, source)
 
 
-def _respond_to_pre_vote(state: RaftState, source: NodeId, request: VoteRequest, rejection: str | None, now_ms: int) -> None:
-    """Responds to a pre-vote request. The epoch and the vote do not change, but this node may adjust its own timing:
+def _sticks_to_leader(state: RaftState, request: VoteRequest, now_ms: int) -> bool:
+    """Returns whether the request would depose a live leader that has not asked for this election. (Thesis 4.2.3, 3.10)"""
+    return request.epoch >= state.epoch and not request.transfer and state.follows_live_leader(now_ms)
+
+
+def _would_vote(state: RaftState, source: NodeId, request: VoteRequest, *, epoch: int) -> bool:
+    """Returns the decision of `decisions.raft.grant_vote` for an election in this epoch."""
+    return state.config.decisions.grant_vote(
+        candidate_id=source,
+        candidate_term=epoch,
+        candidate_last_log_term=request.last_epoch,
+        candidate_last_log_index=request.end_offset,
+        current_term=state.epoch,
+        voted_for=state.voted_for,
+        last_log_term=state.log.last_epoch,
+        last_log_index=state.log.end_offset,
+    )
+
+
+def _adjust_timing(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int, *, is_granted: bool) -> None:
+    """Adjusts this node's timers after a pre-vote request, so that the election ends sooner:
 
     - If it grants the pre-vote, it delays or abandons its own attempt so that the requester can go first.
     - If it has no live leader and its log is more up to date than the requester's, it starts its own attempt soon.
     - If it is the leader, it sends the requester a heartbeat.
     """
     role = state.role
-    if rejection is None and isinstance(role, Unattached):
+    if is_granted and isinstance(role, Unattached):
         role.deadline_ms = max(role.deadline_ms, now_ms + state.short_timeout_ms())
-    elif rejection is None and isinstance(role, Prospective) and _wins_tie(state, source, request):
+    elif is_granted and isinstance(role, Prospective) and _wins_tie(state, source, request):
         state.observe("pre-vote-withdrawn", epoch=state.epoch, for_node=source)
         state.role = Unattached(deadline_ms=now_ms + state.round_timeout_ms())
     elif not isinstance(role, Leader) and not state.follows_live_leader(now_ms) and _candidate_log(request) < _own_log(state):
@@ -193,10 +236,6 @@ def _respond_to_pre_vote(state: RaftState, source: NodeId, request: VoteRequest,
         role.deadline_ms = min(role.deadline_ms, now_ms + soon_ms)
     elif isinstance(role, Leader) and source in role.replicas:
         role.replicas[source].heartbeat_due = True
-    _respond(state, source, request, rejection, now_ms)
-    if rejection is not None and not state.counts_as_voter(source, request.directory_id):
-        # The requester does not know that it is no longer a voter. It must ask the leader for the log, as observers do.
-        send_leader_hint(state, source)
 
 
 def _respond(state: RaftState, source: NodeId, request: VoteRequest, rejection: str | None, now_ms: int) -> None:
@@ -215,25 +254,6 @@ def _respond(state: RaftState, source: NodeId, request: VoteRequest, rejection: 
         leader_is_unreachable=leader_is_unreachable(state),
     )
     state.send(source, response)
-
-
-def _rejection_reason(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> str | None:
-    """Returns the reason to reject the vote request, or None if this node grants it."""
-    if request.epoch >= state.epoch and not request.transfer and state.follows_live_leader(now_ms):
-        return "a leader is alive"
-    asks_about_next_epoch = request.pre_vote and request.epoch >= state.epoch
-    is_granted = state.config.decisions.grant_vote(
-        candidate_id=source,
-        candidate_term=request.epoch + asks_about_next_epoch,
-        candidate_last_log_term=request.last_epoch,
-        candidate_last_log_index=request.end_offset,
-        current_term=state.epoch,
-        voted_for=state.voted_for if state.leader_id is None else state.leader_id,  # Once a leader is known, no vote is left.
-        last_log_term=state.log.last_epoch,
-        last_log_index=state.log.end_offset,
-    )
-    is_already_elected = not request.pre_vote and (source, request.epoch) == (state.leader_id, state.epoch)
-    return None if is_granted and not is_already_elected else _describe_rejection(state, request)
 
 
 def _describe_rejection(state: RaftState, request: VoteRequest) -> str:
@@ -257,7 +277,9 @@ def _own_log(state: RaftState) -> tuple[int, int]:
 
 def _wins_tie(state: RaftState, source: NodeId, request: VoteRequest) -> bool:
     """Returns whether the requester wins the tie between two concurrent pre-votes. The more up-to-date log wins, then the lower id."""
-    return (*_candidate_log(request), -source) > (*_own_log(state), -state.node_id)
+    if _candidate_log(request) == _own_log(state):
+        return source < state.node_id
+    return _candidate_log(request) > _own_log(state)
 
 
 def _deadline_in_new_epoch(state: RaftState, now_ms: int) -> int:

@@ -57,21 +57,23 @@ def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, 
         return
     _append_entries(state, request, kept_end_offset)
     match_offset = max(request.base_offset + len(request.entries), log.start_offset)
-    send, acknowledged_offset = state.send, match_offset
-    if not request.entries:  # A heartbeat: respond immediately, and acknowledge only the entries that are already durable.
-        send, acknowledged_offset = state.send_at_once, min(match_offset, state.persisted_end_offset)
+    # The response to a heartbeat does not wait for the disk, so it acknowledges only the entries that are already durable.
+    is_heartbeat = not request.entries
     response = AppendResponse(
         epoch=state.epoch,
         accepted=True,
         base_offset=request.base_offset,
-        end_offset=acknowledged_offset,
+        end_offset=min(match_offset, state.persisted_end_offset) if is_heartbeat else match_offset,
         diverging_epoch=-1,
         diverging_end_offset=-1,
         directory_id=state.directory_id,
         round_ms=request.round_ms,
         is_quiet=state.is_quiet,
     )
-    send(source, response)
+    if is_heartbeat:
+        state.send_at_once(source, response)
+    else:
+        state.send(source, response)
     state.advance_high_watermark(min(request.high_watermark, match_offset))
 
 

@@ -102,6 +102,8 @@ class RaftNode:
         state = self.state
         state.lost_peers.pop(source, None)
         match message:
+            case VoteRequest(pre_vote=True):
+                election.on_pre_vote_request(state, source, message, now_ms)
             case VoteRequest():
                 election.on_vote_request(state, source, message, now_ms)
             case VoteResponse():

@@ -288,8 +288,10 @@ def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
     if state.config.unsafe_skips(Rule.CHECK_QUORUM):
         return
     oldest_ms = now_ms - state.check_quorum_timeout_ms
-    responding = int(state.is_voter) + sum(1 for replica in role.replicas.values() if replica.is_voter and replica.contact_ms > oldest_ms)
-    if responding < state.majority:
+    responding = [replica.node_id for replica in role.replicas.values() if replica.is_voter and replica.contact_ms > oldest_ms]
+    if state.is_voter:
+        responding.append(state.node_id)
+    if len(responding) < state.majority:
         state.become_unattached(state.epoch, deadline_ms=now_ms + state.election_timeout_ms(), reason="a majority is not responding")
 
 

@@ -10,13 +10,12 @@ The package performs no network I/O and reads no clock. The node calls `ReplicaM
 outputs that it returns. Offsets named `end_offset`, and the high watermark, are exclusive.
 
 Read the core first, in this order:
-1. `partition.py`: the state of one replica.
+1. `partition.py`: the state of one replica. As the leader, it advances the high watermark and proposes ISR changes.
 2. `produce.py`: the leader appends a producer's batch.
 3. `fetch_reader.py`: the leader serves a fetch, records the follower's progress and detects a diverging log.
 4. `follower.py`: the follower appends the response, or truncates its log.
-5. `leader.py`: the leader advances the high watermark and proposes ISR changes.
-6. `acknowledgements.py`: the producer gets its response.
-7. `transitions.py`: new metadata turns a replica into a leader or a follower.
+5. `acknowledgements.py`: the producer gets its response.
+6. `transitions.py`: new metadata turns a replica into a leader or a follower.
 
 The other modules, by subject:
 - Wiring: `replica_manager` (the entry point), `replicas` (shared state), `values`, `ports`, `deadlines`.

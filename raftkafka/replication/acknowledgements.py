@@ -94,7 +94,7 @@ class Acknowledgements:
                     if waiter.is_idempotent and waiter.request is not None:
                         waiter.result.error_code = int(ErrorCode.REQUEST_TIMED_OUT)
                         self._complete(waiter)
-                self._replicas.dirty[partition] = None
+                self._replicas.mark_dirty(partition)
 
     def _complete(self, waiter: AckWaiter) -> None:
         request = waiter.request
@@ -113,7 +113,7 @@ class Acknowledgements:
             for waiter in request.waiters:
                 if waiter.request is not None:
                     waiter.request = None
-                    self._replicas.dirty[waiter.partition] = None
+                    self._replicas.mark_dirty(waiter.partition)
                     leader = waiter.partition.leader
                     is_short = leader is not None and leader.short_of_replicas
                     waiter.result.error_code = int(ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND if is_short else ErrorCode.REQUEST_TIMED_OUT)

@@ -19,8 +19,7 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.replication.deadlines import Deadlines
-from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.replicas import Replicas
 
 TO_HIGH_WATERMARK = -1
@@ -42,7 +41,7 @@ DeleteDone = Callable[[list[DeletedRecords]], None]
 class _Waiter:
     """One partition of a pending request. `request` is None once the waiter is complete."""
 
-    leader: Leader[Partition]
+    leader: Leader
     offset: int
     result: DeletedRecords
     request: _Pending | None
@@ -90,7 +89,7 @@ class DeleteRecordsService:
         pending.remaining = len(pending.waiters)
         self.deadlines.set(pending, now_ms + timeout_ms)
 
-    def _move_start(self, leader: Leader[Partition], offset: int) -> int:
+    def _move_start(self, leader: Leader, offset: int) -> int:
         """Advances the leader's log start offset. Returns the requested offset, with -1 resolved to the high watermark."""
         partition = leader.partition
         config = partition.log.config
@@ -109,10 +108,10 @@ class DeleteRecordsService:
         if partition.log.advance_log_start(offset):
             self._replicas.log_starts_moved = True
             partition.state_changed = True  # Wakes the followers' fetches, whose responses carry the new offset.
-            self._replicas.dirty[partition] = None
+            self._replicas.mark_dirty(partition)
         return offset
 
-    def low_watermark_moved(self, leader: Leader[Partition]) -> None:
+    def low_watermark_moved(self, leader: Leader) -> None:
         """Completes the waiters that the low watermark has reached. Called when a follower reports its log start offset or goes down."""
         waiters = self.waiting.get(leader.partition)
         if waiters is None:

@@ -18,8 +18,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, NodeId, PartitionKey, TopicId
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult
 from raftkafka.replication.fetch_context import FetchContext, FetchedPartition
-from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import NO_REPLICA, Partition
+from raftkafka.replication.partition import NO_REPLICA, Leader, Partition
 from raftkafka.replication.preferred_replica import preferred_read_replica
 from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
 
@@ -36,7 +35,7 @@ def find_partition(replicas: Replicas, fetched: FetchedPartition) -> Partition:
     return replicas.find(PartitionKey(topic_id, fetched.request.partition))
 
 
-def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_ms: int) -> Leader[Partition] | None:
+def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_ms: int) -> Leader | None:
     """Records a follower's progress from its fetch offset, and returns the leader state.
 
     Returns None and records nothing if the fetch is rejected or the follower's log diverges.
@@ -168,7 +167,7 @@ def is_throttled(replicas: Replicas, partition: Partition, replica_id: int) -> b
     return leader is not None and replica_id not in leader.isr and replicas.throttle.covers_leader(partition.topic, partition.key.partition)
 
 
-def _check(partition: Partition, context: FetchContext, requested: FetchPartition) -> Leader[Partition] | None:
+def _check(partition: Partition, context: FetchContext, requested: FetchPartition) -> Leader | None:
     """Checks the leader epoch and this broker's role. Returns the leader state, or None if this broker serves a consumer as a follower."""
     if partition.log.offline_reason is not None or requested.current_leader_epoch != partition.leader_epoch:
         partition.require_online()

@@ -22,8 +22,7 @@ from raftkafka.protocol.fetch_codec import UNKNOWN_HIGH_WATERMARK, FetchPartitio
 from raftkafka.replication.deadlines import Deadlines
 from raftkafka.replication.fetch_context import FINAL_EPOCH, INITIAL_EPOCH, FetchContext, FetchedPartition, FetchSessions
 from raftkafka.replication.fetch_reader import has_whole_log, is_throttled, read, record_follower_progress
-from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import FetchDone, FetchReply, ReplicaSettings
 
@@ -50,7 +49,7 @@ class FetchService:
         settings: ReplicaSettings,
         rng: random.Random,
         *,
-        acknowledged: Callable[[Leader[Partition], NodeId, int], None],
+        acknowledged: Callable[[Leader, NodeId, int], None],
     ) -> None:
         self._replicas = replicas
         self._settings = settings
@@ -87,19 +86,20 @@ class FetchService:
             return
         context.last_used_ms = now_ms
         named = context.update(request)
-        idle_count = 0
+        caught_up_count = 0
         if context.replica_id >= 0:
             for fetched in named:
                 leader = record_follower_progress(self._replicas, fetched, now_ms)
                 if leader is not None:
                     self._acknowledged(leader, NodeId(context.replica_id), now_ms)
-                    idle_count += leader.partition is fetched.partition and has_whole_log(fetched)
+                    if leader.partition is fetched.partition and has_whole_log(fetched):
+                        caught_up_count += 1
         context.done = done
         context.room = room
         context.may_read = may_read
         context.deadline_ms = now_ms + request.max_wait_ms
         if (
-            idle_count == len(context.dirty)
+            caught_up_count == len(context.dirty)
             and context.partitions
             and not context.full
             and context.min_bytes > 0

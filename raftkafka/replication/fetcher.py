@@ -271,7 +271,7 @@ class LeaderFetcher:
             action = apply_fetched(self._replicas, partition, result)
         except (CorruptRecord, ApiError) as error:
             self._replicas.outputs.append(observed("fetched-records-rejected", partition=str(partition), error=str(error)))
-            self._replicas.dirty[partition] = None
+            self._replicas.mark_dirty(partition)
             action = FetchAction.RETRY if partition.log.offline_reason is None else FetchAction.WAIT_FOR_METADATA
         except Exception as error:
             self._replicas.failures.contain(error, part="follower", partition=str(partition))

@@ -61,7 +61,7 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
         replicas.log_starts_moved = True
     elif log.log_end_offset == end_offset:
         return FetchAction.IDLE
-    replicas.dirty[partition] = None
+    replicas.mark_dirty(partition)
     return FetchAction.MOVED
 
 
@@ -108,7 +108,7 @@ def _restart_log(replicas: Replicas, partition: Partition, leader_log_start_offs
     replicas.reject_acks_from(partition, leader_log_start_offset if replicas.is_disabled(Rule.FAIL_ACKS_ON_LOG_RESTART) else 0)
     log.truncate_fully_and_start_at(leader_log_start_offset)
     partition.clamp_high_watermark()
-    replicas.dirty[partition] = None
+    replicas.mark_dirty(partition)
     return FetchAction.MOVED
 
 
@@ -176,7 +176,7 @@ def _truncate(replicas: Replicas, partition: Partition, offset: int, *, reason: 
     replicas.reject_acks_from(partition, offset)
     log.truncate_to(offset)
     partition.clamp_high_watermark()
-    replicas.dirty[partition] = None
+    replicas.mark_dirty(partition)
 
 
 def _update_high_watermark(replicas: Replicas, partition: Partition, leader_high_watermark: int) -> None:
@@ -184,4 +184,4 @@ def _update_high_watermark(replicas: Replicas, partition: Partition, leader_high
     unsafe_lower = high_watermark < partition.high_watermark and replicas.is_disabled(Rule.KEEP_HIGH_WATERMARK)
     if high_watermark > partition.high_watermark or unsafe_lower:
         partition.high_watermark = high_watermark
-        replicas.dirty[partition] = None
+        replicas.mark_dirty(partition)

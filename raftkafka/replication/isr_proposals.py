@@ -18,8 +18,7 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
 from raftkafka.metadata.control_messages import AlterPartition, AlterPartitionReply, AlterPartitionResult
-from raftkafka.replication.leader import IsrProposal, Leader
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import IsrProposal, Leader
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import SendAlterPartition
 
@@ -38,7 +37,7 @@ OUTCOME_UNKNOWN = frozenset(
     }
 )
 
-Proposed = dict[PartitionKey, tuple[Leader[Partition], IsrProposal]]
+Proposed = dict[PartitionKey, tuple[Leader, IsrProposal]]
 
 
 class IsrProposals:
@@ -49,9 +48,9 @@ class IsrProposals:
         self.queued: Proposed = {}
         self._in_flight: Proposed | None = None
         self._send_after_ms = 0
-        self._paused: dict[Leader[Partition], int] = {}
+        self._paused: dict[Leader, int] = {}
 
-    def submit(self, leader: Leader[Partition], proposal: IsrProposal) -> None:
+    def submit(self, leader: Leader, proposal: IsrProposal) -> None:
         """Queues a leader's pending proposal."""
         old, new = leader.isr, proposal.isr
         self._replicas.outputs.append(
@@ -72,13 +71,13 @@ class IsrProposals:
         request = AlterPartition(node_id=self._replicas.node_id, broker_epoch=self._replicas.broker_epoch, partitions=items)
         self._replicas.outputs.append(SendAlterPartition(request))
 
-    def reply(self, reply: AlterPartitionReply | None, now_ms: int) -> list[Leader[Partition]]:
+    def reply(self, reply: AlterPartitionReply | None, now_ms: int) -> list[Leader]:
         """Applies the controller's response. Returns the leaders whose proposals were committed or reverted."""
         in_flight, self._in_flight = self._in_flight or {}, None
         results: dict[PartitionKey, AlterPartitionResult] = {}
         if reply is not None and reply.error is ErrorCode.NONE:
             results = {PartitionKey(result.topic_id, result.partition): result for result in reply.partitions}
-        resolved: list[Leader[Partition]] = []
+        resolved: list[Leader] = []
         for key, (leader, proposal) in in_flight.items():
             if leader.pending is not proposal or leader.partition.leader is not leader:
                 continue  # Newer metadata has already resolved this proposal.
@@ -89,7 +88,7 @@ class IsrProposals:
                 resolved.append(leader)
         return resolved
 
-    def _apply_result(self, leader: Leader[Partition], proposal: IsrProposal, result: AlterPartitionResult, now_ms: int) -> bool:
+    def _apply_result(self, leader: Leader, proposal: IsrProposal, result: AlterPartitionResult, now_ms: int) -> bool:
         partition = leader.partition
         if result.error is ErrorCode.NONE:
             if result.leader_epoch != leader.epoch or result.partition_epoch <= partition.partition_epoch:
@@ -110,7 +109,7 @@ class IsrProposals:
             self._retry(leader, proposal, now_ms)
         return False
 
-    def _retry(self, leader: Leader[Partition], proposal: IsrProposal, now_ms: int) -> None:
+    def _retry(self, leader: Leader, proposal: IsrProposal, now_ms: int) -> None:
         self.queued.setdefault(leader.partition.key, (leader, proposal))
         self._send_after_ms = now_ms + RETRY_MS
 
@@ -120,7 +119,7 @@ class IsrProposals:
         deadline_ms = self._send_after_ms if self.queued and self._in_flight is None else NEVER_MS
         return min(deadline_ms, min(self._paused.values(), default=NEVER_MS))
 
-    def tick(self, now_ms: int) -> list[Leader[Partition]]:
+    def tick(self, now_ms: int) -> list[Leader]:
         """Retries the queued proposals. Returns the leaders that may propose an ISR expansion again."""
         if not self.queued and not self._paused:
             return []

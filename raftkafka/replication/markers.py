@@ -19,8 +19,7 @@ from raftkafka.coordinator.timers import Instant
 from raftkafka.coordinator.verification import invalidate_guard
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.acknowledgements import Acknowledgements
-from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import AckWaiter, Partition, PendingProduce
+from raftkafka.replication.partition import AckWaiter, Leader, PendingProduce
 from raftkafka.replication.produce import ProduceService
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import ProduceDone
@@ -80,7 +79,7 @@ class MarkerService:
 
     def append(
         self,
-        leader: Leader[Partition],
+        leader: Leader,
         *,
         producer_id: int,
         producer_epoch: int,

@@ -7,8 +7,7 @@ reaches the start offset of the leader epoch, lookups of the latest offset, and 
 from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.values import ListedOffset
 
 LATEST = -1
@@ -59,7 +58,7 @@ def list_offset(
     return ListedOffset()
 
 
-def _not_available(leader: Leader[Partition]) -> ApiError:
+def _not_available(leader: Leader) -> ApiError:
     return ApiError(
         ErrorCode.OFFSET_NOT_AVAILABLE,
         f"the high watermark of {leader.partition} has not reached {leader.start_offset}, where leader epoch {leader.epoch} began",

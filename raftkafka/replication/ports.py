@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey
 from raftkafka.base.rules import Rule
@@ -48,22 +48,6 @@ class Logs(Protocol):
         """Writes the checkpoint files. They become durable asynchronously."""
 
 
-class LedPartition(Protocol):
-    """The members of `Partition` that its `Leader` uses."""
-
-    key: PartitionKey
-    log: PartitionLog
-    high_watermark: int
-    partition_epoch: int
-    min_insync_replicas: int
-
-    @property
-    def ack_end_offset(self) -> int: ...
-
-
-P = TypeVar("P", bound=LedPartition)
-
-
 class LeaderContext(Protocol):
     """The members of `Replicas` that a `Leader` uses."""
 
@@ -76,4 +60,4 @@ class LeaderContext(Protocol):
 
     def is_alive(self, node_id: NodeId) -> bool: ...
 
-    def may_join_isr(self, node_id: NodeId, fetched_broker_epoch: int, key: PartitionKey) -> bool: ...
+    def is_eligible_for_isr(self, node_id: NodeId, fetched_broker_epoch: int, key: PartitionKey) -> bool: ...

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import Leader
 from raftkafka.replication.replicas import Replicas
 
 NO_PREFERENCE = -1
 
 
-def preferred_read_replica(replicas: Replicas, leader: Leader[Partition], *, rack: str, fetch_offset: int) -> int:
+def preferred_read_replica(replicas: Replicas, leader: Leader, *, rack: str, fetch_offset: int) -> int:
     """Returns the most caught-up ISR member in the consumer's rack that has the offset, or -1 if the leader should serve the fetch."""
     if not replicas.rack_aware:
         return NO_PREFERENCE

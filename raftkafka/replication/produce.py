@@ -20,8 +20,7 @@ from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
 from raftkafka.base.rules import Rule
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.acknowledgements import Acknowledgements
-from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import AckWaiter, Partition, PendingProduce
+from raftkafka.replication.partition import AckWaiter, Leader, PendingProduce
 from raftkafka.replication.replicas import LEADER_HINT_ERRORS, Replicas
 from raftkafka.replication.values import ProduceDone, ProduceEntry
 from raftkafka.storage.partition_log import AppendResult
@@ -41,9 +40,6 @@ ERRORS_WITH_LOG_START = frozenset(
     }
 )
 """The errors that include the log start offset, as in Apache Kafka. A producer uses it to tell whether its records have expired."""
-PRODUCER_ID_START = 43
-"""The position of the producer id in a batch header."""
-NEGATIVE = 0x80
 
 
 class ProduceService:
@@ -56,7 +52,10 @@ class ProduceService:
         self._unsafe_ack_before_commit = replicas.is_disabled(Rule.ACKS_ALL_WAITS)
 
     def produce(self, entries: Sequence[ProduceEntry], *, acks: int, timeout_ms: int, wall_ms: int, now_ms: int, done: ProduceDone) -> None:
-        """Appends each entry. Calls `done` with one result per entry, in order, now or in a later `process_pending` or `tick`."""
+        """Appends each entry. Calls `done` with one result per entry, in order, now or in a later `process_pending` or `tick`.
+
+        `acks` is -1 (all), 0 or 1. The Produce handler rejects any other value.
+        """
         results: list[ProducePartitionResult] = []
         pending = PendingProduce(results, done)
         waits_for_isr = acks == ACKS_ALL and not self._unsafe_ack_before_commit
@@ -65,8 +64,6 @@ class ProduceService:
             result = ProducePartitionResult(topic=entry.topic, topic_id=key.topic_id, partition=key.partition)
             results.append(result)
             try:
-                if acks not in (ACKS_ALL, 0, 1):
-                    raise ApiError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks is {acks}; it must be -1, 0 or 1")
                 leader = self._replicas.find(key).require_leader()
                 if self._replicas.has_lost_session:
                     self._reject_if_replaceable(leader, acks)
@@ -89,10 +86,9 @@ class ProduceService:
             result.log_start_offset = appended.log_start_offset
             partition = leader.partition
             ack_end_offset = partition.high_watermark if waits_for_isr else partition.ack_end_offset
-            if acks and ack_end_offset <= appended.last_offset:
-                is_idempotent = entry.records[PRODUCER_ID_START] < NEGATIVE
-                waiter = AckWaiter(partition, appended.last_offset + 1, result, pending, is_idempotent=is_idempotent)
-                if is_idempotent:
+            if acks != 0 and ack_end_offset <= appended.last_offset:
+                waiter = AckWaiter(partition, appended.last_offset + 1, result, pending, is_idempotent=appended.has_producer_id)
+                if waiter.is_idempotent:
                     waiter.header = bytes(entry.records[:HEADER_SIZE])
                 pending.waiters.append(waiter)
         if not pending.waiters:
@@ -100,7 +96,7 @@ class ProduceService:
             return
         self._acknowledgements.wait(pending, now_ms + timeout_ms, for_all=waits_for_isr)
 
-    def _reject_if_replaceable(self, leader: Leader[Partition], acks: int) -> None:
+    def _reject_if_replaceable(self, leader: Leader, acks: int) -> None:
         """Rejects appends on a leader whose session has expired. If it seems to be the last survivor, `append` reports the missing
         replicas.
         """
@@ -111,7 +107,7 @@ class ProduceService:
 
     def append(
         self,
-        leader: Leader[Partition],
+        leader: Leader,
         records: Buffer,
         *,
         needs_min_isr: bool,
@@ -123,23 +119,19 @@ class ProduceService:
         """Appends to the leader's log, and advances the high watermark if there is no follower to wait for."""
         partition = leader.partition
         if needs_min_isr and leader.short_of_replicas:
-            live = sum(node_id not in self._replicas.unreachable.down for node_id in leader.isr)
             raise ApiError(
                 ErrorCode.NOT_ENOUGH_REPLICAS,
-                f"the ISR of {partition} has {live} live members, but min.insync.replicas requires {leader.min_isr}",
+                f"the ISR of {partition} has {len(leader.live_isr)} live members, but min.insync.replicas requires {leader.min_isr}",
             )
         end_offset = partition.log.log_end_offset
         appended = partition.log.append_as_leader(
             records, leader_epoch=leader.epoch, wall_ms=wall_ms, origin=origin, has_own_epoch=has_own_epoch
         )
-        if not partition.requests:
-            self._replicas.traffic.busy[partition] = None
-        partition.requests += 1
-        partition.bytes_in += len(records)
+        self._replicas.traffic.received_from_producer(partition, len(records))
         if not appended.duplicate:
             leader.appended(end_offset, now_ms)
             leader.advance_high_watermark(now_ms)
-            self._replicas.dirty[partition] = None
+            self._replicas.mark_dirty(partition)
         return appended
 
     def reject(self, result: ProducePartitionResult, entry: ProduceEntry, error: ApiError) -> None:

@@ -32,10 +32,9 @@ from raftkafka.replication.fetch_context import FetchSessions
 from raftkafka.replication.fetch_service import FetchService
 from raftkafka.replication.fetcher import FetcherPool, LeaderFetcher
 from raftkafka.replication.isr_proposals import IsrProposals
-from raftkafka.replication.leader import IsrProposal, Leader
 from raftkafka.replication.markers import MarkerEntry, MarkerService
 from raftkafka.replication.offset_queries import list_offset, offset_for_leader_epoch
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import IsrProposal, Leader, Partition
 from raftkafka.replication.ports import Logs
 from raftkafka.replication.produce import ProduceService
 from raftkafka.replication.replicas import Replicas
@@ -147,20 +146,20 @@ class ReplicaManager:
         if partition is not None:
             partition.log = log
             log.on_flushed = self._replicas.log_flushed
-            self._replicas.dirty[partition] = None
+            self._replicas.mark_dirty(partition)
 
     def alter_partition_reply(self, reply: AlterPartitionReply | None, now_ms: int) -> None:
         """Handles the controller's response to the last `SendAlterPartition`. `reply` is None if no response arrived."""
         for leader in self._proposals.reply(reply, now_ms):
             leader.partition.state_changed = True
-            self._replicas.dirty[leader.partition] = None
+            self._replicas.mark_dirty(leader.partition)
 
-    def _expand(self, leader: Leader[Partition], fetching: NodeId = NO_NODE) -> None:
+    def _expand(self, leader: Leader, fetching: NodeId = NO_NODE) -> None:
         proposal = leader.propose_expansion(fetching)
         if proposal is not None:
             self._submit(leader, proposal)
 
-    def _submit(self, leader: Leader[Partition], proposal: IsrProposal) -> None:
+    def _submit(self, leader: Leader, proposal: IsrProposal) -> None:
         self._proposals.submit(leader, proposal)
         if self.on_processed is not None:
             self.on_processed((leader.partition,))
@@ -172,13 +171,13 @@ class ReplicaManager:
                 self._recheck_high_watermark(partition.leader)
             yield CHECK_US
 
-    def _recheck_high_watermark(self, leader: Leader[Partition]) -> None:
+    def _recheck_high_watermark(self, leader: Leader) -> None:
         """Schedules a high watermark check if a replica is outside the ISR.
 
         A replica that is about to join holds the high watermark back. If it becomes ineligible, no other event would trigger the check.
         """
-        if len(leader.isr) <= len(leader.followers):
-            self._replicas.dirty[leader.partition] = None
+        if leader.is_under_replicated:
+            self._replicas.mark_dirty(leader.partition)
 
     def use_voters(self, voters: Callable[[], Collection[NodeId]]) -> None:
         """Sets the function that returns the voters of the metadata quorum."""
@@ -261,13 +260,13 @@ class ReplicaManager:
             self._replicas.throttle.now_ms = now_ms
         self._fetches.fetch(request, version=version, now_ms=now_ms, done=done, room=room, may_read=may_read)
 
-    def _acknowledged(self, leader: Leader[Partition], follower: NodeId, now_ms: int) -> None:
+    def _acknowledged(self, leader: Leader, follower: NodeId, now_ms: int) -> None:
         """Handles a follower's progress: advances the high watermark, and proposes an ISR expansion if the follower has caught up."""
         if self._deletions.waiting:
             self._deletions.low_watermark_moved(leader)
         if leader.advance_high_watermark(now_ms):
-            self._replicas.dirty[leader.partition] = None
-        if len(leader.isr) <= len(leader.followers):
+            self._replicas.mark_dirty(leader.partition)
+        if leader.is_under_replicated:
             self._expand(leader, follower)
 
     # Queries.
@@ -413,7 +412,7 @@ class ReplicaManager:
         for key in flushed:
             partition = self._replicas.by_key.get(key)
             if partition is not None:
-                self._replicas.dirty[partition] = None
+                self._replicas.mark_dirty(partition)
                 self._fetchers.flushed(key)
         self._fetchers.send_all(now_ms)
 
@@ -439,7 +438,7 @@ class ReplicaManager:
             )
         if high_watermark_moved and partition.key in self._replicas.watched:
             self._replicas.outputs.append(HighWatermarkAdvanced(partition.key, partition.high_watermark))
-        if leader is not None and (high_watermark_moved or state_changed) and len(leader.isr) <= len(leader.followers):
+        if leader is not None and (high_watermark_moved or state_changed) and leader.is_under_replicated:
             self._expand(leader)
 
     def tick(self, now_ms: int, wall_ms: int) -> None:
@@ -519,7 +518,9 @@ class ReplicaManager:
         ]
         leaders = [partition.leader for partition in waiting if partition.leader is not None]
         silent = self._silent.check(leaders, now_ms, self.grace_ms)
-        for leader in leaders if silent and not self._settings.like_kafka else ():
+        if not silent or self._settings.like_kafka:
+            return
+        for leader in leaders:
             proposal = leader.propose_without(silent)
             if proposal is not None:
                 self._submit(leader, proposal)
@@ -529,7 +530,7 @@ class ReplicaManager:
         partition = self._replicas.by_key.get(key)
         if partition is not None:
             partition.state_changed = True
-            self._replicas.dirty[partition] = None
+            self._replicas.mark_dirty(partition)
 
     def checkpoint_high_watermarks(self) -> None:
         """Writes the checkpoints. Also detects log start offsets that retention advanced, and wakes idle consumers and followers."""
@@ -538,7 +539,7 @@ class ReplicaManager:
                 partition.seen_log_start_offset = partition.log.log_start_offset
                 self._moved_since_checkpoint = True
                 partition.state_changed = True
-                self._replicas.dirty[partition] = None
+                self._replicas.mark_dirty(partition)
         if self._moved_since_checkpoint:
             self._moved_since_checkpoint = False
             self._logs.checkpoint({key: partition.high_watermark for key, partition in self._replicas.by_key.items()})

@@ -97,6 +97,10 @@ class Replicas:
         """Returns whether a safety rule is switched off for teaching. Hot paths keep the result in an `unsafe_` attribute."""
         return rule in self.disabled_rules
 
+    def mark_dirty(self, partition: Partition) -> None:
+        """Makes the next `process_pending` complete the requests that wait for this partition, if they are ready."""
+        self.dirty[partition] = None
+
     def log_flushed(self, log: PartitionLog) -> None:
         """Records a completed flush. The requests that waited for it continue in the next `process_pending`."""
         if log.config.flush_messages != LONG_MAX:
@@ -138,7 +142,8 @@ class Replicas:
         if not down:
             return False
         voters = self.voters()
-        return sum(voter != self.node_id and voter not in down for voter in voters) <= len(voters) // 2 and len(voters) > 0
+        others_up = [voter for voter in voters if voter != self.node_id and voter not in down]
+        return len(voters) > 0 and len(others_up) <= len(voters) // 2
 
     def is_probably_replaced(self, partition: Partition) -> bool:
         """Returns whether another broker has probably become the leader, so that clients should refresh their metadata.
@@ -158,8 +163,8 @@ class Replicas:
         broker = self.image.brokers.get(node_id)
         return broker is not None and not broker.fenced
 
-    def may_join_isr(self, node_id: NodeId, fetched_broker_epoch: int, key: PartitionKey) -> bool:
-        """Returns whether a replica is eligible to join the ISR.
+    def is_eligible_for_isr(self, node_id: NodeId, fetched_broker_epoch: int, key: PartitionKey) -> bool:
+        """Returns whether the controller would admit a replica to the ISR. `decisions.may_join_isr` checks its log.
 
         Its broker must be unfenced and not shutting down (KIP-841), and must have fetched with the broker epoch in the metadata (KIP-903).
         Its log directory must be online (KIP-858).

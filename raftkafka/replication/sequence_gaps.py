@@ -61,7 +61,10 @@ class SequenceGaps:
             del self.errors[next(iter(self.errors))]
 
     def error_for(self, entry: ProduceEntry, producers: ProducerStates) -> ApiError | None:
-        """Returns the retriable error of the preceding batch, if the broker rejected that batch and the log still lacks it."""
+        """Returns the retriable error of the preceding batch, if the broker rejected that batch and the log still lacks it.
+
+        The caller rejects this batch with that error, and so calls `rejected` for it.
+        """
         if len(entry.records) < HEADER_SIZE:
             return None
         header = read_header(entry.records)
@@ -69,7 +72,8 @@ class SequenceGaps:
         code = self.errors.pop((entry.key.topic_id, *batch), None) or self.errors.pop((entry.topic or "", *batch), None)
         if code is None or not _lacks_predecessor(producers, header):
             return None
-        self.add(entry.key.topic_id, entry.key.partition, entry.records, code)
+        if not self._is_enabled:  # This gap was injected, and `rejected` would not extend it to the next batch.
+            self.add(entry.key.topic_id, entry.key.partition, entry.records, code)
         return ApiError(code, f"the batch before sequence {header.base_sequence} was rejected; retry both in order")
 
 

@@ -14,8 +14,7 @@ from collections.abc import Callable
 from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.replication.fetch_context import FetchSessions
-from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import Leader
 
 CHECKS_PER_TIMEOUT = 8
 
@@ -35,7 +34,7 @@ class SilentFollowers:
             self._missed_since_ms.clear()
             self.next_check_ms = now_ms + self._silence_ms // CHECKS_PER_TIMEOUT
 
-    def check(self, leaders: list[Leader[Partition]], now_ms: int, grace_ms: Callable[[int, int], int]) -> frozenset[NodeId]:
+    def check(self, leaders: list[Leader], now_ms: int, grace_ms: Callable[[int, int], int]) -> frozenset[NodeId]:
         """Returns the followers of these leaders that have been silent for too long. See `ReplicaManager.grace_ms`."""
         if not leaders:
             self.next_check_ms = NEVER_MS

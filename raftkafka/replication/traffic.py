@@ -83,6 +83,13 @@ class TrafficMeter:
         self.busy.pop(partition, None)
         self._unreported.pop(partition, None)
 
+    def received_from_producer(self, partition: Partition, size_bytes: int) -> None:
+        """Counts a batch that the leader has accepted."""
+        if not partition.requests:
+            self.busy[partition] = None
+        partition.requests += 1
+        partition.bytes_in += size_bytes
+
     def sent(self, collected: Sequence[tuple[FetchedPartition, FetchPartitionResult]]) -> None:
         """Counts the results sent to a consumer. Reads from a follower (KIP-392) are excluded, because that load does not move with the
         leader.

@@ -31,9 +31,8 @@ from raftkafka.base.rules import Rule
 from raftkafka.coordinator.timers import Instant
 from raftkafka.coordinator.verification import SendVerification, VerificationGuard, VerificationRequest
 from raftkafka.protocol.produce_codec import ProducePartitionResult
-from raftkafka.replication.leader import Leader
 from raftkafka.replication.markers import MarkerService
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import Leader
 from raftkafka.replication.produce import ProduceService
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import ProduceDone, ProduceEntry, ProducerTransaction
@@ -67,7 +66,7 @@ class _Verification:
     """The first batch of a transaction in a partition, waiting for verification."""
 
     index: int
-    leader: Leader[Partition]
+    leader: Leader
     header: BatchHeader
     guard: VerificationGuard
     partition: TopicPartition
@@ -124,7 +123,7 @@ class TransactionalProduce:
     def _begins_any(self, entries: Sequence[ProduceEntry]) -> bool:
         return any(self._beginning(entry) is not None for entry in entries)
 
-    def _beginning(self, entry: ProduceEntry) -> tuple[Leader[Partition], BatchHeader] | None:
+    def _beginning(self, entry: ProduceEntry) -> tuple[Leader, BatchHeader] | None:
         """Returns the leader and the batch header if the batch needs verification, because it would begin a transaction."""
         partition = self._replicas.by_key.get(entry.key)
         if partition is None or partition.leader is None or len(entry.records) < HEADER_SIZE or partition.log.offline_reason is not None:

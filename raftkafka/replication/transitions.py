@@ -27,8 +27,7 @@ from raftkafka.replication.acknowledgements import Acknowledgements
 from raftkafka.replication.delete_records import DeleteRecordsService
 from raftkafka.replication.fetcher import FetcherPool
 from raftkafka.replication.follower import become_follower
-from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.ports import Logs
 from raftkafka.replication.replicas import Replicas
 from raftkafka.replication.values import LeadershipGained, LeadershipLost, TopicReplicationConfig
@@ -220,7 +219,7 @@ class Transitions:
         partition.partition_epoch = registration.partition_epoch
         partition.state_changed = True
         self._replicas.traffic.reassigned(partition, registration.adding_replicas)
-        self._replicas.dirty[partition] = None
+        self._replicas.mark_dirty(partition)
 
     def _lead(self, partition: Partition, registration: PartitionRegistration, now_ms: int) -> None:
         leader = partition.leader
@@ -297,7 +296,7 @@ class Transitions:
         self._resign(partition)
         self._acknowledgements.reject_from(partition, 0)
         partition.state_changed = True
-        replicas.dirty[partition] = None
+        replicas.mark_dirty(partition)
         replicas.watched.pop(key, None)
         self._log_event("replica-removed", partition)
         self._logs.delete(key, now_ms)
@@ -325,5 +324,5 @@ class Transitions:
             partition.min_insync_replicas = config.min_insync_replicas
             if partition.leader is not None:
                 partition.leader.update_min_isr()
-                self._replicas.dirty[partition] = None
+                self._replicas.mark_dirty(partition)
             yield CONFIGURE_US

@@ -63,6 +63,8 @@ class AppendResult:
     duplicate: bool
     size_bytes: int
     log_start_offset: int
+    has_producer_id: bool = False
+    """Whether the batch that a leader appended has a producer id, so that a retry is recognized as a duplicate."""
 
 
 @attrs.define
@@ -263,9 +265,8 @@ class PartitionLog:
         except Exception as error:
             self.failed(error)  # The batch may be half written, or the epochs and producer state may not match the log.
             raise
-        return AppendResult(
-            base_offset, last_offset, wall_ms if log_append_time else NO_TIME, False, extent.size_bytes, self.log_start_offset
-        )
+        append_ms = wall_ms if log_append_time else NO_TIME
+        return AppendResult(base_offset, last_offset, append_ms, False, extent.size_bytes, self.log_start_offset, header.producer_id >= 0)
 
     def append_as_follower(self, records: Buffer) -> AppendResult:
         """Appends batches with the offsets and leader epochs that the leader assigned. A partial last batch is ignored.
@@ -709,7 +710,9 @@ class PartitionLog:
 
     def _duplicate(self, known: AppendedBatch, size_bytes: int) -> AppendResult:
         # Like Apache Kafka, this reports the batch's timestamp as the append time, whatever the timestamp type of the topic.
-        return AppendResult(known.base_offset, known.last_offset, known.timestamp, True, size_bytes, self.log_start_offset)
+        return AppendResult(
+            known.base_offset, known.last_offset, known.timestamp, True, size_bytes, self.log_start_offset, has_producer_id=True
+        )
 
     def _want_flush(self) -> None:
         if self.on_flush_wanted is not None:

@@ -140,6 +140,11 @@ class EndTransactionMarker(NamedTuple):
     coordinator_epoch: int
 
 
+def read_attributes(buffer: Buffer) -> int:
+    """Returns the attributes of the first batch without validating it, or 0 if the buffer is shorter than a header."""
+    return _ATTRIBUTES.unpack_from(buffer, CRC_START)[0] if len(buffer) >= HEADER_SIZE else 0
+
+
 def read_header(buffer: Buffer, position: int = 0) -> BatchHeader:
     """Returns the header at `position`. The buffer must hold at least `HEADER_SIZE` bytes from there."""
     return BatchHeader._make(HEADER.unpack_from(buffer, position))

@@ -207,3 +207,11 @@ def test_rejected_batches_are_absent_and_offsets_are_consecutive_after_a_kill() 
     stored = data.records or b""
     assert [record.offset for position, _ in batches(stored) for record in decode_records(stored, position)] == list(range(6))
     assert data.high_watermark == 6
+
+
+def test_invalid_acks_are_rejected_before_the_append() -> None:
+    node = OneNode()
+    node.create_topic("orders")
+    batch = build_batch([Record(offset=0, timestamp=TIME, key=None, value=b"a")])
+    assert produce(node, "orders", batch, acks=2).error_code == ErrorCode.INVALID_REQUIRED_ACKS
+    assert produce(node, "orders", batch).base_offset == 0

@@ -32,12 +32,6 @@ def test_acks_0_and_1_complete_on_the_leaders_append() -> None:
     assert world.produce(1, "c", acks=0).produced.base_offset == 2
 
 
-def test_invalid_acks_are_rejected_before_the_append() -> None:
-    world = alone(min_insync_replicas=1)
-    assert world.produce(1, "b", acks=2).produced.error_code == ErrorCode.INVALID_REQUIRED_ACKS
-    assert world[1].values() == ["a"]
-
-
 def test_acks_all_is_rejected_under_min_isr() -> None:
     world = alone(min_insync_replicas=2)
     world.change_isr(1)

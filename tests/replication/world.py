@@ -36,8 +36,7 @@ from raftkafka.protocol.fetch_codec import (
 from raftkafka.protocol.framing import read_request_header, read_response_header
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication import values
-from raftkafka.replication.leader import Leader
-from raftkafka.replication.partition import Partition
+from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.replica_manager import ReplicaManager
 from raftkafka.replication.values import FetchDone, FetchReply, ProduceEntry, ReplicaSettings, TopicReplicationConfig
 from raftkafka.simulation.disk import SimDisk
@@ -117,7 +116,7 @@ class Node:
         assert partition is not None
         return partition
 
-    def leader(self, key: PartitionKey = KEY) -> Leader[Partition]:
+    def leader(self, key: PartitionKey = KEY) -> Leader:
         leader = self.partition(key).leader
         assert leader is not None
         return leader

@@ -5,7 +5,7 @@ from __future__ import annotations
 import attrs
 import pytest
 
-from raftkafka.replication.leader import Leader
+from raftkafka.replication.partition import Leader
 from raftkafka.simulation.profiles import Profile, load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.storage.partition_log import PartitionLog

@@ -17,7 +17,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.broker.authorization.records import remove_unauthorized_partitions
@@ -40,7 +39,7 @@ from raftkafka.protocol.produce_codec import (
 )
 from raftkafka.replication.values import ProduceEntry, ProducerTransaction
 from raftkafka.storage.batches.compression import Compression
-from raftkafka.storage.record_batch import COMPRESSION_MASK, CRC_START, HEADER_SIZE, TRANSACTIONAL_FLAG
+from raftkafka.storage.record_batch import COMPRESSION_MASK, TRANSACTIONAL_FLAG, read_attributes
 
 API_KEY = PRODUCE_KEY
 ALLOWED_ACKS = (-1, 0, 1)
@@ -59,7 +58,7 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
     """Handles a Produce request: appends the batches, and responds when its `acks` setting is satisfied."""
     request = decode_produce_request(frame, offset, context.api_version)
     connection = context.connection
-    is_transactional = any(_is_transactional(partition.records) for partition in request.partitions)
+    is_transactional = _has_transactional_records(request)
     if not is_transactional:
         request.transactional_id = None  # As in Apache Kafka, other records need neither a valid id nor its ACL.
     unauthorized = [] if services.authorizer is None else remove_unauthorized_partitions(services, context, request)
@@ -153,20 +152,16 @@ def _request_error(request: ProduceRequestData, *, is_transactional: bool) -> Ap
     if request.acks not in ALLOWED_ACKS:
         return ApiError(ErrorCode.INVALID_REQUIRED_ACKS, f"acks must be -1, 0 or 1, not {request.acks}")
     if request.transactional_id is None and is_transactional:
+        # No coordinator would end this transaction, so it would block read_committed consumers forever.
         return ApiError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, "transactional records need a transactional id")
     return None
 
 
-def _is_transactional(records: Buffer | None) -> bool:
-    """Returns whether the first batch is transactional. It reads only the low byte of the attributes.
-
-    No coordinator would end a transaction that has no transactional id, so it would block read_committed consumers forever.
-    """
-    return records is not None and len(records) >= HEADER_SIZE and records[CRC_START + 1] & TRANSACTIONAL_FLAG != 0
-
-
-def _is_zstd(records: Buffer) -> bool:
-    return len(records) >= HEADER_SIZE and records[CRC_START + 1] & COMPRESSION_MASK == Compression.ZSTD
+def _has_transactional_records(request: ProduceRequestData) -> bool:
+    for partition in request.partitions:
+        if partition.records is not None and read_attributes(partition.records) & TRANSACTIONAL_FLAG:
+            return True
+    return False
 
 
 def _resolve(topics: TopicsImage, request: ProduceRequestData, version: int) -> tuple[list[ProduceEntry], list[ProducePartitionResult]]:
@@ -186,7 +181,7 @@ def _resolve(topics: TopicsImage, request: ProduceRequestData, version: int) -> 
             rejected.append(_error_result(partition, ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION, reason)))
         elif partition.records is None:
             rejected.append(_error_result(partition, ApiError(ErrorCode.INVALID_RECORD, "there are no records for this partition")))
-        elif version < ZSTD_VERSION and _is_zstd(partition.records):
+        elif version < ZSTD_VERSION and read_attributes(partition.records) & COMPRESSION_MASK == Compression.ZSTD:
             reason = f"Produce requests before version {ZSTD_VERSION} are not allowed to use zstd compression"
             rejected.append(_error_result(partition, ApiError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE, reason)))
         else:

@@ -1,7 +1,7 @@
 """The protocol between a node and its components. `BrokerNode._list_components` has one `Component` entry for each of them.
 
 The node derives three things from that list: the calls of `tick`, its next deadline, and one round of `process_pending`. To add a
-component, add one entry. To add an event, add it to `NodePort`; `events_mark_dirty` then makes the node run every component after it.
+component, add one entry.
 
 Invariant: the order of the list and of the stages determines the order of a node's effects, and therefore every simulator run.
 """
@@ -9,18 +9,12 @@ Invariant: the order of the list and of the stages determines the order of a nod
 from __future__ import annotations
 
 import enum
-import functools
 from collections.abc import Callable, Collection, Iterable
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import NamedTuple, Protocol
 
 import attrs
 
 from raftkafka.broker.effects import NodeEffect
-from raftkafka.broker.node_port import NodePort
-
-_NOT_EVENTS = ("process_pending", "next_deadline_ms")
-EVENTS = tuple(name for name, member in vars(NodePort).items() if callable(member) and name[0] != "_" and name not in _NOT_EVENTS)
-"""The names of the methods through which the runtime reports that something happened."""
 
 
 class Stage(enum.IntEnum):
@@ -95,30 +89,3 @@ class ComponentList:
         self.deadlines = tuple(each.next_deadline_ms for each in timers if each.next_deadline_ms is not None)
         by_stage = sorted(components, key=lambda component: component.stage)
         self.round = tuple((each.process_pending, each.drain) for each in by_stage if each.process_pending or each.drain)
-
-
-class _MarksDirty(NodePort, Protocol):
-    def mark_dirty(self) -> None: ...
-
-
-Node = TypeVar("Node", bound=_MarksDirty)
-
-
-def events_mark_dirty(*, fast_paths: Collection[str]) -> Callable[[type[Node]], type[Node]]:
-    """Returns a class decorator that makes every event call `mark_dirty` first, except the events named in `fast_paths`."""
-
-    def marking(event: Callable[..., None]) -> Callable[..., None]:
-        @functools.wraps(event)
-        def marked(node: Node, *args: Any, **kwargs: Any) -> None:
-            node.mark_dirty()
-            event(node, *args, **kwargs)
-
-        return marked
-
-    def decorate(node_class: type[Node]) -> type[Node]:
-        for name in EVENTS:
-            if name not in fast_paths:
-                setattr(node_class, name, marking(getattr(node_class, name)))
-        return node_class
-
-    return decorate

@@ -13,10 +13,9 @@ Invariants
   The broker serves no client until it is unfenced.
 - While the broker's session is lapsed, new client requests wait before they reach the router (`broker.requests.held_requests`).
 - The metadata image reflects the metadata log up to its high watermark. Only the controller knows about uncommitted records.
-- Every event marks the node dirty, and a dirty node runs all components and recomputes its deadline. The exceptions are the fast paths,
-  which make up nearly all events. Produce requests, Fetch requests, fetch responses and replica timers run only the replicas, and a Raft
-  message that only causes other Raft messages runs only Raft. Opening a connection or queueing a frame runs nothing. The events that
-  contain a fast path call `mark_dirty` for every other case.
+- An event calls `mark_dirty`, so that `process_pending` runs all components and their deadlines are read again. The exceptions are the
+  fast paths, which make up nearly all events. Produce requests, Fetch requests, fetch responses and replica timers run only the replicas,
+  and a Raft message that only causes other Raft messages runs only Raft. Opening a connection or queueing a frame runs nothing.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ from raftkafka.base.effect_queue import OrderedEffectQueue
 from raftkafka.base.errors import DecodeError, DiskError, PeerError
 from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.broker.component_list import Component, ComponentList, Stage, Timers, events_mark_dirty, timers_of, wall_clock_timers_of
+from raftkafka.broker.component_list import Component, ComponentList, Stage, Timers, timers_of, wall_clock_timers_of
 from raftkafka.broker.components import Components, Ports, build_components
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.coordinators.transaction_bridge import TransactionBridge
@@ -81,7 +80,6 @@ EARLY_WAIT_MS = 1_000
 OPENING_LOGS = "the broker is still opening its logs; the client should use another broker"
 
 
-@events_mark_dirty(fast_paths=("connection_opened", "frame_received", "link_frame", "tick"))
 class BrokerNode:
     """A broker, a controller or both. `broker.node_port.NodePort` describes the contract of each method."""
 
@@ -152,13 +150,9 @@ class BrokerNode:
         self._list = ComponentList(self._list_components())
         self._dirty = True
         """Whether `process_pending` must run every component."""
-        self._raft_dirty = False
-        """Whether Raft has received a message since its outputs were last processed."""
         self._round_made_progress = False
         self._listed_deadline_ms: int | None = None
         """The cached earliest deadline in `_list.deadlines`, or None if it must be recomputed."""
-        self._others_deadline_ms: int | None = None
-        """The same cache with Raft's deadline included."""
 
     def _list_components(self) -> list[Component]:
         """Returns an entry for every component, in the order in which their timers run."""
@@ -240,6 +234,7 @@ class BrokerNode:
 
     def start(self, now_ms: int, wall_ms: int) -> None:
         """Joins the metadata quorum at once and opens the logs in a background task. The broker stays fenced until the logs are open."""
+        self.mark_dirty()
         self.wall_offset_ms = wall_ms - now_ms
         self._now_ms = self._started_ms = self._components.counts.started_ms = now_ms
         components = self._components
@@ -307,6 +302,7 @@ class BrokerNode:
             raise PeerError("authentication failed because of an internal error on this node") from None
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
+        self.mark_dirty()
         self._now_ms = now_ms
         self._components.counts.open_connections[conn.listener] -= 1
         conn.closed = True
@@ -319,6 +315,7 @@ class BrokerNode:
                 self._probe(node_id)
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
+        self.mark_dirty()
         self._now_ms = now_ms
         if self._components.links.owns(link_id):
             self._components.links.link_opened(link_id, now_ms)
@@ -340,6 +337,7 @@ class BrokerNode:
             self._components.peers.link_frame(link_id, frame)
 
     def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
+        self.mark_dirty()
         self._now_ms = now_ms
         if self._components.peers.owns(link_id):
             self._components.peers.link_closed(link_id)
@@ -352,6 +350,7 @@ class BrokerNode:
             self._connection_lost(node_id, now_ms)
 
     def persisted(self, token: int, now_ms: int) -> None:
+        self.mark_dirty()
         self._now_ms = now_ms
         owner, own_token, since_ms = self._tokens.pop(token)
         if owner == "raft":
@@ -365,6 +364,7 @@ class BrokerNode:
         """Takes the affected logs offline. The node halts if it cannot persist its vote or its metadata log, or if no usable log directory
         is left.
         """
+        self.mark_dirty()
         owner, own_token, _ = self._tokens.pop(token)
         if owner == "logs":
             self._log_queue.persisted(own_token)
@@ -378,7 +378,7 @@ class BrokerNode:
         if now_ms > self._stalls.watch_ms:
             self._stalled(now_ms)
         self._stalls.ticked()
-        if now_ms < self._next_deadline_of_others_ms():
+        if now_ms < components.raft.next_deadline_ms() and now_ms < self._earliest_listed_deadline_ms():
             components.replicas.tick(now_ms, wall_ms)
             return
         self.mark_dirty()
@@ -427,23 +427,20 @@ class BrokerNode:
         return True
 
     def next_deadline_ms(self) -> int:
-        others_ms, replicas_ms = (
-            self._others_deadline_ms or self._next_deadline_of_others_ms(),
-            self._components.replicas.next_deadline_ms(),
-        )
-        deadline_ms = others_ms if others_ms < replicas_ms else replicas_ms
+        components = self._components
+        listed_ms = self._listed_deadline_ms or self._earliest_listed_deadline_ms()
+        deadline_ms = min(listed_ms, components.raft.next_deadline_ms(), components.replicas.next_deadline_ms())
         self._stalls.expect(deadline_ms, self._now_ms)
         return deadline_ms
 
-    def _next_deadline_of_others_ms(self) -> int:
-        """Returns the earliest deadline of all components but the replicas, from the cache if it is still valid."""
-        if self._others_deadline_ms is None:
-            if self._listed_deadline_ms is None:
-                self._listed_deadline_ms = min(map(operator.call, self._list.deadlines))
-            self._others_deadline_ms = min(self._components.raft.next_deadline_ms(), self._listed_deadline_ms)
-        return self._others_deadline_ms
+    def _earliest_listed_deadline_ms(self) -> int:
+        """Returns the earliest deadline of the components that have no fast path. It changes only when the node is dirty."""
+        if self._listed_deadline_ms is None:
+            self._listed_deadline_ms = min(map(operator.call, self._list.deadlines))
+        return self._listed_deadline_ms
 
     def begin_shutdown(self, now_ms: int) -> None:
+        self.mark_dirty()
         self._shutdown.begin(now_ms)
 
     def process_pending(self, now_ms: int) -> list[NodeEffect]:
@@ -470,9 +467,9 @@ class BrokerNode:
     # Processing pending work
 
     def mark_dirty(self) -> None:
-        """Makes the next `process_pending` run every component, and invalidates the cached deadlines."""
+        """Makes the next `process_pending` run every component, and invalidates the cached deadline."""
         self._dirty = True
-        self._others_deadline_ms = self._listed_deadline_ms = None
+        self._listed_deadline_ms = None
 
     def _process_shutdown(self, now_ms: int) -> None:
         step: Step | None = None
@@ -488,7 +485,7 @@ class BrokerNode:
         can_resume = self._to_flush and order.can_resume(self._to_flush)
         if moved or can_resume or self._components.logs.has_pending_work or self._transactions.has_local_requests:
             self.mark_dirty()
-        if self._raft_dirty and not self._dirty and self._process_raft(now_ms):
+        if not self._dirty and self._components.raft.has_new_input and self._process_raft(now_ms):
             self.mark_dirty()
         while self._dirty:
             moved = self._process_round(now_ms)
@@ -586,7 +583,7 @@ class BrokerNode:
         other component.
         """
         components = self._components
-        self._raft_dirty = moved = False
+        moved = False
         for output in components.raft.drain():
             if isinstance(output, raft_effects.SendMessage):
                 components.links.send(output.to, RaftFrame(message=output.message))
@@ -658,7 +655,6 @@ class BrokerNode:
 
     def _received(self, received: Received | None, now_ms: int) -> None:
         if received is not None and isinstance(received.message, RaftFrame):
-            self._raft_dirty, self._others_deadline_ms = True, None
             self._components.raft.receive(received.source, received.message.message, now_ms)
             if self.idle_mode.raft_message_received(now_ms):
                 self.mark_dirty()

@@ -82,6 +82,8 @@ class RaftDriver:
         self._next_token = 1
         self._persisting: int | None = None
         self._failure: DiskError | None = None
+        self.has_new_input = False
+        """Whether a message has arrived since the last `drain`."""
         self.steps = 0
         """A counter that increases whenever the state may have changed."""
 
@@ -107,6 +109,7 @@ class RaftDriver:
 
     def receive(self, source: NodeId, message: RaftMessage, now_ms: int) -> None:
         """Handles a message from another node. Raises `PeerError` if the message violates the protocol."""
+        self.has_new_input = True
         self._node.receive(source, message, now_ms)
         self._write()
 
@@ -218,6 +221,7 @@ class RaftDriver:
         Raises `DiskError` if a write has failed since the last call. The state in memory no longer matches the files in that case, and the
         driver must not be used again.
         """
+        self.has_new_input = False
         self._node.send_pending()
         self._write()
         if self._failure is not None:

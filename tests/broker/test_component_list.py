@@ -2,10 +2,19 @@
 
 from __future__ import annotations
 
-import attrs
+import inspect
+from unittest.mock import Mock
 
-from raftkafka.broker.component_list import EVENTS, events_mark_dirty
+import attrs
+import pytest
+
+from raftkafka.broker.node import BrokerNode
+from raftkafka.broker.node_port import NodePort
 from tests.broker.one_node import OneNode
+
+METHODS = {name for name, member in vars(NodePort).items() if callable(member) and not name.startswith("_")}
+EVENTS = METHODS - {"process_pending", "next_deadline_ms"}
+WITH_FAST_PATHS = {"connection_opened", "frame_received", "link_frame", "tick"}
 
 
 def test_every_component_with_timers_is_in_the_list() -> None:
@@ -24,12 +33,10 @@ def test_every_component_with_timers_is_in_the_list() -> None:
     assert with_timers == listed | read_elsewhere
 
 
-def test_every_event_marks_the_node_dirty_unless_it_is_a_fast_path() -> None:
-    calls = []
-    methods = {name: lambda _, name=name: calls.append(name) for name in (*EVENTS, "mark_dirty")}
-    node = events_mark_dirty(fast_paths=("tick",))(type("Node", (), methods))()
-    assert {"start", "frame_received", "persisted", "tick"} <= set(EVENTS)
-    for event in EVENTS:
-        calls.clear()
-        getattr(node, event)()
-        assert calls == (["tick"] if event == "tick" else ["mark_dirty", event])
+@pytest.mark.parametrize("event", sorted(EVENTS - WITH_FAST_PATHS))
+def test_every_event_without_a_fast_path_first_marks_the_node_dirty(event: str) -> None:
+    node = Mock(spec=["mark_dirty"])
+    handle = getattr(BrokerNode, event)
+    node.mark_dirty.side_effect = InterruptedError
+    with pytest.raises(InterruptedError):
+        handle(**dict.fromkeys(inspect.signature(handle).parameters, node))

@@ -26,7 +26,7 @@ from raftkafka.base.capture_file import CAPTURE_DIR_KEY, SUFFIX, EntryKind, appe
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ApiError, DecodeError, DiskError
 from raftkafka.base.ids import PartitionKey
-from raftkafka.broker.effects import CloseConnection, Flush, LinkId, NodeEffect
+from raftkafka.broker.effects import CloseConnection, Flush, NodeEffect
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
@@ -36,6 +36,7 @@ from raftkafka.protocol.framing import RequestHeader, frames_of, read_message, r
 from raftkafka.protocol.messages.fetch import FetchResponse
 from raftkafka.protocol.registry import APIS
 from raftkafka.replication.partition import Partition
+from raftkafka.server.node_wrapper import NodeWrapper
 from raftkafka.server.stream import FrameStream
 from raftkafka.storage.record_batch import HEADER_SIZE, batches
 
@@ -226,11 +227,11 @@ def _fetch_summary(header: RequestHeader, frame: bytes) -> list[Any]:
     return [header.correlation_id, response.error_code, partitions]
 
 
-class CapturingNode:
+class CapturingNode(NodeWrapper):
     """Wraps a node, and shows its requests and effects to a capture. It wraps error injection too, and so sees what the clients see."""
 
     def __init__(self, node: NodePort, capture: ClientCapture) -> None:
-        self.node = node
+        super().__init__(node)
         self._capture: ClientCapture | None = capture
 
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
@@ -258,44 +259,3 @@ class CapturingNode:
         except Exception as error:
             self._capture.stop(f"{type(error).__name__}: {error}")
             self._capture = None
-
-    # All other calls are passed to the node.
-
-    @property
-    def wall_offset_ms(self) -> int:
-        return self.node.wall_offset_ms
-
-    @wall_offset_ms.setter
-    def wall_offset_ms(self, value: int) -> None:
-        self.node.wall_offset_ms = value
-
-    @property
-    def stopped(self) -> bool:
-        return self.node.stopped
-
-    def start(self, now_ms: int, wall_ms: int) -> None:
-        self.node.start(now_ms, wall_ms)
-
-    def connection_opened(self, conn: Connection) -> None:
-        self.node.connection_opened(conn)
-
-    def link_opened(self, link_id: LinkId, now_ms: int) -> None:
-        self.node.link_opened(link_id, now_ms)
-
-    def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
-        self.node.link_frame(link_id, frame, now_ms)
-
-    def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
-        self.node.link_closed(link_id, refused=refused, now_ms=now_ms)
-
-    def persisted(self, token: int, now_ms: int) -> None:
-        self.node.persisted(token, now_ms)
-
-    def persist_failed(self, token: int, error: DiskError, now_ms: int) -> None:
-        self.node.persist_failed(token, error, now_ms)
-
-    def tick(self, now_ms: int) -> None:
-        self.node.tick(now_ms)
-
-    def begin_shutdown(self, now_ms: int) -> None:
-        self.node.begin_shutdown(now_ms)

@@ -24,8 +24,8 @@ from typing import TYPE_CHECKING, Any
 
 import attrs
 
-from raftkafka.base.errors import ApiError, DecodeError, DiskError, ErrorCode
-from raftkafka.broker.effects import CloseConnection, Flush, LinkId, NodeEffect
+from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
+from raftkafka.broker.effects import CloseConnection, Flush, NodeEffect
 from raftkafka.broker.handlers import handler
 from raftkafka.broker.network.connection import Connection, ResponseSlot
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID, SASL_KEYS
@@ -41,6 +41,7 @@ from raftkafka.protocol.framing import (
 )
 from raftkafka.protocol.registry import APIS
 from raftkafka.replication.sequence_gaps import SequenceGaps
+from raftkafka.server.node_wrapper import NodeWrapper
 
 if TYPE_CHECKING:  # imported at runtime only when an error is injected
     from raftkafka.protocol.messages import fetch, produce
@@ -100,19 +101,17 @@ class _HeldResponse:
     """The time at which to release the response. It is set when the node has completed the response."""
 
 
-class FaultInjectingNode:
+class FaultInjectingNode(NodeWrapper):
     """Wraps a node and applies fault rules to its clients' requests. `rules` maps each rule's number to the rule."""
 
     def __init__(self, node: NodePort, sequence_gaps: SequenceGaps) -> None:
-        self.node = node
+        super().__init__(node)
         self._sequence_gaps = sequence_gaps
         self._broken: set[Connection] = set()
         """The connections that have lost a request, and so cannot deliver a later one."""
         self.rules: dict[int, FaultRule] = {}
         self._held: list[_HeldResponse] = []
         self._effects: list[NodeEffect] = []
-
-    # Fault injection.
 
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
         if conn in self._broken:
@@ -205,50 +204,9 @@ class FaultInjectingNode:
             return []
         return [rule for rule in self.rules.values() if rule.matches(header)]
 
-    # All other calls are passed to the node.
-
-    @property
-    def wall_offset_ms(self) -> int:
-        return self.node.wall_offset_ms
-
-    @wall_offset_ms.setter
-    def wall_offset_ms(self, value: int) -> None:
-        self.node.wall_offset_ms = value
-
-    @property
-    def stopped(self) -> bool:
-        return self.node.stopped
-
-    def start(self, now_ms: int, wall_ms: int) -> None:
-        self.node.start(now_ms, wall_ms)
-
-    def connection_opened(self, conn: Connection) -> None:
-        self.node.connection_opened(conn)
-
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
         self._broken.discard(conn)
         self.node.connection_closed(conn, now_ms)
-
-    def link_opened(self, link_id: LinkId, now_ms: int) -> None:
-        self.node.link_opened(link_id, now_ms)
-
-    def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
-        self.node.link_frame(link_id, frame, now_ms)
-
-    def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
-        self.node.link_closed(link_id, refused=refused, now_ms=now_ms)
-
-    def persisted(self, token: int, now_ms: int) -> None:
-        self.node.persisted(token, now_ms)
-
-    def persist_failed(self, token: int, error: DiskError, now_ms: int) -> None:
-        self.node.persist_failed(token, error, now_ms)
-
-    def tick(self, now_ms: int) -> None:
-        self.node.tick(now_ms)
-
-    def begin_shutdown(self, now_ms: int) -> None:
-        self.node.begin_shutdown(now_ms)
 
 
 def _would_hide_failure(held: _HeldResponse) -> bool:

@@ -17,7 +17,7 @@ from typing import Any
 from zlib import crc32
 
 from raftkafka.base.disk import Buffer
-from raftkafka.base.errors import DecodeError, DiskError
+from raftkafka.base.errors import DecodeError
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.effects import Flush, LinkId, NodeEffect, SendOnLink
 from raftkafka.broker.network.connection import Connection
@@ -25,6 +25,7 @@ from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
 from raftkafka.protocol.framing import frames_of, read_request_header
+from raftkafka.server.node_wrapper import NodeWrapper
 from raftkafka.server.sampling import Sampling
 from raftkafka.trace.event_log import EventLog, TraceLine
 from raftkafka.trace.messages import Kind, Message, MessageReader
@@ -226,11 +227,11 @@ def _client(frame: memoryview) -> str:
     return f"client {name}" if not name or _NODE_NAME.fullmatch(name) else name
 
 
-class TracedNode:
+class TracedNode(NodeWrapper):
     """Wraps a node, and passes its inputs and effects to the recorders."""
 
     def __init__(self, node: NodePort) -> None:
-        self.node = node
+        super().__init__(node)
         self.recorders: list[TraceRecorder] = []
 
     def _record(self, action: Callable[[TraceRecorder], None]) -> None:
@@ -244,24 +245,6 @@ class TracedNode:
                 recorder.failure = error
                 self.recorders.remove(recorder)
 
-    @property
-    def wall_offset_ms(self) -> int:
-        return self.node.wall_offset_ms
-
-    @wall_offset_ms.setter
-    def wall_offset_ms(self, value: int) -> None:
-        self.node.wall_offset_ms = value
-
-    @property
-    def stopped(self) -> bool:
-        return self.node.stopped
-
-    def start(self, now_ms: int, wall_ms: int) -> None:
-        self.node.start(now_ms, wall_ms)
-
-    def connection_opened(self, conn: Connection) -> None:
-        self.node.connection_opened(conn)
-
     def frame_received(self, conn: Connection, frame: memoryview, now_ms: int) -> None:
         self._record(lambda recorder: recorder.received(conn, frame))
         self.node.frame_received(conn, frame, now_ms)
@@ -270,35 +253,14 @@ class TracedNode:
         self._record(lambda recorder: recorder.closed(conn))
         self.node.connection_closed(conn, now_ms)
 
-    def link_opened(self, link_id: LinkId, now_ms: int) -> None:
-        self.node.link_opened(link_id, now_ms)
-
     def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
         self._record(lambda recorder: recorder.received_on_link(link_id, frame))
         self.node.link_frame(link_id, frame, now_ms)
-
-    def link_closed(self, link_id: LinkId, *, refused: bool, now_ms: int) -> None:
-        self.node.link_closed(link_id, refused=refused, now_ms=now_ms)
-
-    def persisted(self, token: int, now_ms: int) -> None:
-        self.node.persisted(token, now_ms)
-
-    def persist_failed(self, token: int, error: DiskError, now_ms: int) -> None:
-        self.node.persist_failed(token, error, now_ms)
-
-    def tick(self, now_ms: int) -> None:
-        self.node.tick(now_ms)
-
-    def next_deadline_ms(self) -> int:
-        return self.node.next_deadline_ms()
 
     def process_pending(self, now_ms: int) -> Sequence[NodeEffect]:
         effects = self.node.process_pending(now_ms)
         self._record(lambda recorder: _record_effects(effects, recorder))
         return effects
-
-    def begin_shutdown(self, now_ms: int) -> None:
-        self.node.begin_shutdown(now_ms)
 
 
 def _record_effects(effects: Sequence[NodeEffect], recorder: TraceRecorder) -> None:

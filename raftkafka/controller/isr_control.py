@@ -151,12 +151,14 @@ def why_ineligible(image: MetadataImage, member: IsrMember, disabled_rules: Rule
     broker = image.brokers.get(member.node_id)
     if broker is None:
         return "not registered"
-    if Rule.REJECT_FENCED_IN_ISR not in disabled_rules:
+    unsafe_admit_fenced = Rule.REJECT_FENCED_IN_ISR in disabled_rules
+    unsafe_ignore_broker_epoch = Rule.REQUIRE_BROKER_EPOCH in disabled_rules
+    if not unsafe_admit_fenced:
         if broker.in_controlled_shutdown:
             return "shutting down"
         if broker.fenced:
             return "fenced"
-    if member.broker_epoch not in (-1, broker.broker_epoch) and Rule.REQUIRE_BROKER_EPOCH not in disabled_rules:
+    if member.broker_epoch not in (-1, broker.broker_epoch) and not unsafe_ignore_broker_epoch:
         return f"broker epoch mismatch: requested={member.broker_epoch} VS expected={broker.broker_epoch}"
     return ""
 

@@ -33,7 +33,7 @@ class Acknowledgements:
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
-        self._unsafe_reject_on_leader_change = replicas.is_disabled(Rule.RESOLVE_ACKS_AS_FOLLOWER)
+        self._unsafe_reject_on_leader_change = replicas.unsafe_skips(Rule.RESOLVE_ACKS_AS_FOLLOWER)
         self.deadlines: Deadlines[PendingProduce] = Deadlines(granularity_ms=16)
 
     def wait(self, pending: PendingProduce, deadline_ms: int, *, for_all: bool) -> None:

@@ -105,7 +105,7 @@ def _restart_log(replicas: Replicas, partition: Partition, leader_log_start_offs
         observed("log-restarted", partition=str(partition), log_end_offset=log.log_end_offset, log_start_offset=leader_log_start_offset)
     )
     # The high watermark jumps to the new start, which proves nothing about the records that producers wait for.
-    replicas.reject_acks_from(partition, leader_log_start_offset if replicas.is_disabled(Rule.FAIL_ACKS_ON_LOG_RESTART) else 0)
+    replicas.reject_acks_from(partition, leader_log_start_offset if replicas.unsafe_skips(Rule.FAIL_ACKS_ON_LOG_RESTART) else 0)
     log.truncate_fully_and_start_at(leader_log_start_offset)
     partition.clamp_high_watermark()
     replicas.mark_dirty(partition)
@@ -181,7 +181,7 @@ def _truncate(replicas: Replicas, partition: Partition, offset: int, *, reason: 
 
 def _update_high_watermark(replicas: Replicas, partition: Partition, leader_high_watermark: int) -> None:
     high_watermark = min(leader_high_watermark, partition.log.log_end_offset)
-    unsafe_lower = high_watermark < partition.high_watermark and replicas.is_disabled(Rule.KEEP_HIGH_WATERMARK)
+    unsafe_lower = high_watermark < partition.high_watermark and replicas.unsafe_skips(Rule.KEEP_HIGH_WATERMARK)
     if high_watermark > partition.high_watermark or unsafe_lower:
         partition.high_watermark = high_watermark
         replicas.mark_dirty(partition)

@@ -266,7 +266,7 @@ class Leader:
         """The verification guards of producers whose first batch of a transaction is waiting for the transaction coordinator."""
         self._replicas = replicas
         self._lag_max_ms = lag_max_ms
-        self._unsafe_concurrent_proposals = replicas.is_disabled(Rule.ONE_PROPOSAL)
+        self._unsafe_concurrent_proposals = replicas.unsafe_skips(Rule.ONE_PROPOSAL)
         self.update(registration, now_ms)
 
     def update(self, registration: PartitionRegistration, now_ms: int) -> None:

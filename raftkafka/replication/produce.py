@@ -49,7 +49,7 @@ class ProduceService:
         self._replicas = replicas
         self._acknowledgements = acknowledgements
         self._gaps = replicas.gaps
-        self._unsafe_ack_before_commit = replicas.is_disabled(Rule.ACKS_ALL_WAITS)
+        self._unsafe_ack_before_commit = replicas.unsafe_skips(Rule.ACKS_ALL_WAITS)
 
     def produce(self, entries: Sequence[ProduceEntry], *, acks: int, timeout_ms: int, wall_ms: int, now_ms: int, done: ProduceDone) -> None:
         """Appends each entry. Calls `done` with one result per entry, in order, now or in a later `process_pending` or `tick`.

@@ -277,7 +277,7 @@ class ReplicaManager:
         """Serves ListOffsets. A client (`replica_id` below 0) sees only committed offsets."""
         partition = self._replicas.find(key)
         partition.check_leader_epoch(current_leader_epoch)
-        unsafe_ignore_lag = self._replicas.is_disabled(Rule.LATEST_AFTER_CATCH_UP)
+        unsafe_ignore_lag = self._replicas.unsafe_skips(Rule.LATEST_AFTER_CATCH_UP)
         return list_offset(
             partition, timestamp, isolation_level=isolation_level, from_client=replica_id < 0, unsafe_ignore_lag=unsafe_ignore_lag
         )

@@ -65,11 +65,11 @@ class Replicas:
         self.node_id = node_id
         self.decisions = decisions
         self.disabled_rules = disabled_rules
-        self.unsafe_ignore_divergence = self.is_disabled(Rule.CHECK_DIVERGENCE)
-        self.unsafe_read_past_lso = self.is_disabled(Rule.HOLD_AT_STABLE_OFFSET)
-        self.unsafe_serve_uncommitted = self.is_disabled(Rule.SERVE_BELOW_HIGH_WATERMARK)
-        self._unsafe_admit_fenced = self.is_disabled(Rule.REJECT_FENCED_IN_ISR)
-        self._unsafe_ignore_broker_epoch = self.is_disabled(Rule.REQUIRE_BROKER_EPOCH)
+        self.unsafe_ignore_divergence = self.unsafe_skips(Rule.CHECK_DIVERGENCE)
+        self.unsafe_read_past_lso = self.unsafe_skips(Rule.HOLD_AT_STABLE_OFFSET)
+        self.unsafe_serve_uncommitted = self.unsafe_skips(Rule.SERVE_BELOW_HIGH_WATERMARK)
+        self._unsafe_admit_fenced = self.unsafe_skips(Rule.REJECT_FENCED_IN_ISR)
+        self._unsafe_ignore_broker_epoch = self.unsafe_skips(Rule.REQUIRE_BROKER_EPOCH)
         self.rack_aware = rack_aware
         self.failures = failures or Failures()
         self.broker_epoch = -1
@@ -93,8 +93,8 @@ class Replicas:
         self.log_starts_moved = False
         """Whether DeleteRecords advanced a log start offset since the last `process_pending`. The new offsets must be checkpointed soon."""
 
-    def is_disabled(self, rule: Rule) -> bool:
-        """Returns whether a safety rule is switched off for teaching. Hot paths keep the result in an `unsafe_` attribute."""
+    def unsafe_skips(self, rule: Rule) -> bool:
+        """Returns whether a safety rule is disabled. Hot paths keep the result in an `unsafe_` attribute."""
         return rule in self.disabled_rules
 
     def mark_dirty(self, partition: Partition) -> None:

@@ -80,7 +80,7 @@ class TransactionalProduce:
         """Sends a request to the transaction coordinator. None if there is no coordinator."""
         self.verifies = True
         """`transaction.partition.verification.enable`: whether to verify batches from clients that call AddPartitionsToTxn themselves."""
-        self._unsafe_skip_verification = replicas.is_disabled(Rule.VERIFY_BEFORE_APPEND)
+        self._unsafe_skip_verification = replicas.unsafe_skips(Rule.VERIFY_BEFORE_APPEND)
         self._replicas = replicas
         self._produce = produce
         self._markers = markers

@@ -229,7 +229,7 @@ class Transitions:
             return
         self._fetchers.unassign(partition.key)
         log = partition.log
-        if not self._replicas.is_disabled(Rule.RECORD_EPOCH_AT_ELECTION):
+        if not self._replicas.unsafe_skips(Rule.RECORD_EPOCH_AT_ELECTION):
             log.epochs.assign(registration.leader_epoch, log.log_end_offset)
         partition.leader_id = self._replicas.node_id
         partition.leader = Leader(partition, registration, self._replicas, lag_max_ms=self._lag_max_ms, now_ms=now_ms)

@@ -220,7 +220,8 @@ class LogManager:
         self._loading = False
         self._loaded = True
         progress.ended()
-        if Rule.CLEAR_SHUTDOWN_MARKER not in self._settings.disabled_rules:
+        unsafe_keep_markers = Rule.CLEAR_SHUTDOWN_MARKER in self._settings.disabled_rules
+        if not unsafe_keep_markers:
             self._withdraw_markers()
         self.retention.begin()
         self._checkpoints.due_by(0)
@@ -643,7 +644,8 @@ class LogManager:
 
     def _cleanable_end(self, log: PartitionLog) -> int:
         """Returns the offset below which the log is committed and has no open transactions."""
-        if Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules:  # Unsafe: compacts uncommitted records.
+        unsafe_compact_uncommitted = Rule.CLEAN_BELOW_HIGH_WATERMARK in self._settings.disabled_rules
+        if unsafe_compact_uncommitted:
             return log.log_end_offset
         if log in self.moves:
             return 0  # the copy may already have a record whose tombstone or transaction marker the cleaner would remove

@@ -12,6 +12,7 @@ import pytest
 
 TOUR = Path(__file__).parents[2] / "docs" / "code-tour.md"
 SOURCE_LINK = re.compile(r"\[`(\w+)`\]\(([\w./]+\.py)#L\d+\)")
+RULE_CHECK = re.compile(r"\bRule\.[A-Z_]+ (not )?in ")
 
 
 def with_current_lines(text: str) -> str:
@@ -34,6 +35,13 @@ def test_every_source_link_leads_to_its_definition() -> None:
 def test_a_link_to_a_missing_function_is_detected() -> None:
     with pytest.raises(AssertionError, match="defines no_such_function 0 times"):
         with_current_lines("[`no_such_function`](../raftkafka/raft/election.py#L1)")
+
+
+def test_every_branch_for_a_disabled_rule_has_the_mark_that_the_tour_promises() -> None:
+    paths = (TOUR.parents[1] / "raftkafka").rglob("*.py")
+    checks = [line for path in paths for line in path.read_text(encoding="utf-8").splitlines() if RULE_CHECK.search(line)]
+    assert len(checks) > 10
+    assert [line for line in checks if "unsafe_" not in line] == []
 
 
 if __name__ == "__main__":

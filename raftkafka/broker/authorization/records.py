@@ -74,8 +74,9 @@ def readable(services: Services, context: RequestContext, request: FetchRequestD
     client = _client(services, context)
     if client.authorizer.is_super_user(client.principal):
         return None
-    if request.session_epoch > 0 and Rule.AUTHORIZE_EVERY_FETCH in services.config.disabled_rules:
-        return None  # UNSAFE: a fetch session keeps reading after its ACL is removed
+    unsafe_trust_sessions = Rule.AUTHORIZE_EVERY_FETCH in services.config.disabled_rules
+    if request.session_epoch > 0 and unsafe_trust_sessions:
+        return None  # a fetch session keeps reading after its ACL is removed
     return lambda topic: client.may(Operation.READ, AclResource.TOPIC, topic)
 
 

@@ -227,9 +227,8 @@ class MetadataPublisher:
 
     def _may_control(self, start_offset: int) -> bool:
         services = self._components.services
-        if Rule.CATCH_UP_BEFORE_ACTIVATION in services.config.disabled_rules:
-            return True  # UNSAFE: the controller may act on an outdated image
-        return services.image.offset >= start_offset
+        unsafe_use_outdated_image = Rule.CATCH_UP_BEFORE_ACTIVATION in services.config.disabled_rules
+        return services.image.offset >= start_offset or unsafe_use_outdated_image
 
     def _holds_own_registration(self) -> bool:
         lifecycle = self._components.lifecycle

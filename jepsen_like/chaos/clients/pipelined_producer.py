@@ -18,6 +18,7 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 from jepsen_like.chaos.clients.session import SILENT, partition_of
 from jepsen_like.chaos.clients.worker import Worker
 from jepsen_like.history import OpType
+from raftkafka.tools.librdkafka.clients import flush, unwrap_fatal_error
 
 RECORDS_PER_SEND = 5
 """Each record is a batch of its own, so one send fills the five requests that an idempotent producer may have in flight."""
@@ -46,11 +47,11 @@ class PipelinedProducer(Worker):
             producer = Producer({**self._context.client, "client.id": self._context.task.name, **self._config()}, logger=SILENT)
             try:
                 self._produce(producer)
-            except (KafkaException, SystemError):  # confluent-kafka raises either for a fatal error, such as a gap in the sequence
+            except KafkaException:  # a fatal error, such as a gap in the sequence
                 if self._context.settings.is_steady:
                     raise
             finally:
-                with contextlib.suppress(KafkaException, SystemError):
+                with contextlib.suppress(KafkaException), unwrap_fatal_error():
                     producer.purge(in_queue=True, in_flight=True, blocking=False)
                     producer.poll(0)
 
@@ -74,7 +75,7 @@ class PipelinedProducer(Worker):
             next_send_s = time.monotonic() + _SEND_INTERVAL_S
             while (left_s := next_send_s - time.monotonic()) > 0:
                 producer.poll(max(left_s, 0.001))  # A delivery report is timed when it is polled.
-        producer.flush(_STEADY_FLUSH_TIMEOUT_S if settings.is_steady else _FLUSH_TIMEOUT_S)
+        flush(producer, _STEADY_FLUSH_TIMEOUT_S if settings.is_steady else _FLUSH_TIMEOUT_S)
 
     def _send(self, producer: Producer, producer_id: int, count: int) -> None:
         context = self._context

@@ -7,10 +7,7 @@ error of an idempotent producer also ends its process, because its later sequenc
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Iterator
-
-from confluent_kafka import KafkaError, KafkaException
+from confluent_kafka import KafkaError
 
 from jepsen_like.history import OpType
 
@@ -48,18 +45,3 @@ def class_of_all(codes: list[int | None]) -> OpType:
     if all(code is not None and class_of(code) is OpType.FAIL for code in codes):
         return OpType.FAIL
     return OpType.INFO
-
-
-@contextlib.contextmanager
-def unwrap_fatal_error() -> Iterator[None]:
-    """Makes a flush, commit or abort raise `KafkaException` for a fatal producer error, such as fencing.
-
-    confluent-kafka 2.16 continues to flush after such an error, and runs the next callback while the exception is pending. Python then
-    raises `SystemError`, with the original exception as its cause.
-    """
-    try:
-        yield
-    except SystemError as error:
-        if isinstance(error.__cause__, KafkaException):
-            raise error.__cause__ from None
-        raise

@@ -24,12 +24,11 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Message, Producer, TopicPartition
 
-from jepsen_like.chaos.clients.results import unwrap_fatal_error
 from jepsen_like.chaos.clients.session import CLOSING_THREAD, SILENT, key_of, partition_of, record_of, topic_of
 from jepsen_like.chaos.clients.tuning import SHORT_TIMEOUTS, Tuning
 from jepsen_like.chaos.recording import OperationLog
 from jepsen_like.history import OpType
-from raftkafka.tools.librdkafka.clients import records_of
+from raftkafka.tools.librdkafka.clients import flush, records_of, unwrap_fatal_error
 
 GROUP = "copiers"
 _MAX_CONSUMED = 100
@@ -155,8 +154,7 @@ class TransactionalSession:
             for place, (key, value) in enumerate(sends):
                 response = functools.partial(delivered, place)
                 self._producer.produce(topic_of(key, self._topic), value=str(value), partition=partition_of(key), on_delivery=response)
-            with unwrap_fatal_error():
-                self._producer.flush(self._tuning.call_timeout_s)
+            flush(self._producer, self._tuning.call_timeout_s)
         finally:
             self.broken |= any(offsets.get(place) is None for place in range(len(sends)))
         return [["send", key, [offsets.get(place), value]] for place, (key, value) in enumerate(sends)]

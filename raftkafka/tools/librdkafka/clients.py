@@ -9,12 +9,15 @@ Sources: the configuration references of Apache Kafka 4.3 and of librdkafka 2.16
 
 from __future__ import annotations
 
+import contextlib
 import logging
+import math
 import re
 import signal
 import socket
 import sys
-from collections.abc import Callable, Mapping, Sequence
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from types import FrameType
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -96,12 +99,25 @@ def open_producer(
     return _open(Producer, wanted)
 
 
-def flush(producer: Producer) -> None:
-    """Waits for all delivery reports. Raises `KafkaException` as soon as the producer has a fatal error.
+@contextlib.contextmanager
+def unwrap_fatal_error() -> Iterator[None]:
+    """Makes a flush, commit or abort raise `KafkaException` for a fatal producer error, such as fencing.
 
-    With a timeout of 0.2 s or more, confluent-kafka 2.16 continues to wait after such an error, and then raises `SystemError`.
+    With a timeout of 0.2 s or more, confluent-kafka 2.16 continues to wait after such an error, and runs the next callback while the
+    exception is pending. Python then raises `SystemError`, with the original exception as its cause.
     """
-    while producer.flush(0.1):
+    try:
+        yield
+    except SystemError as error:
+        if isinstance(error.__cause__, KafkaException):
+            raise error.__cause__ from None
+        raise
+
+
+def flush(producer: Producer, timeout_s: float = math.inf) -> None:
+    """Waits for all delivery reports. It waits in short steps, so that a fatal error raises `KafkaException` at once."""
+    deadline = time.monotonic() + timeout_s
+    while producer.flush(0.1) and time.monotonic() < deadline:
         pass
 
 

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 import attrs
 from confluent_kafka import Consumer, Producer
 
-from raftkafka.cluster.bench.measures import STEADY_PRODUCER, new_topic
+from raftkafka.cluster.bench.measures import STEADY_PRODUCER, new_topic, repeated
 from raftkafka.cluster.systems import System
 
 PARTITIONS = 6
@@ -86,22 +86,16 @@ def _listen(process: subprocess.Popen[str], timestamps: list[float]) -> None:
 def _written(system: System, topic: str) -> Iterator[None]:
     """Produces a record to every partition every few milliseconds during the block."""
     producer = Producer({**system.client, **STEADY_PRODUCER})
-    done = threading.Event()
 
     def write() -> None:
-        while not done.wait(_WRITE_EVERY_S):
-            for partition in range(PARTITIONS):
-                producer.produce(topic, b"x", partition=partition)
-            producer.poll(0)
+        time.sleep(_WRITE_EVERY_S)
+        for partition in range(PARTITIONS):
+            producer.produce(topic, b"x", partition=partition)
+        producer.poll(0)
 
-    writer = threading.Thread(target=write)
-    writer.start()
-    try:
+    with repeated(write):
         yield
-    finally:
-        done.set()
-        writer.join()
-        producer.flush(_TIMEOUT_S)
+    producer.flush(_TIMEOUT_S)
 
 
 @contextmanager

@@ -13,7 +13,8 @@ import statistics
 import subprocess
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
@@ -146,30 +147,41 @@ def java_produce_throughput(system: System, topic: str, *, count: int) -> float:
     return float(summary.split(" records/sec (")[1].split(" MB/sec")[0])
 
 
-def latency_ms(system: System, topic: str, *, rate: int, seconds: float) -> tuple[float, float]:
-    """Returns the p50 and p99 latency from `produce` to acknowledgement at a steady rate, with acks=all and linger.ms=0.
+@contextmanager
+def repeated(step: Callable[[], object]) -> Iterator[None]:
+    """Calls `step` again and again in a thread, until the block ends."""
+    done = threading.Event()
 
-    A thread blocks on the acknowledgements instead of spinning, which leaves the CPU to the brokers.
-    """
+    def run() -> None:
+        while not done.is_set():
+            step()
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
+def polled(producer: Producer) -> AbstractContextManager[None]:
+    """Blocks on the acknowledgements in a thread instead of spinning, which leaves the CPU to the brokers."""
+    return repeated(lambda: producer.poll(0.1))
+
+
+def latency_ms(system: System, topic: str, *, rate: int, seconds: float) -> tuple[float, float]:
+    """Returns the p50 and p99 latency from `produce` to acknowledgement at a steady rate, with acks=all and linger.ms=0."""
     producer = Producer({**system.client, **STEADY_PRODUCER})
     producer.produce(topic, value=b"first")
     producer.flush(30)
     taken: list[float] = []
-    done = threading.Event()
-
-    def poll() -> None:
-        while not done.is_set():
-            producer.poll(0.1)
-
-    poller = threading.Thread(target=poll)
-    poller.start()
-    begin = time.perf_counter()
-    for number in range(int(rate * seconds)):
-        time.sleep(max(0.0, begin + number / rate - time.perf_counter()))
-        producer.produce(topic, value=b"x" * 100, on_delivery=_timer(taken, time.perf_counter()))
-    producer.flush(30)
-    done.set()
-    poller.join()
+    with polled(producer):
+        begin = time.perf_counter()
+        for number in range(int(rate * seconds)):
+            time.sleep(max(0.0, begin + number / rate - time.perf_counter()))
+            producer.produce(topic, value=b"x" * 100, on_delivery=_timer(taken, time.perf_counter()))
+        producer.flush(30)
     taken.sort()
     return 1000 * taken[len(taken) // 2], 1000 * taken[int(len(taken) * 0.99)]
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import itertools
 import math
 import statistics
-import threading
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -14,7 +13,7 @@ from functools import partial
 import attrs
 from confluent_kafka import Producer
 
-from raftkafka.cluster.bench.measures import delete_topic, new_topic
+from raftkafka.cluster.bench.measures import delete_topic, new_topic, polled
 from raftkafka.cluster.systems import System
 
 PARTITIONS = 6
@@ -54,19 +53,8 @@ def paced_producer(system: System, load: Load) -> Iterator[Callable[[int, float]
     for partition in range(PARTITIONS):
         producer.produce(topic, value=b"connect", partition=partition)
     producer.flush(_DRAIN_TIMEOUT_S)
-    done = threading.Event()
-
-    def poll() -> None:
-        while not done.is_set():
-            producer.poll(0.1)
-
-    poller = threading.Thread(target=poll)
-    poller.start()
-    try:
+    with polled(producer):
         yield partial(_sample, system, producer, topic, load)
-    finally:
-        done.set()
-        poller.join()
     delete_topic(system, topic)
 
 

@@ -11,5 +11,6 @@ Read in this order:
 - `commands`: the `raftkafka cluster` commands. `status`, `screen` and `topics_screen` format their output.
 - `faults`: fault injection. `securing`: TLS, SASL and ACLs.
 - `elastic`: scaling, rolling restarts and disk loss.
+- `workload` and `ledger`: a producer and a consumer on a topic, and the check that no acknowledged record is lost.
 - `systems`: temporary clusters of raftkafka or Apache Kafka, which `bench`, `balance_demo` and chaos runs use.
 """

@@ -17,16 +17,17 @@ from confluent_kafka.cimpl import NewTopic
 
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster import systems
-from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
 from raftkafka.cluster.balance_demo.picture import picture
 from raftkafka.cluster.balance_demo.reasons import Reasons
 from raftkafka.cluster.balance_demo.sampler import SAMPLE_S, LoadSampler, Sample, balanced_after_s, peak_to_mean
 from raftkafka.cluster.bench import measures
+from raftkafka.cluster.workload import Workload
 
 TOPIC = "orders"
 PARTITIONS = 24
 BROKERS = (1, 2, 3)
 BYTES_PER_SECOND = 4e6
+RECORD_BYTES = 4096
 LIMIT = 1.3
 """The cluster counts as balanced when no broker's load exceeds this multiple of the mean."""
 _MEAN_WIDTH = 10
@@ -40,6 +41,18 @@ def create_topic_with_one_leader(
     config = {"min.insync.replicas": str(len(replicas) // 2 + 1)}
     wanted = NewTopic(topic, partitions, replica_assignment=[list(replicas) for _ in range(partitions)], config=config)
     admin.create_topics([wanted])[topic].result(30)
+
+
+def zipf(count: int) -> list[float]:
+    """Returns fractions that sum to 1 and fall as 1/rank. With 24 partitions, the first gets 26% and the last 1%."""
+    whole = sum(1 / rank for rank in range(1, count + 1))
+    return [1 / rank / whole for rank in range(1, count + 1)]
+
+
+def start_skewed_load(bootstrap: str, topic: str, *, partitions: int = PARTITIONS, bytes_per_second: float = BYTES_PER_SECOND) -> Workload:
+    """Starts a load whose rates follow `zipf`."""
+    rates = [share * bytes_per_second / RECORD_BYTES for share in zipf(partitions)]
+    return Workload({"bootstrap.servers": bootstrap}, topic, rates, record_bytes=RECORD_BYTES, producer={"linger.ms": 50})
 
 
 def shifted(shares: Sequence[float], leaders: Mapping[int, int]) -> list[float]:
@@ -70,14 +83,16 @@ def _show(bootstrap: str, *, seconds: float, picture_path: Path | None) -> int:
     print(f"{len(BROKERS)} brokers, topic {TOPIC} with {PARTITIONS} partitions; broker 1 leads them all.")
     print(f"{BYTES_PER_SECOND / 1e6:.0f} MB/s, read by one consumer; {first:.0f} % for partition 0, and less for each further one.")
     print(f"Each bar is one broker's network traffic in MB/s; | is {LIMIT} times the mean.\n")
-    load = SkewedLoad(bootstrap, TOPIC, zipf(PARTITIONS), bytes_per_second=BYTES_PER_SECOND)
+    load = start_skewed_load(bootstrap, TOPIC)
     sampler, reasons = LoadSampler(bootstrap, TOPIC, load), Reasons(bootstrap)
     try:
         _watch(sampler, reasons, until_s=seconds / 2)
         shift_s = sampler.now_s
-        load.shares = shifted(load.shares, sampler.leaders)
+        load.rates = shifted(load.rates, sampler.leaders)
         print("\nThe load shifts: the partitions of the broker that leads the most are the busiest now.\n")
         _watch(sampler, reasons, until_s=seconds)
+        sampler.stop()
+        problems = [*load.verdict(), *load.errors]
     finally:
         sampler.stop()
         load.stop()
@@ -87,7 +102,7 @@ def _show(bootstrap: str, *, seconds: float, picture_path: Path | None) -> int:
             picture_path, picture(sampler.samples, title=title, events=[(0.0, "all on broker 1"), (shift_s, "the load shifts")])
         )
         print(f"\nWrote the chart to {picture_path}.")
-    return _conclude(load, sampler, shift_s)
+    return _conclude(load, sampler, shift_s, problems)
 
 
 def _watch(sampler: LoadSampler, reasons: Reasons, *, until_s: float) -> None:
@@ -117,7 +132,7 @@ def _bar(ratio: float) -> str:
     return "".join("#" if place < filled else "|" if place == limit else "." for place in range(width))
 
 
-def _conclude(load: SkewedLoad, sampler: LoadSampler, shift_s: float) -> int:
+def _conclude(load: Workload, sampler: LoadSampler, shift_s: float, problems: Sequence[str]) -> int:
     is_good = True
     for what, window in (("at the beginning", sampler.between(0.0, shift_s)), ("after the shift", sampler.between(shift_s))):
         began_s = window[0].at_s - SAMPLE_S
@@ -127,8 +142,7 @@ def _conclude(load: SkewedLoad, sampler: LoadSampler, shift_s: float) -> int:
         is_good = is_good and balanced_s is not None
         when = "not balanced at the end" if balanced_s is None else f"every broker within {LIMIT} times the mean after {balanced_s:.1f} s"
         print(f"{what}: {when}; {sum(count for _, count in moves)} leaderships moved{last}; final ratio {peak_to_mean(window[-10:]):.2f}")
-    pauses = [load.longest_pause_s(partition) for partition, share in enumerate(zipf(PARTITIONS)) if share > 0.03]
-    print(f"{load.record_count} records were acknowledged; the longest pause of a busy partition was {1000 * max(pauses):.0f} ms")
-    problems = load.verdict()
+    pauses = [each.longest_gap_s for each, share in zip(load.ledger.partitions, zipf(PARTITIONS), strict=True) if share > 0.03]
+    print(f"{load.ledger.acknowledged} records were acknowledged; the longest pause of a busy partition was {1000 * max(pauses):.0f} ms")
     print("\n".join(problems[:10]) if problems else "no client errors; no records lost, duplicated or reordered")
     return 0 if is_good and not problems else 1

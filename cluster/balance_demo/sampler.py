@@ -14,7 +14,7 @@ from collections.abc import Mapping
 import attrs
 from confluent_kafka.admin import AdminClient
 
-from raftkafka.cluster.balance_demo.load import SkewedLoad
+from raftkafka.cluster.workload import Workload
 
 SAMPLE_S = 0.5
 WINDOW = 3
@@ -32,7 +32,7 @@ class Sample:
 class LoadSampler:
     """Takes samples in a thread until `stop`."""
 
-    def __init__(self, bootstrap: str, topic: str, load: SkewedLoad) -> None:
+    def __init__(self, bootstrap: str, topic: str, load: Workload) -> None:
         self.samples: list[Sample] = []
         self.leaders: dict[int, int] = {}
         self._admin = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0})
@@ -72,7 +72,9 @@ class LoadSampler:
             before, before_s = counts, now_s
 
     def _counts(self) -> tuple[list[int], list[int]]:
-        return list(self._load.acked_bytes), list(self._load.consumed_bytes)
+        """Returns the produced and the consumed bytes of each partition."""
+        partitions, size = self._load.ledger.partitions, self._load.record_bytes
+        return [size * each.acknowledged for each in partitions], [size * each.read for each in partitions]
 
     def _read_leaders(self) -> tuple[list[int], dict[int, list[int]], tuple[int, ...]]:
         """Returns the live brokers, the replicas of each partition, and the partitions whose leader changed since the last call."""

@@ -9,7 +9,6 @@ from __future__ import annotations
 import bisect
 import itertools
 import signal
-import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,8 +17,7 @@ from typing import Any
 import attrs
 from confluent_kafka import Producer
 
-from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
-from raftkafka.cluster.balance_demo.run import create_topic_with_one_leader
+from raftkafka.cluster.balance_demo.run import create_topic_with_one_leader, start_skewed_load
 from raftkafka.cluster.balance_demo.sampler import LoadSampler, balanced_after_s, peak_to_mean
 from raftkafka.cluster.bench.leaders import elect_preferred, leaders_of, prefer, replica_order
 from raftkafka.cluster.bench.measures import (
@@ -31,6 +29,7 @@ from raftkafka.cluster.bench.measures import (
     in_sync,
     new_topic,
     ready,
+    repeated,
 )
 from raftkafka.cluster.systems import Node, System
 from raftkafka.cluster.waiting import wait_until
@@ -74,7 +73,6 @@ def steady_writes(system: System, topic: str, *, partitions: int) -> Iterator[Ac
     """Produces a record to every partition 200 times a second from a thread. Flushes the producer at the end of the block."""
     producer = Producer({**system.client, **STEADY_PRODUCER})
     acks = Acks(times={partition: [] for partition in range(partitions)})
-    done = threading.Event()
 
     def delivered(error: Any, message: Any) -> None:
         if error is None:
@@ -83,21 +81,15 @@ def steady_writes(system: System, topic: str, *, partitions: int) -> Iterator[Ac
             acks.errors += 1
 
     def write() -> None:
-        while not done.is_set():
-            for partition in range(partitions):
-                producer.produce(topic, value=b"x" * 100, partition=partition, on_delivery=delivered)
-            producer.poll(0)
-            time.sleep(0.005)
-        producer.flush(60)
+        for partition in range(partitions):
+            producer.produce(topic, value=b"x" * 100, partition=partition, on_delivery=delivered)
+        producer.poll(0)
+        time.sleep(0.005)
 
-    writer = threading.Thread(target=write)
-    writer.start()
-    try:
+    with repeated(write):
         wait_until(lambda: all(acks.times.values()), timeout_s=60, what="a first acknowledgement of every partition")
         yield acks
-    finally:
-        done.set()
-        writer.join()
+    producer.flush(60)
 
 
 def leader_move_pauses_s(system: System, *, count: int) -> list[float]:
@@ -177,7 +169,7 @@ def skewed_load(system: System, *, seconds: float) -> SkewedRun:
     """
     topic = f"skewed-{time.monotonic_ns()}"
     create_topic_with_one_leader(system.bootstrap, topic=topic, partitions=SKEWED_PARTITIONS)
-    load = SkewedLoad(system.bootstrap, topic, zipf(SKEWED_PARTITIONS), bytes_per_second=SKEWED_BYTES_PER_S)
+    load = start_skewed_load(system.bootstrap, topic, partitions=SKEWED_PARTITIONS, bytes_per_second=SKEWED_BYTES_PER_S)
     sampler = LoadSampler(system.bootstrap, topic, load)
     try:
         time.sleep(seconds)

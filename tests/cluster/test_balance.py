@@ -13,9 +13,15 @@ from collections.abc import Callable
 import pytest
 from confluent_kafka.admin import AdminClient, ConfigResource
 
-from raftkafka.cluster.balance_demo.load import SkewedLoad, zipf
 from raftkafka.cluster.balance_demo.reasons import fetch_balance
-from raftkafka.cluster.balance_demo.run import BYTES_PER_SECOND, LIMIT, PARTITIONS, TOPIC, create_topic_with_one_leader, shifted
+from raftkafka.cluster.balance_demo.run import (
+    BYTES_PER_SECOND,
+    LIMIT,
+    TOPIC,
+    create_topic_with_one_leader,
+    shifted,
+    start_skewed_load,
+)
 from raftkafka.cluster.balance_demo.sampler import LoadSampler, balanced_after_s, peak_to_mean
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterResponse
@@ -35,19 +41,20 @@ def test_skewed_load_is_balanced_without_oscillation(balancing_cluster: Callable
     """Broker 1 leads all 24 partitions, and two of them have 40 % of the load. Later the load shifts to the partitions of one broker."""
     cluster = balancing_cluster()
     create_topic_with_one_leader(cluster.bootstrap)
-    load = SkewedLoad(cluster.bootstrap, TOPIC, zipf(PARTITIONS), bytes_per_second=BYTES_PER_SECOND)
+    load = start_skewed_load(cluster.bootstrap, TOPIC)
     sampler = LoadSampler(cluster.bootstrap, TOPIC, load)
     try:
         _wait_until(sampler, BALANCED_S + 2)
         shift_s = sampler.now_s
-        load.shares = shifted(load.shares, sampler.leaders)
+        load.rates = shifted(load.rates, sampler.leaders)
         _wait_until(sampler, shift_s + BALANCED_S)
         balance = wait_until(lambda: _stable_balance(cluster), timeout_s=STABLE_TIMEOUT_S, what=f"{STEADY_S} s without a load-based move")
         since_shift_ms = 1_000 * (sampler.now_s - shift_s)
+        sampler.stop()
+        assert (load.verdict(), load.errors) == ([], [])
     finally:
         sampler.stop()
         load.stop()
-    assert load.verdict() == []
     for window in (sampler.between(0.0, shift_s), sampler.between(shift_s)):
         assert peak_to_mean(window[:3]) > LIMIT, "there was nothing to balance"
         balanced_s = balanced_after_s(window, limit=LIMIT)
@@ -71,7 +78,7 @@ def test_replicas_move_when_leader_moves_cannot_balance_the_load(balancing_clust
     """
     cluster = balancing_cluster()
     create_topic_with_one_leader(cluster.bootstrap, partitions=12, replicas=[1])
-    load = SkewedLoad(cluster.bootstrap, TOPIC, zipf(12), bytes_per_second=2 * BYTES_PER_SECOND)
+    load = start_skewed_load(cluster.bootstrap, TOPIC, partitions=12, bytes_per_second=2 * BYTES_PER_SECOND)
     sampler = LoadSampler(cluster.bootstrap, TOPIC, load)
     try:
         wait_until(
@@ -81,10 +88,11 @@ def test_replicas_move_when_leader_moves_cannot_balance_the_load(balancing_clust
         )
         wait_until(lambda: not _throttles(cluster), what="no throttle is left")
         balance = fetch_balance(cluster.bootstrap)
+        sampler.stop()
+        assert (load.verdict(), load.errors) == ([], [])
     finally:
         sampler.stop()
         load.stop()
-    assert load.verdict() == []
     assert {move.kind for move in balance.recent if move.topic == TOPIC} == {"replica"}
     print(f"balanced after {sampler.samples[-1].at_s:.1f} s by {len(balance.recent)} moves")
 

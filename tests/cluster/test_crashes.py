@@ -39,13 +39,13 @@ def leader_that_is_not_the_controller(cluster: RealCluster, topic: str) -> int:
 
 def kill_and_heal(cluster: RealCluster, load: Load, node_id: int) -> None:
     """Kills a node, checks that all partitions stay available, and restarts the node."""
-    killed_at = time.monotonic()
+    load.ledger.take_gaps_s(time.monotonic())
     cluster.kill(node_id)
-    load.writer.wait_for_acks()
-    assert load.writer.longest_gap_s(killed_at) < KILL_GAP_S
+    load.wait_for_acks()
+    assert min(load.ledger.take_gaps_s(time.monotonic())) < KILL_GAP_S
     cluster.start(node_id)
     cluster.wait_healed()
-    load.writer.wait_for_acks()
+    load.wait_for_acks()
 
 
 def test_killed_leader(own_cluster: Start) -> None:
@@ -53,7 +53,7 @@ def test_killed_leader(own_cluster: Start) -> None:
     with load_on(cluster) as load:
         kill_and_heal(cluster, load, leader_that_is_not_the_controller(cluster, load.topic))
         load.finish_and_verify()
-        assert load.writer.errors == []
+        assert not load.producer_errors
 
 
 def test_killed_controller_that_is_also_a_partition_leader(own_cluster: Start) -> None:
@@ -63,7 +63,7 @@ def test_killed_controller_that_is_also_a_partition_leader(own_cluster: Start) -
         assert controller in {cluster.leader_of(load.topic, partition) for partition in range(PARTITIONS)}
         kill_and_heal(cluster, load, controller)
         load.finish_and_verify()
-        assert load.writer.errors == []
+        assert not load.producer_errors
 
 
 def test_active_controller_killed_three_times(own_cluster: Start) -> None:
@@ -72,7 +72,7 @@ def test_active_controller_killed_three_times(own_cluster: Start) -> None:
         for _ in range(3):
             kill_and_heal(cluster, load, cluster.controller_id())
         load.finish_and_verify()
-        assert load.writer.errors == []
+        assert not load.producer_errors
 
 
 def test_all_nodes_killed_at_once_and_restarted(own_cluster: Start) -> None:
@@ -82,9 +82,9 @@ def test_all_nodes_killed_at_once_and_restarted(own_cluster: Start) -> None:
         time.sleep(0.5)
         cluster.start(1, 2, 3)
         cluster.wait_healed()
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
         load.finish_and_verify()
-        assert load.writer.errors == []
+        assert not load.producer_errors
 
 
 def test_no_write_is_acknowledged_while_two_of_three_nodes_are_down(own_cluster: Start) -> None:
@@ -95,9 +95,9 @@ def test_no_write_is_acknowledged_while_two_of_three_nodes_are_down(own_cluster:
         others = [node_id for node_id in cluster.node_ids if node_id != survivor]
         cluster.kill(*others)
         time.sleep(0.5)  # Acknowledgements of records that were replicated before the kill may still be in flight.
-        acknowledged, seen = load.writer.ack_count, len(load.reader.seen[0])
+        acknowledged, seen = load.ledger.acknowledged, load.ledger.partitions[0].read
         time.sleep(3)
-        assert load.writer.ack_count == acknowledged
+        assert load.ledger.acknowledged == acknowledged
         assert seen > 0
         error = produce_one(cluster, load.topic, b"refused", retries=0, partition=0)
         assert error is not None
@@ -105,7 +105,7 @@ def test_no_write_is_acknowledged_while_two_of_three_nodes_are_down(own_cluster:
         assert read_values(cluster, load.topic, count=1)
         cluster.start(*others)
         cluster.wait_healed()
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
         load.finish_and_verify()
 
 
@@ -181,7 +181,7 @@ def test_killed_group_coordinator_keeps_the_members_and_their_committed_offsets(
         assert committed_offsets(members) == committed
         for member in members:
             member.close()
-        load.writer.stop()
+        load.stop_producing()
 
 
 def member_of(cluster: RealCluster, group: str, topic: str) -> Consumer:
@@ -205,14 +205,14 @@ def test_graceful_leader_shutdown_causes_only_a_short_gap(own_cluster: Start) ->
     cluster = own_cluster()
     with load_on(cluster) as load:
         leader = leader_that_is_not_the_controller(cluster, load.topic)
-        began = time.monotonic()
+        load.ledger.take_gaps_s(time.monotonic())
         cluster.stop(leader)
-        load.writer.wait_for_acks()
-        assert load.writer.longest_gap_s(began) < STOP_GAP_S
+        load.wait_for_acks()
+        assert min(load.ledger.take_gaps_s(time.monotonic())) < STOP_GAP_S
         cluster.start(leader)
         cluster.wait_healed()
         load.finish_and_verify()
-        assert load.writer.errors == []
+        assert not load.producer_errors
 
 
 def test_rolling_restart_of_all_nodes(own_cluster: Start) -> None:
@@ -222,9 +222,9 @@ def test_rolling_restart_of_all_nodes(own_cluster: Start) -> None:
             cluster.stop(node_id)
             cluster.start(node_id)
             cluster.wait_healed()
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
         load.finish_and_verify()
-        assert load.writer.errors == []
+        assert not load.producer_errors
 
 
 def test_paused_leader_is_replaced_and_rejoins_without_data_loss(own_cluster: Start) -> None:
@@ -233,12 +233,12 @@ def test_paused_leader_is_replaced_and_rejoins_without_data_loss(own_cluster: St
         leader = cluster.leader_of(load.topic, 0)
         cluster.pause(leader)
         wait_until(lambda: (view := cluster.partition_view(load.topic, 0)) and view.leader_id not in (leader, -1), what="another leader")
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
         cluster.resume(leader)
         cluster.wait_healed()
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
         load.finish_and_verify()
-        assert load.writer.errors == []
+        assert not load.producer_errors
 
 
 @pytest.mark.parametrize("one_way", [False, True], ids=["both ways", "one way"])
@@ -249,10 +249,10 @@ def test_leader_isolated_by_a_network_partition(own_cluster: Start, one_way: boo
         leader = cluster.leader_of(load.topic, 0)
         cluster.partition(leader, one_way=one_way)
         wait_until(lambda: _moved(cluster, load.topic, leader), what="another leader")
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
         cluster.heal()
         cluster.wait_healed()
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
         load.finish_and_verify()
 
 

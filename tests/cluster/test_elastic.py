@@ -39,18 +39,18 @@ def test_all_three_nodes_are_replaced_by_new_ones_under_load(
     own_cluster: Callable[..., RealCluster], capsys: pytest.CaptureFixture[str]
 ) -> None:
     cluster = own_cluster()
-    load = Load(cluster, topic="load", config={"min.insync.replicas": "2"})
-    load.writer.wait_for_acks()
+    load = Load(cluster)
+    load.wait_for_acks()
 
     # Replace each node. The new node gets its share of the replicas and becomes a voter; the old node is drained and removed.
     for old in (1, 2, 3):
         new = cluster.scale_out(roles=BOTH)
         assert new == old + 3
         wait_until(lambda new=new: new in voters(cluster), what=f"node {new} votes")  # type: ignore[misc]
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
         cluster.scale_in(old)
         assert not cluster.layout.directory.joinpath(f"node{old}").exists()
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
 
     assert cluster.node_ids == voters(cluster) == [4, 5, 6]
     view = cluster.view()
@@ -62,8 +62,8 @@ def test_all_three_nodes_are_replaced_by_new_ones_under_load(
     assert "throttled" not in described(cluster, "topics", "load", capsys)
 
     load.finish_and_verify()
-    assert load.writer.errors == []
-    assert load.reader.errors == []
+    assert not load.producer_errors
+    assert not load.consumer_errors
 
     # Without a spare broker, draining fails before it changes anything.
     with pytest.raises(ClusterError, match=r"Broker 4 cannot be drained: .* has 3 replicas, and there would be only 2 other live brokers"):
@@ -82,8 +82,8 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     own_cluster: Callable[..., RealCluster], capsys: pytest.CaptureFixture[str]
 ) -> None:
     cluster = own_cluster()
-    load = Load(cluster, topic="load", config={"min.insync.replicas": "2"})
-    load.writer.wait_for_acks()
+    load = Load(cluster)
+    load.wait_for_acks()
 
     cluster.create_topic("single", partitions=3, replicas=1)
     with pytest.raises(ClusterError, match=r"node 2 is the only live in-sync replica of 1 partitions, such as single-\d"):
@@ -93,12 +93,12 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
 
     before = directory_id(cluster, 2)
     cluster.wipe(2, kill=True)
-    load.writer.wait_for_acks()
+    load.wait_for_acks()
     cluster.start(2)
     assert directory_id(cluster, 2) != before
     cluster.wait_healed()
     wait_until(lambda: voters(cluster) == [1, 2, 3], what="node 2 votes again")
-    load.writer.wait_for_acks()
+    load.wait_for_acks()
 
     pids = {node.node_id: node.pid_path.read_text() for node in cluster.layout.nodes}
     leader = cluster.controller_id()
@@ -106,10 +106,10 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     first = 1 if leader != 1 else 2
     (cluster.layout.directory / "roll.json").write_text(json.dumps({str(first): int(pids[first])}))
     capsys.readouterr()
-    began = time.monotonic()
+    load.ledger.take_gaps_s(time.monotonic())
     cluster.roll()
     # The gap is about 150 ms on an idle machine (docs/reference/benchmarks.md). Here, starting nodes compete for the CPU.
-    assert load.writer.longest_gap_of_a_partition_s(began) < MOVED_WITHIN_S
+    assert max(load.ledger.take_gaps_s(time.monotonic())) < MOVED_WITHIN_S
     text = capsys.readouterr().out
     assert f"continuing: node {first} was already restarted" in text
     order = [int(line.split()[-1]) for line in text.splitlines() if "restarting node" in line]
@@ -118,8 +118,8 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     assert changed == [node_id for node_id in (1, 2, 3) if node_id != first]
 
     load.finish_and_verify()
-    assert load.writer.errors == []
-    assert load.reader.errors == []
+    assert not load.producer_errors
+    assert not load.consumer_errors
 
 
 @pytest.mark.usefixtures("interruptible")

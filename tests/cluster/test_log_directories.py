@@ -10,18 +10,17 @@ from pathlib import Path
 
 import pytest
 import trio
-from confluent_kafka import Consumer, Producer
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId, random_id
 from raftkafka.client.cluster import open_cluster
 from raftkafka.cluster.processes import send_signal
-from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
+from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.alter_replica_log_dirs import AlterReplicaLogDir, AlterReplicaLogDirsRequest, AlterReplicaLogDirTopic
 from raftkafka.protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, MetaProperties, encode_meta_properties
-from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster
+from tests.cluster.workload import Load, load_on
 from tests.java.tool_server import run_tool
 
 pytestmark = pytest.mark.cluster
@@ -91,49 +90,15 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
     cluster = Cluster(tmp_path)
     try:
         cluster.up()
-        cluster.create_topic(TOPIC, partitions=PARTITIONS, replicas=3, config={"min.insync.replicas": "2"})
         yield cluster
     finally:
         cluster.close()
 
 
-class Load:
-    """An acks=all producer that writes to all partitions. `acknowledged` holds the values that must be read back."""
-
-    def __init__(self, bootstrap: str) -> None:
-        self.acknowledged: list[bytes] = []
-        self.failed: list[str] = []
-        self._producer = Producer({"bootstrap.servers": bootstrap, "acks": "all", "linger.ms": 5, "enable.idempotence": True})
-        self._next = 0
-
-    def send(self, count: int) -> None:
-        for _ in range(count):
-            value = b"%d" % self._next
-            self._producer.produce(TOPIC, value=value, partition=self._next % PARTITIONS, on_delivery=self._delivered)
-            self._next += 1
-        assert self._producer.flush(TIMEOUT_S) == 0
-
-    def _delivered(self, error: object, message: object) -> None:
-        if error is not None:
-            self.failed.append(str(error))
-        else:
-            self.acknowledged.append(message.value())  # type: ignore[attr-defined]
-
-
-def read_all(bootstrap: str, count: int) -> list[bytes]:
-    consumer = Consumer(
-        {"bootstrap.servers": bootstrap, "group.id": "reader", "auto.offset.reset": "earliest", "enable.auto.commit": False}
-    )
-    consumer.subscribe([TOPIC])
-    values: list[bytes] = []
-
-    def poll() -> bool:
-        values.extend(message.value() for message in records_of(consumer, consumer.consume(1000, 0.2)))
-        return len(values) >= count
-
-    wait_until(poll, what=f"{count} records")
-    consumer.close()
-    return values
+@pytest.fixture
+def load(cluster: Cluster) -> Iterator[Load]:
+    with load_on(cluster, topic=TOPIC, partitions=PARTITIONS, **{"linger.ms": 50}) as load:
+        yield load
 
 
 def replicas_of(cluster: Cluster, partition: int) -> list[int]:
@@ -144,20 +109,18 @@ def replicas_of(cluster: Cluster, partition: int) -> list[int]:
 
 
 @pytest.mark.java
-def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, tmp_path: Path) -> None:
-    load = Load(cluster.bootstrap)
-    load.send(600)
+def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, load: Load, tmp_path: Path) -> None:
     inside = wait_until(lambda: cluster.partitions_in(2, cluster.second(2)), what="replicas in the second directory")
     outside = cluster.partitions_in(2, cluster.node(2).data_dir)
     assert sorted((*inside, *outside)) == list(range(PARTITIONS))
 
     cluster.fail_second(2)
-    load.send(600)
+    load.wait_for_acks()
     for partition in inside:
         wait_until(lambda partition=partition: cluster.isr_of(partition) == [1, 3], what=f"partition {partition} without broker 2")
     for partition in outside:
         assert cluster.isr_of(partition) == [1, 2, 3]
-    load.send(600)
+    load.wait_for_acks()
     output = run_tool("kafka-log-dirs", "--bootstrap-server", cluster.bootstrap, "--describe", "--broker-list", "2", "--topic-list", TOPIC)
     (directories,) = [broker["logDirs"] for broker in json.loads(output.stdout.splitlines()[-1])["brokers"]]
     errors = {each["logDir"]: each["error"] for each in directories}
@@ -168,7 +131,7 @@ def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, tmp
 
     cluster.stop(2)
     cluster.start(2)  # the directory is still failing
-    load.send(300)
+    load.wait_for_acks()
     assert cluster.describe(2)[str(cluster.second(2))].error_code == ErrorCode.KAFKA_STORAGE_ERROR
     assert [cluster.isr_of(partition) for partition in inside] == [[1, 3]] * len(inside)
     cluster.stop(2)
@@ -180,7 +143,7 @@ def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, tmp
 
     for partition in range(PARTITIONS):
         assert cluster.move(2, partition, cluster.second(2)) == ErrorCode.NONE
-    load.send(600)
+    load.wait_for_acks()
     wait_until(lambda: cluster.partitions_in(2, cluster.second(2)) == list(range(PARTITIONS)), what="all logs in the second directory")
     plan = tmp_path / "plan.json"
     replicas = replicas_of(cluster, 0)
@@ -197,21 +160,19 @@ def test_directory_fails_under_load_recovers_and_logs_move(cluster: Cluster, tmp
     assert cluster.partitions_in(2, cluster.node(2).data_dir) == [0]
     cluster.kill(1)
     cluster.start(1)
-    load.send(300)
-    assert not load.failed
-    assert sorted(read_all(cluster.bootstrap, len(load.acknowledged))) == sorted(load.acknowledged)
+    load.wait_for_acks()
+    load.finish_and_verify()
+    assert not load.producer_errors
 
 
-def test_missing_directory_goes_offline_and_the_broker_restarts_without_it(cluster: Cluster) -> None:
+def test_missing_directory_goes_offline_and_the_broker_restarts_without_it(cluster: Cluster, load: Load) -> None:
     """This uses no fault injection. A regular file replaces the directory, which simulates a lost device."""
-    load = Load(cluster.bootstrap)
-    load.send(300)
     second, away = cluster.second(3), cluster.second(3).with_name("away")
     second.rename(away)
     second.write_text("nothing")
 
     def is_offline() -> bool:
-        load.send(60)
+        load.wait_for_acks(10)
         return cluster.describe(3)[str(second)].error_code == ErrorCode.KAFKA_STORAGE_ERROR
 
     wait_until(is_offline, what="the failure")
@@ -224,5 +185,5 @@ def test_missing_directory_goes_offline_and_the_broker_restarts_without_it(clust
     cluster.start(3)
     for partition in range(PARTITIONS):
         wait_until(lambda partition=partition: cluster.isr_of(partition) == [1, 2, 3], what=f"partition {partition} with broker 3 again")
-    assert not load.failed
-    assert sorted(read_all(cluster.bootstrap, len(load.acknowledged))) == sorted(load.acknowledged)
+    load.finish_and_verify()
+    assert not load.producer_errors

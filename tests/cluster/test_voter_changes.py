@@ -157,11 +157,11 @@ def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
         quorum = Quorum(",".join(cluster.node(node_id).address for node_id in cluster.node_ids if node_id != leader), capsys)
         lost, _ = quorum.replicas()[leader]
         cluster.wipe(leader, kill=True)
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
         assert quorum.replicas()[leader][0] == lost, "a node that is down must stay a voter"
         cluster.start(leader)
         wait_until(lambda: quorum.voters() == [1, 2, 3] and quorum.replicas()[leader][0] != lost, what="the new directory id is a voter")
-        load.writer.wait_for_acks()
+        load.wait_for_acks()
 
         # Apache Kafka's tools report the same quorum as ours.
         described = apache_run_tool("kafka-metadata-quorum", "--bootstrap-server", quorum.bootstrap, "describe", "--replication")
@@ -189,4 +189,4 @@ def test_leader_loses_its_disk_and_a_node_auto_joins_and_changes_its_port(
             time.sleep(2)
             assert quorum.replicas()[4] == (directory, "Observer")
         load.finish_and_verify()
-        assert load.writer.errors == []
+        assert not load.producer_errors

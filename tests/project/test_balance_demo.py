@@ -6,9 +6,8 @@ from xml.dom import minidom
 
 import pytest
 
-from raftkafka.cluster.balance_demo.load import zipf
 from raftkafka.cluster.balance_demo.picture import picture
-from raftkafka.cluster.balance_demo.run import shifted
+from raftkafka.cluster.balance_demo.run import shifted, zipf
 from raftkafka.cluster.balance_demo.sampler import SAMPLE_S, Sample, balanced_after_s, peak_to_mean
 
 

@@ -90,12 +90,12 @@ def test_an_upgrade_from_version_1_under_a_producer_and_a_group_loses_nothing(tm
     load = None
     try:
         cluster.up(start_old)
-        load = Load(cluster, topic="load", config={"min.insync.replicas": "2"})
-        upgrade(cluster, load.writer.wait_for_acks)
+        load = Load(cluster)
+        upgrade(cluster, load.wait_for_acks)
         load.finish_and_verify()
     finally:
         if load is not None:
-            load.stop()
+            load.abandon()
         cluster.close()
 
 

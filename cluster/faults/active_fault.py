@@ -3,9 +3,7 @@
     @ACTIONS.register("pause")
     def pause(fault: ActiveFault) -> None:
         target = fault.target()
-        fault.announce(f"pause {target.text}", target)
-        fault.hold(Conditions(paused=frozenset(target.nodes)))
-        fault.wait()
+        fault.impose(f"pause {target.text}", target, Conditions(paused=frozenset(target.nodes)))
 
 When the action returns or raises an exception, the injector releases the conditions that it holds.
 """
@@ -152,6 +150,12 @@ class ActiveFault:
         """Reports that the fault is in effect, and waits for this long or until the fault must end. Returns whether it continues."""
         self.in_effect.set()
         return not self.ending.wait(seconds)
+
+    def impose(self, text: str, target: Target, conditions: Conditions) -> None:
+        """Announces the fault, and holds these conditions until it must end."""
+        self.announce(text, target)
+        self.hold(conditions)
+        self.wait()
 
     def wait_until(self, condition: Callable[[], bool], *, what: str) -> None:
         """Waits for one step of the action to complete. Raises `ClusterError` on timeout, or if the fault is cancelled."""

@@ -143,7 +143,7 @@ def _bridge(fault: ActiveFault, bridge_ids: Sequence[int]) -> None:
 def _cut(fault: ActiveFault, text: str, target: Target, cuts: Collection[Link]) -> None:
     if not cuts:
         raise ClusterError(f"{fault.spec.kind} would affect no link, because there are too few other nodes.")
-    _hold(fault, text, target, Conditions(cuts=frozenset(cuts)))
+    fault.impose(text, target, Conditions(cuts=frozenset(cuts)))
 
 
 # --- delays and resets between nodes
@@ -154,14 +154,14 @@ def slow_network(fault: ActiveFault) -> None:
     target = fault.target()
     peers = _peers(fault, target)
     text = f"add {fault.amount} ms to the traffic to {nodes_text(peers)} from {target.text}"
-    _hold(fault, text, target, Conditions(delays_ms=dict.fromkeys(links(target.nodes, peers), fault.amount)))
+    fault.impose(text, target, Conditions(delays_ms=dict.fromkeys(links(target.nodes, peers), fault.amount)))
 
 
 @ACTIONS.register("slow-links")
 def slow_links(fault: ActiveFault) -> None:
     target = fault.target()
     delays_ms = dict.fromkeys(links(target.nodes, target.nodes), (fault.amount + 1) // 2)
-    _hold(fault, f"add {fault.amount} ms to the round trip between any two nodes", target, Conditions(delays_ms=delays_ms))
+    fault.impose(f"add {fault.amount} ms to the round trip between any two nodes", target, Conditions(delays_ms=delays_ms))
 
 
 @ACTIONS.register("delay")
@@ -170,7 +170,7 @@ def delay(fault: ActiveFault) -> None:
     own_links = sorted(both_ways(target.nodes, fault.nodes.node_ids))
     delays_ms = {link: fault.rng.randint(min(MIN_DELAY_MS, fault.amount), fault.amount) for link in own_links}
     text = f"add up to {max(delays_ms.values(), default=0)} ms of delay to the traffic of {target.text}"
-    _hold(fault, text, target, Conditions(delays_ms=delays_ms))
+    fault.impose(text, target, Conditions(delays_ms=delays_ms))
 
 
 @ACTIONS.register("drop-connections")
@@ -183,7 +183,7 @@ def drop_connections(fault: ActiveFault) -> None:
 def _reset(fault: ActiveFault, text: str, target: Target, reset_links: Collection[Link]) -> None:
     # The entry outlasts the fault, because a node may reload its file only after a short fault has ended.
     fault.lasting = Conditions(resets=dict.fromkeys(reset_links, time.time_ns() // 1000))
-    _hold(fault, text, target, fault.lasting)
+    fault.impose(text, target, fault.lasting)
 
 
 # --- between clients and brokers
@@ -199,7 +199,7 @@ def isolate_clients(fault: ActiveFault) -> None:
 def delay_clients(fault: ActiveFault) -> None:
     target = fault.target()
     delays_ms = dict.fromkeys(links(target.nodes, [CLIENTS]), fault.amount)
-    _hold(fault, f"add {fault.amount} ms to the client traffic of {target.text}", target, Conditions(delays_ms=delays_ms))
+    fault.impose(f"add {fault.amount} ms to the client traffic of {target.text}", target, Conditions(delays_ms=delays_ms))
 
 
 @ACTIONS.register("drop-client-connections")
@@ -235,16 +235,10 @@ def _alter_responses(fault: ActiveFault, verb: str, **effect: object) -> None:
     rule = ResponseRule(nodes=frozenset(target.nodes), fields={**match, **effect, "tally": str(counter_file(fault))})
     count = "" if requests.times is None else f"{requests.times} "
     client = "" if requests.client is None else f" of client {requests.client!r}"
-    _hold(fault, f"{verb} {count}{requests.api} requests{client} on {target.text}", target, Conditions(rules={fault.record.number: rule}))
+    fault.impose(f"{verb} {count}{requests.api} requests{client} on {target.text}", target, Conditions(rules={fault.record.number: rule}))
 
 
 # --- shared steps
-
-
-def _hold(fault: ActiveFault, text: str, target: Target, conditions: Conditions) -> None:
-    fault.announce(text, target)
-    fault.hold(conditions)
-    fault.wait()
 
 
 def _peers(fault: ActiveFault, target: Target) -> list[int]:

@@ -80,9 +80,7 @@ def _restart(fault: ActiveFault, node_id: int) -> None:
 @ACTIONS.register("pause")
 def pause(fault: ActiveFault) -> None:
     target = fault.target()
-    fault.announce(f"pause {target.text}", target)
-    fault.hold(Conditions(paused=frozenset(target.nodes)))
-    fault.wait()
+    fault.impose(f"pause {target.text}", target, Conditions(paused=frozenset(target.nodes)))
 
 
 @ACTIONS.register("stall", "stall-all")
@@ -139,47 +137,34 @@ def _delete_partition_logs(node: NodeLayout) -> None:
 @ACTIONS.register("slow-disk")
 def slow_disk(fault: ActiveFault) -> None:
     target = fault.target()
-    fault.announce(f"add {fault.amount} ms to every append and fsync of {target.text}", target)
     delays_ms = dict.fromkeys(target.nodes, fault.amount)
-    fault.hold(Conditions(append_delays_ms=delays_ms, fsync_delays_ms=delays_ms))
-    fault.wait()
+    conditions = Conditions(append_delays_ms=delays_ms, fsync_delays_ms=delays_ms)
+    fault.impose(f"add {fault.amount} ms to every append and fsync of {target.text}", target, conditions)
 
 
 @ACTIONS.register("slow-fsync")
 def slow_fsync(fault: ActiveFault) -> None:
     target = fault.target()
-    fault.announce(f"add {fault.amount} ms to every fsync of {target.text}", target)
-    fault.hold(Conditions(fsync_delays_ms=dict.fromkeys(target.nodes, fault.amount)))
-    fault.wait()
+    conditions = Conditions(fsync_delays_ms=dict.fromkeys(target.nodes, fault.amount))
+    fault.impose(f"add {fault.amount} ms to every fsync of {target.text}", target, conditions)
 
 
 @ACTIONS.register("disk-full")
 def disk_full(fault: ActiveFault) -> None:
     """Ends with a restart, because a log directory stays offline after its first error even if the node keeps running."""
     target = fault.target()
-    fault.announce(f"leave {fault.amount} bytes free on the disk of {target.text}", target)
-    fault.hold(Conditions(free_bytes=dict.fromkeys(target.nodes, fault.amount)))
-    fault.wait()
+    conditions = Conditions(free_bytes=dict.fromkeys(target.nodes, fault.amount))
+    fault.impose(f"leave {fault.amount} bytes free on the disk of {target.text}", target, conditions)
     crash(fault, target.nodes)
 
 
 # --- clocks
 
 
-@ACTIONS.register("clock-skew")
-def clock_skew(fault: ActiveFault) -> None:
-    _shift_clock(fault)
-    fault.wait()
-
-
-@ACTIONS.register("wall-clock-jump")
-def wall_clock_jump(fault: ActiveFault) -> None:
-    _shift_clock(fault)
-    fault.lasting = fault.conditions
-    fault.wait()
-
-
-def _shift_clock(fault: ActiveFault) -> None:
+@ACTIONS.register("clock-skew", "wall-clock-jump")
+def shift_clock(fault: ActiveFault) -> None:
     target = fault.target()
-    fault.announce(f"shift by {fault.amount:+} ms the wall clock of {target.text}", target)
-    fault.hold(Conditions(clock_offsets_ms=dict.fromkeys(target.nodes, fault.amount)))
+    conditions = Conditions(clock_offsets_ms=dict.fromkeys(target.nodes, fault.amount))
+    if fault.spec.kind == "wall-clock-jump":
+        fault.lasting = conditions
+    fault.impose(f"shift by {fault.amount:+} ms the wall clock of {target.text}", target, conditions)

@@ -182,23 +182,16 @@ def _both_ways(paths: Paths) -> Paths:
     return [path for one, other in paths for path in ((one, other), (other, one))]
 
 
-def _cut(world: World, paths: Paths) -> Undo:
+def _cut(world: World, paths: Paths, *, may_reset: bool = True) -> Undo:
     for source, target in paths:
         world.network.cut(source, target)
 
     def undo() -> None:
         for source, target in paths:
-            world.network.heal(source, target)
+            world.network.heal(source, target, may_reset=may_reset)
 
     return undo
 
 
 def _clog(world: World, paths: Paths) -> Undo:
-    for source, target in paths:
-        world.network.cut(source, target)
-
-    def undo() -> None:
-        for source, target in paths:
-            world.network.heal(source, target, may_reset=False)
-
-    return undo
+    return _cut(world, paths, may_reset=False)

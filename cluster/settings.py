@@ -110,10 +110,10 @@ def _broker_key(key: str, value: str) -> str:
             raise ClusterError(f"{key}: unknown key. Did you mean {near[0]}?")
         return key
     definition = TOPIC_DEFS[key]
-    if not definition.broker_synonyms:
+    if not definition.inherits:
         raise ClusterError(f"{key}: this topic config has no default for all topics. Set it on one topic with kafka-configs.")
     try:
         parse_value(definition, value)
     except InvalidValue as error:
         raise ClusterError(f"{error}.") from None
-    return definition.broker_synonyms[0]
+    return definition.inherits[0]

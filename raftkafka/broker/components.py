@@ -18,7 +18,6 @@ from raftkafka.broker.bootstrap.initial_users import read_initial_users
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.config.like_kafka import RULES_THAT_KAFKA_LACKS
 from raftkafka.broker.coordinators.coordinator_log import ReplicaCoordinatorLog
-from raftkafka.broker.coordinators.group_configs import EffectiveGroupSettings, consumer_group_settings, share_group_settings
 from raftkafka.broker.coordinators.producer_ids import ProducerIds
 from raftkafka.broker.coordinators.share_groups import ShareGroups
 from raftkafka.broker.effects import CloseConnection, NodeEffect
@@ -47,13 +46,14 @@ from raftkafka.broker.quota.mutation_quota import MutationQuota
 from raftkafka.broker.quota.muted_connections import MutedConnections
 from raftkafka.broker.requests.router import Router
 from raftkafka.broker.services import Services
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.config.group import GroupConfig
 from raftkafka.controller.controller import QuorumController
-from raftkafka.controller.settings import BalanceSettings, BalanceStrategy, ControllerSettings
 from raftkafka.group.coordinator import GroupCoordinator
-from raftkafka.group.settings import GroupSettings
+from raftkafka.metadata.config_resolver import ConfigResolver
+from raftkafka.metadata.configs import ConfigsImage
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import ScramRecord
-from raftkafka.metadata.topic_config import TopicConfigResolver
 from raftkafka.metadata.topics import TopicsImage
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.driver import RaftDriver
@@ -61,27 +61,19 @@ from raftkafka.raft.lease import followed_epoch
 from raftkafka.raft.node import NotLeader
 from raftkafka.raft.voters import Voter
 from raftkafka.replication.replica_manager import ReplicaManager
-from raftkafka.replication.values import ReplicaSettings, TopicReplicationConfig
+from raftkafka.replication.values import TopicReplicationConfig
 from raftkafka.security.authorizer import Authorizer, authorizer_of, may_act_for_cluster
 from raftkafka.security.listener_keys import keys_of_listener
 from raftkafka.security.sasl import sasl_settings
-from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
 from raftkafka.storage.directories.meta_properties import METADATA_DIRECTORY, MetaProperties
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from raftkafka.transaction.coordinator import TransactionCoordinator
-from raftkafka.transaction.settings import CONCURRENT_TRANSACTIONS_WAIT_MS, TransactionSettings
 
 TRANSACTION_VERSION = "transaction.version"
 """The feature whose level selects the transaction protocol version (KIP-890)."""
 CORRELATION_ID_BYTES = 6
 """A process derives its first correlation id from this many bytes of its random incarnation id. The ids then fit into 63 bits for longer
 than the process will run.
-"""
-RACK_AWARE_SELECTOR = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
-READ_FOLLOWER_LINGER_MS, UNREAD_FOLLOWER_LINGER_MS = 5, 100
-"""How long a leader waits for new records before it sends a follower the new high watermark alone. If consumers fetch from followers
-(KIP-392), the follower needs it soon. Otherwise the follower needs it only in a leader election, where a stale value costs one round trip,
-and an extra message after each batch would cost more than the batch itself.
 """
 
 
@@ -200,8 +192,8 @@ def build_components(
     scheduler = CooperativeScheduler()
     voters = {node_id: (address.host, address.port) for node_id, address in sorted(config.quorum_voters.items())}
     raft = _raft(config, disk, rng, meta, voters)
-    topic_configs = TopicConfigResolver(node_id=config.node_id, static=config.static)
-    logs = _logs(config, disk, topic_configs, rng)
+    resolver = ConfigResolver(node_id=config.node_id, static=config.static)
+    logs = _logs(config, disk, resolver, rng)
     logs.failures = failures
     stalls, timeout = Stalls(), AdaptiveTimeout(config.broker_session_timeout_ms, adapts=not config.like_kafka)
     channel = ControllerChannel(
@@ -225,7 +217,10 @@ def build_components(
     def has_current_acls(now_ms: int) -> bool:
         return not session_lost(now_ms) and (lifecycle is None or lifecycle.is_awaited_by_controller)
 
-    replicas = _replicas(config, logs, topic_configs, rng, scheduler, failures)
+    def group_config(group_id: str) -> GroupConfig:
+        return resolver.group(services.image.configs, group_id)
+
+    replicas = _replicas(config, logs, resolver, rng, scheduler, failures)
     replicas.session_expired = lambda now_ms: lifecycle is not None and lifecycle.session.is_expired(now_ms)
     replicas.use_voters(lambda: raft.state.voters)
     replicas.grace_ms = lambda since_ms, now_ms: stalls.total_ms(since_ms) + timeout.extra_ms(now_ms)
@@ -238,10 +233,9 @@ def build_components(
         log=group_log,
         topics=topics,
         scheduler=scheduler,
-        settings=_group_settings(config),
+        settings=config,
         rng=child_rng(rng),
-        consumer_settings=EffectiveGroupSettings(consumer_group_settings, lambda: services.config, lambda: services.image),
-        share_settings=EffectiveGroupSettings(share_group_settings, lambda: services.config, lambda: services.image),
+        group_config=group_config,
         session_lost=session_lost,
         session_expired=session_expired,
         failures=failures,
@@ -252,7 +246,7 @@ def build_components(
         log=transaction_log,
         topics=topics,
         scheduler=scheduler,
-        settings=_transaction_settings(config),
+        settings=config,
         cluster_version=lambda: services.image.features.get(TRANSACTION_VERSION, 0),
         allocate_producer_id=producer_ids.allocate,
         session_lost=session_lost,
@@ -292,7 +286,13 @@ def build_components(
         failures=failures,
     )
     services.share = ShareGroups(
-        services, peers=peers, scheduler=scheduler, session_lost=session_lost, session_expired=session_expired, emit=ports.emit
+        services,
+        peers=peers,
+        scheduler=scheduler,
+        group_config=group_config,
+        session_lost=session_lost,
+        session_expired=session_expired,
+        emit=ports.emit,
     )
     groups.send_share_state_requests = services.share.send_state_requests
     groups.fetch_end_offsets = services.share.fetch_end_offsets
@@ -372,12 +372,13 @@ def _raft(config: BrokerConfig, disk: Disk, rng: random.Random, meta: MetaProper
         voters={node_id: Voter(endpoints=((config.controller_listener_name, host, port),)) for node_id, (host, port) in voters.items()},
         disk=disk,
         directory=f"{config.metadata_log_dir}/{METADATA_DIRECTORY}",
-        config=_raft_config(config),
+        config=raft_config(config),
         rng=child_rng(rng),
     )
 
 
-def _raft_config(config: BrokerConfig) -> RaftConfig:
+def raft_config(config: BrokerSettings) -> RaftConfig:
+    """Translates the `controller.quorum.*` timeouts for Raft, which knows nothing about Kafka's configs."""
     election_ms, fetch_ms = config.controller_quorum_election_timeout_ms, config.controller_quorum_fetch_timeout_ms
     if config.like_kafka:  # In KRaft, a follower waits for the fetch timeout, and a leader resigns after 1.5 times that time.
         min_ms, max_ms, silence_ms = fetch_ms, fetch_ms + election_ms // 2, fetch_ms * 3 // 2
@@ -426,44 +427,14 @@ def _controller(
     rng: random.Random,
     failures: Failures,
 ) -> QuorumController:
-    check_interval_ms = config.leader_imbalance_check_interval_seconds * 1000
     return QuorumController(
         node_id=config.node_id,
         cluster_id=meta.cluster_id,
         log=log,
-        settings=ControllerSettings(
-            broker_session_timeout_ms=config.broker_session_timeout_ms,
-            num_partitions=config.num_partitions,
-            default_replication_factor=config.default_replication_factor,
-            min_insync_replicas=config.min_insync_replicas,
-            unclean_leader_election_enable=config.unclean_leader_election_enable,
-            delete_topic_enable=config.delete_topic_enable,
-            auto_leader_rebalance_enable=config.auto_leader_rebalance_enable,
-            leader_imbalance_check_interval_ms=check_interval_ms,
-            coordinator_check_interval_ms=check_interval_ms if "leader.imbalance.check.interval.seconds" in config.static else 300_000,
-            balance=_balance_settings(config),
-            static=config.static,
-            initial_records=tuple(users),
-            decisions=config.decisions,
-            like_kafka=config.like_kafka,
-            disabled_rules=config.disabled_rules,
-        ),
+        settings=config,
+        initial_records=users,
         rng=child_rng(rng),
         failures=failures,
-    )
-
-
-def _balance_settings(config: BrokerConfig) -> BalanceSettings:
-    return BalanceSettings(
-        imbalance_percentage=config.leader_imbalance_per_broker_percentage,
-        strategy=BalanceStrategy(config.leader_rebalance_strategy),
-        load_interval_ms=config.leader_rebalance_load_interval_ms,
-        tolerance_percentage=config.leader_rebalance_load_tolerance_percentage,
-        cooldown_ms=config.leader_rebalance_load_cooldown_ms,
-        max_moves=config.leader_rebalance_load_moves_max,
-        min_bytes_per_second=config.leader_rebalance_load_min_bytes_per_second,
-        moves_replicas=config.leader_rebalance_replica_moves_enable,
-        replica_throttle_bytes_per_second=config.leader_rebalance_replica_throttle_bytes_per_second,
     )
 
 
@@ -505,31 +476,6 @@ def _controller_host(
     return ControllerHost(controller, raft, meta.cluster_id, mutations, failures, authorizer)
 
 
-def _group_settings(config: BrokerConfig) -> GroupSettings:
-    return GroupSettings(
-        initial_rebalance_delay_ms=config.group_initial_rebalance_delay_ms,
-        min_session_timeout_ms=config.group_min_session_timeout_ms,
-        max_session_timeout_ms=config.group_max_session_timeout_ms,
-        max_size=config.group_max_size,
-        offset_metadata_max_bytes=config.offset_metadata_max_bytes,
-        offsets_retention_ms=config.offsets_retention_minutes * 60_000,
-        offsets_retention_check_interval_ms=config.offsets_retention_check_interval_ms,
-        offset_commit_timeout_ms=config.offsets_commit_timeout_ms,
-        disabled_rules=config.disabled_rules,
-    )
-
-
-def _transaction_settings(config: BrokerConfig) -> TransactionSettings:
-    return TransactionSettings(
-        max_timeout_ms=config.transaction_max_timeout_ms,
-        id_expiration_ms=config.transactional_id_expiration_ms,
-        timeout_check_interval_ms=config.transaction_abort_timed_out_transaction_cleanup_interval_ms,
-        expiry_check_interval_ms=config.transaction_remove_expired_transaction_cleanup_interval_ms,
-        concurrent_transactions_wait_ms=0 if config.like_kafka else CONCURRENT_TRANSACTIONS_WAIT_MS,
-        disabled_rules=config.disabled_rules,
-    )
-
-
 def _lifecycle_settings(
     config: BrokerConfig, meta: MetaProperties, incarnation_id: bytes, logs: LogManager
 ) -> Callable[[], LifecycleSettings]:
@@ -542,74 +488,35 @@ def _lifecycle_settings(
             rack=config.broker_rack,
             directories=logs.placement.online_ids() or (meta.directory_id,),
             previous_broker_epoch=logs.previous_broker_epoch,
-            heartbeat_interval_ms=config.broker_heartbeat_interval_ms,
-            registration_timeout_ms=config.initial_broker_registration_timeout_ms,
-            controlled_shutdown=config.controlled_shutdown_enable,
+            config=config,
         )
 
     return settings
 
 
-def _logs(config: BrokerConfig, disk: Disk, topic_configs: TopicConfigResolver, rng: random.Random) -> LogManager:
-    defaults = topic_configs.settings(MetadataImage(cluster_id="").configs, "").log
-    settings = LogManagerSettings(
-        default_config=defaults,
-        retention_check_interval_ms=config.log_retention_check_interval_ms,
-        checkpoint_interval_ms=min(config.log_flush_offset_checkpoint_interval_ms, config.log_flush_start_offset_checkpoint_interval_ms),
-        cleaner=cleaner_settings(config),
-        decisions=config.decisions,
-        trusts_page_cache=not config.like_kafka,
-        disabled_rules=config.disabled_rules,
-    )
-    logs = LogManager(disk=disk, log_dirs=config.log_dirs, settings=settings, rng=child_rng(rng))
+def _logs(config: BrokerConfig, disk: Disk, resolver: ConfigResolver, rng: random.Random) -> LogManager:
+    defaults = resolver.topic(ConfigsImage(), "")
+    logs = LogManager(disk=disk, log_dirs=config.log_dirs, settings=config, default_config=defaults, rng=child_rng(rng))
     logs.placement.cordon(config.cordoned_log_dirs)
     return logs
-
-
-def cleaner_settings(config: BrokerConfig) -> CleanerSettings:
-    """Returns the log cleaner's settings from the static or dynamic `log.cleaner.*` configs."""
-    return CleanerSettings(
-        enabled=config.log_cleaner_enable,
-        backoff_ms=config.log_cleaner_backoff_ms,
-        dedupe_buffer_bytes=config.log_cleaner_dedupe_buffer_size,
-        io_max_bytes_per_second=config.log_cleaner_io_max_bytes_per_second,
-    )
 
 
 def _replicas(
     config: BrokerConfig,
     logs: LogManager,
-    topic_configs: TopicConfigResolver,
+    resolver: ConfigResolver,
     rng: random.Random,
     scheduler: CooperativeScheduler,
     failures: Failures,
 ) -> ReplicaManager:
     def topic_config(image: MetadataImage, topic: str) -> TopicReplicationConfig:
-        settings = topic_configs.settings(image.configs, topic)
-        return TopicReplicationConfig(min_insync_replicas=settings.min_insync_replicas, log=settings.log)
+        log = resolver.topic(image.configs, topic)
+        return TopicReplicationConfig(min_insync_replicas=log.min_insync_replicas, log=log)
 
-    rack_aware = config.replica_selector_class == RACK_AWARE_SELECTOR
     return ReplicaManager(
         node_id=config.node_id,
         logs=logs,
-        settings=ReplicaSettings(
-            replica_lag_time_max_ms=config.replica_lag_time_max_ms,
-            follower_silence_ms=config.replica_fetch_wait_max_ms + config.broker_session_timeout_ms,
-            fetch_wait_max_ms=config.replica_fetch_wait_max_ms,
-            fetch_min_bytes=config.replica_fetch_min_bytes,
-            fetch_max_bytes=config.replica_fetch_max_bytes,
-            fetch_response_max_bytes=config.replica_fetch_response_max_bytes,
-            fetch_backoff_ms=config.replica_fetch_backoff_ms,
-            fetch_timeout_ms=config.replica_socket_timeout_ms,
-            high_watermark_checkpoint_interval_ms=config.replica_high_watermark_checkpoint_interval_ms,
-            client_fetch_max_bytes=config.fetch_max_bytes,
-            fetch_session_slots=config.max_incremental_fetch_session_cache_slots,
-            high_watermark_linger_ms=READ_FOLLOWER_LINGER_MS if rack_aware else UNREAD_FOLLOWER_LINGER_MS,
-            rack_aware_selector=rack_aware,
-            decisions=config.decisions,
-            like_kafka=config.like_kafka,
-            disabled_rules=_skipped_rules(config),
-        ),
+        settings=attrs.evolve(config, disabled_rules=_skipped_rules(config)),
         topic_config=topic_config,
         rng=child_rng(rng),
         scheduler=scheduler,

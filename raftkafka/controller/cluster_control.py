@@ -23,17 +23,20 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import ZERO_ID, NodeId
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.correlated_failures import decide_correlated_failure
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.directory_control import decide_failed_directories
 from raftkafka.controller.leader_changes import changes_with, changes_without, observe_changes
 from raftkafka.controller.sessions import BrokerSessions
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.control_messages import BrokerHeartbeat, BrokerHeartbeatReply, RegisterBroker, RegisterBrokerReply
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import BrokerRegistrationChangeRecord, Record, RegisterBrokerRecord, UnregisterBrokerRecord
 from raftkafka.metadata.session_timeouts import granted_timeout_ms, timeout_record
+
+SHUTDOWN_WAIT_MS = 1_000
+"""How long the controller may delay its response to a shutdown heartbeat, to save the broker a retry."""
 
 
 def current_registration(image: MetadataImage, node_id: NodeId, broker_epoch: int) -> BrokerRegistration:
@@ -48,7 +51,7 @@ def current_registration(image: MetadataImage, node_id: NodeId, broker_epoch: in
 
 
 def decide_register(
-    image: MetadataImage, request: RegisterBroker, sessions: BrokerSessions, settings: ControllerSettings, now_ms: int
+    image: MetadataImage, request: RegisterBroker, sessions: BrokerSessions, settings: BrokerSettings, now_ms: int
 ) -> Decision:
     """Registers a broker. A `broker_epoch` of -1 in the reply is a placeholder, which the controller replaces with the entry's offset."""
     _validate_registration(image, request)
@@ -118,7 +121,7 @@ def _registration_record(request: RegisterBroker, *, broker_epoch: int, fenced: 
 
 
 def decide_heartbeat(
-    image: MetadataImage, request: BrokerHeartbeat, sessions: BrokerSessions, settings: ControllerSettings, now_ms: int
+    image: MetadataImage, request: BrokerHeartbeat, sessions: BrokerSessions, settings: BrokerSettings, now_ms: int
 ) -> Decision:
     """Decides a broker's next state: fenced, unfenced, in controlled shutdown or allowed to exit. Handles newly failed
     directories first.
@@ -154,7 +157,7 @@ def _has_unconfirmed_brokers(image: MetadataImage, broker: BrokerRegistration, s
     )
 
 
-def _decide_unfence(image: MetadataImage, broker: BrokerRegistration, settings: ControllerSettings) -> Decision:
+def _decide_unfence(image: MetadataImage, broker: BrokerRegistration, settings: BrokerSettings) -> Decision:
     changes = [] if broker.in_controlled_shutdown else changes_with(image, settings, broker.node_id)
     record = BrokerRegistrationChangeRecord(node_id=broker.node_id, broker_epoch=broker.broker_epoch, fenced=False)
     return Decision(
@@ -165,7 +168,7 @@ def _decide_unfence(image: MetadataImage, broker: BrokerRegistration, settings: 
 
 
 def _decide_shutdown(
-    image: MetadataImage, broker: BrokerRegistration, settings: ControllerSettings, *, caught_up: bool, now_ms: int
+    image: MetadataImage, broker: BrokerRegistration, settings: BrokerSettings, *, caught_up: bool, now_ms: int
 ) -> Decision:
     """Handles a shutdown request. A fenced broker may exit now. An unfenced broker must first leave all ISRs, and then wait until the
     other live brokers have applied that change.
@@ -174,7 +177,7 @@ def _decide_shutdown(
     if broker.fenced:
         return Decision(reply=granted)
     not_yet = BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=False)
-    applied_by_ms = now_ms + settings.shutdown_wait_ms
+    applied_by_ms = now_ms + SHUTDOWN_WAIT_MS
     if broker.in_controlled_shutdown:
         return Decision(reply=granted, late_reply=not_yet, applied_by_ms=applied_by_ms)
     changes = changes_without(image, settings, broker.node_id, unclean=False)
@@ -188,7 +191,7 @@ def _decide_shutdown(
     )
 
 
-def decide_fence(image: MetadataImage, node_id: NodeId, settings: ControllerSettings, *, why: str) -> Decision:
+def decide_fence(image: MetadataImage, node_id: NodeId, settings: BrokerSettings, *, why: str) -> Decision:
     """Fences a broker and moves all of its leaderships in one decision. Does nothing if the broker is already fenced."""
     broker = image.brokers.get(node_id)
     if broker is None or broker.fenced:
@@ -203,7 +206,7 @@ def decide_fence(image: MetadataImage, node_id: NodeId, settings: ControllerSett
     )
 
 
-def unsafe_decide_delayed_moves(image: MetadataImage, settings: ControllerSettings) -> Decision:
+def unsafe_decide_delayed_moves(image: MetadataImage, settings: BrokerSettings) -> Decision:
     """Removes a fenced broker from its leaderships and ISRs after the fact. Used only when FENCE_AND_MOVE_TOGETHER is turned off."""
     for node_id, broker in image.brokers.items():
         if broker.fenced and (changes := changes_without(image, settings, node_id, unclean=False)):
@@ -211,7 +214,7 @@ def unsafe_decide_delayed_moves(image: MetadataImage, settings: ControllerSettin
     return Decision()
 
 
-def unregister_records(image: MetadataImage, node_id: NodeId, settings: ControllerSettings) -> Sequence[Record]:
+def unregister_records(image: MetadataImage, node_id: NodeId, settings: BrokerSettings) -> Sequence[Record]:
     """Returns the records that remove a broker permanently, including from all ISRs and ELRs. Raises if it is not registered."""
     broker = image.brokers.get(node_id)
     if broker is None:

@@ -29,6 +29,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.admin.acl_control import decide_create_acls, decide_delete_acls
 from raftkafka.controller.admin.config_control import decide_alter_configs, decide_incremental_alter_configs
 from raftkafka.controller.admin.feature_control import decide_update_features
@@ -55,7 +56,6 @@ from raftkafka.controller.policy import MIN_INSYNC_REPLICAS
 from raftkafka.controller.producer_ids import decide_allocate_producer_ids
 from raftkafka.controller.requests import ControllerReply, ControllerRequest, error_reply
 from raftkafka.controller.sessions import BrokerSessions
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.controller.topics.creation import decide_create_partitions, decide_create_topics
 from raftkafka.controller.topics.deletion import decide_delete_topics
 from raftkafka.controller.topics.elect_leaders import decide_elect_leaders
@@ -89,6 +89,8 @@ from raftkafka.protocol.messages.list_partition_reassignments import ListPartiti
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
 from raftkafka.protocol.messages.update_features import UpdateFeaturesRequest
 
+FEATURES = {"metadata.version": 30, "eligible.leader.replicas.version": 1, "group.version": 1, "share.version": 1, "transaction.version": 2}
+"""The feature levels that the first active controller of a new cluster finalizes."""
 UNSAFE_MOVE_DELAY_MS = 200
 """The delay between fencing a broker and moving its leaderships when FENCE_AND_MOVE_TOGETHER is turned off."""
 
@@ -127,13 +129,16 @@ class QuorumController:
         node_id: NodeId,
         cluster_id: str,
         log: ControllerLog,
-        settings: ControllerSettings,
+        settings: BrokerSettings,
         rng: random.Random,
+        initial_records: Sequence[Record] = (),
         failures: Failures | None = None,
     ) -> None:
         self._node_id = node_id
         self._log = log
         self._settings = settings
+        self._initial_records = initial_records
+        """Additional records for the first decision of a new cluster: the SCRAM users that were given at formatting."""
         self._rng = rng
         self._failures = failures or Failures()
         self._active = False
@@ -179,7 +184,7 @@ class QuorumController:
         self._balancer.begin(image, now_ms)
         self._observed.append(observed("controller-active", node=self._node_id, epoch=epoch, offset=image.offset))
         if not image.features:
-            self._append_decision(_bootstrap(self._settings), now_ms)
+            self._append_decision(_bootstrap(self._settings, self._initial_records), now_ms)
         if self._pending.scram.users:
             self._append_decision(decide_decoy_key(self._pending, self._rng), now_ms)
         lost, self._lost = self._lost, {}
@@ -505,9 +510,9 @@ class QuorumController:
         return drained
 
 
-def _bootstrap(settings: ControllerSettings) -> Decision:
+def _bootstrap(settings: BrokerSettings, initial_records: Sequence[Record]) -> Decision:
     """Returns a new cluster's first decision: its feature levels and the cluster-wide `min.insync.replicas`, which elections need."""
-    records: list[Record] = [FeatureLevelRecord(name=name, level=level) for name, level in sorted(settings.features.items()) if level]
+    records: list[Record] = [FeatureLevelRecord(name=name, level=level) for name, level in sorted(FEATURES.items())]
     records.append(
         ConfigRecord(
             resource_type=ResourceType.BROKER,
@@ -516,5 +521,5 @@ def _bootstrap(settings: ControllerSettings) -> Decision:
             value=str(settings.min_insync_replicas),
         )
     )
-    records += settings.initial_records
-    return Decision(records=records, observed=[observed("cluster-bootstrapped", **dict(sorted(settings.features.items())))])
+    records += initial_records
+    return Decision(records=records, observed=[observed("cluster-bootstrapped", **dict(sorted(FEATURES.items())))])

@@ -15,16 +15,16 @@ from __future__ import annotations
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import observed
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.leader_changes import changes_without, changes_without_group, observe_changes
 from raftkafka.controller.sessions import BrokerSessions
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import BrokerRegistrationChangeRecord, Record
 
 
 def decide_correlated_failure(
-    image: MetadataImage, returning: NodeId, sessions: BrokerSessions, settings: ControllerSettings, now_ms: int
+    image: MetadataImage, returning: NodeId, sessions: BrokerSessions, settings: BrokerSettings, now_ms: int
 ) -> tuple[MetadataImage, Decision]:
     """Prepares for the registration of a restarted broker that has lost no data. Returns the resulting image and the decision.
 

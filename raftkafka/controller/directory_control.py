@@ -18,11 +18,11 @@ import attrs
 
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, id_to_text
 from raftkafka.base.observed import observed
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.leader_changes import active_brokers, changes_in_directories, may_lead, observe_changes
 from raftkafka.controller.policy import TopicPolicy
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.control_messages import AssignedReplica, AssignReplicas, AssignReplicasReply
 from raftkafka.metadata.image import MetadataImage
@@ -31,7 +31,7 @@ from raftkafka.metadata.topics import PartitionRegistration
 
 
 def decide_failed_directories(
-    image: MetadataImage, broker: BrokerRegistration, offline: Sequence[DirectoryId], settings: ControllerSettings
+    image: MetadataImage, broker: BrokerRegistration, offline: Sequence[DirectoryId], settings: BrokerSettings
 ) -> Decision:
     """Removes newly failed directories from the broker's registration, and their replicas from ISRs and leaderships."""
     failed = tuple(directory for directory in broker.directories if directory in offline)
@@ -56,7 +56,7 @@ def decide_failed_directories(
     )
 
 
-def decide_assign_replicas(image: MetadataImage, request: AssignReplicas, settings: ControllerSettings) -> Decision:
+def decide_assign_replicas(image: MetadataImage, request: AssignReplicas, settings: BrokerSettings) -> Decision:
     """Records the directory of each replica. Any resulting ISR change or leader election is part of the same decision."""
     broker = image.brokers[request.node_id]
     records: list[Record] = []
@@ -79,7 +79,7 @@ def decide_assign_replicas(image: MetadataImage, request: AssignReplicas, settin
 class _Assignment:
     """Computes the partition changes for one broker's directory assignments."""
 
-    def __init__(self, image: MetadataImage, broker: BrokerRegistration, settings: ControllerSettings) -> None:
+    def __init__(self, image: MetadataImage, broker: BrokerRegistration, settings: BrokerSettings) -> None:
         self._image = image
         self._broker = broker
         self._settings = settings

@@ -15,18 +15,18 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.leader_changes import is_active
 from raftkafka.controller.policy import TopicPolicy
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.control_messages import AlterPartition, AlterPartitionItem, AlterPartitionReply, AlterPartitionResult, IsrMember
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import NO_LEADER_CHANGE, PartitionChangeRecord
 from raftkafka.metadata.topics import RECOVERED, RECOVERING, PartitionRegistration
 
 
-def decide_alter_partition(image: MetadataImage, request: AlterPartition, settings: ControllerSettings) -> Decision:
+def decide_alter_partition(image: MetadataImage, request: AlterPartition, settings: BrokerSettings) -> Decision:
     """Decides each partition independently. The caller has already checked the sender's broker epoch."""
     policy = TopicPolicy(image, settings)
     results: list[AlterPartitionResult] = []
@@ -54,7 +54,7 @@ def decide_alter_partition(image: MetadataImage, request: AlterPartition, settin
 
 
 def _decide_one(
-    image: MetadataImage, sender: NodeId, item: AlterPartitionItem, policy: TopicPolicy, settings: ControllerSettings
+    image: MetadataImage, sender: NodeId, item: AlterPartitionItem, policy: TopicPolicy, settings: BrokerSettings
 ) -> tuple[AlterPartitionResult, PartitionChangeRecord | None]:
     topic = image.topics.by_id.get(item.topic_id)
     if topic is None:

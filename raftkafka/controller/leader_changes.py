@@ -11,9 +11,9 @@ import attrs
 
 from raftkafka.base.ids import NO_NODE, DirectoryId, NodeId, PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.policy import TopicPolicy
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import NO_LEADER_CHANGE, PartitionChangeRecord, Record
 from raftkafka.metadata.topics import PartitionRegistration, TopicImage
@@ -40,7 +40,7 @@ def may_lead(image: MetadataImage, partition: PartitionRegistration, live: froze
     return lambda node_id: node_id in live and image.brokers[node_id].has_online(partition.directory(node_id))
 
 
-def changes_without(image: MetadataImage, settings: ControllerSettings, node_id: NodeId, *, unclean: bool) -> list[PartitionChangeRecord]:
+def changes_without(image: MetadataImage, settings: BrokerSettings, node_id: NodeId, *, unclean: bool) -> list[PartitionChangeRecord]:
     """Returns the changes that remove a broker from all ISRs. With `unclean` it may have lost records, so it leaves all ELRs too."""
 
     def concerns(partition: PartitionRegistration) -> bool:
@@ -53,7 +53,7 @@ def changes_without(image: MetadataImage, settings: ControllerSettings, node_id:
     return _changes(image, settings, concerns, target, live=active_brokers(image) - {node_id})
 
 
-def changes_without_group(image: MetadataImage, settings: ControllerSettings, leaving: frozenset[NodeId]) -> list[PartitionChangeRecord]:
+def changes_without_group(image: MetadataImage, settings: BrokerSettings, leaving: frozenset[NodeId]) -> list[PartitionChangeRecord]:
     """Returns the changes that empty each ISR whose members are all leaving. They all enter the ELR, instead of only the last one."""
 
     def concerns(partition: PartitionRegistration) -> bool:
@@ -62,7 +62,7 @@ def changes_without_group(image: MetadataImage, settings: ControllerSettings, le
     return _changes(image, settings, concerns, lambda partition: PartitionTarget(isr=()), live=active_brokers(image) - leaving)
 
 
-def changes_with(image: MetadataImage, settings: ControllerSettings, node_id: NodeId) -> list[PartitionChangeRecord]:
+def changes_with(image: MetadataImage, settings: BrokerSettings, node_id: NodeId) -> list[PartitionChangeRecord]:
     """Returns the changes that elect a leader for offline partitions, now that this broker is becoming live."""
 
     def concerns(partition: PartitionRegistration) -> bool:
@@ -72,7 +72,7 @@ def changes_with(image: MetadataImage, settings: ControllerSettings, node_id: No
 
 
 def changes_in_directories(
-    image: MetadataImage, settings: ControllerSettings, node_id: NodeId, failed: Sequence[DirectoryId]
+    image: MetadataImage, settings: BrokerSettings, node_id: NodeId, failed: Sequence[DirectoryId]
 ) -> list[PartitionChangeRecord]:
     """Returns the changes that remove the replicas in failed directories from ISRs and leaderships. `image` already has the failure."""
 
@@ -85,7 +85,7 @@ def changes_in_directories(
     return _changes(image, settings, concerns, target, live=active_brokers(image))
 
 
-def changes_of_policy(image: MetadataImage, settings: ControllerSettings, topics: Iterable[TopicImage]) -> list[PartitionChangeRecord]:
+def changes_of_policy(image: MetadataImage, settings: BrokerSettings, topics: Iterable[TopicImage]) -> list[PartitionChangeRecord]:
     """Returns the changes that follow an update of `min.insync.replicas` or `unclean.leader.election.enable`, which `image` already has.
 
     Offline partitions may get a leader, and ELRs may be cleared. With a lower minimum the high watermark can advance again, so the ELR
@@ -104,7 +104,7 @@ def _no_target(partition: PartitionRegistration) -> PartitionTarget:
 
 def _changes(
     image: MetadataImage,
-    settings: ControllerSettings,
+    settings: BrokerSettings,
     concerns: Callable[[PartitionRegistration], bool],
     target: Callable[[PartitionRegistration], PartitionTarget],
     *,

@@ -6,7 +6,7 @@ Apache Kafka with ELR enabled, there is no per-broker `min.insync.replicas`, bec
 
 from __future__ import annotations
 
-from raftkafka.controller.settings import ControllerSettings
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.image import MetadataImage
 
@@ -19,7 +19,7 @@ class TopicPolicy:
 
     __slots__ = ("_image", "_min_isr", "_settings", "_unclean")
 
-    def __init__(self, image: MetadataImage, settings: ControllerSettings) -> None:
+    def __init__(self, image: MetadataImage, settings: BrokerSettings) -> None:
         self._image = image
         self._settings = settings
         self._min_isr: dict[str, int] = {}

@@ -18,6 +18,8 @@ from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.scheduler import LONG_STEP_NEXT, CooperativeScheduler, CooperativeTask
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for as partition_for
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
@@ -26,9 +28,8 @@ from raftkafka.coordinator.timers import Instant
 from raftkafka.coordinator.verification import SendVerification, VerificationGuard, VerificationRequest, invalidate_guard
 from raftkafka.group import commits, joining, leaving, overview, removal, syncing, transactional_commits
 from raftkafka.group.context import RequestContext, TopicResolver
-from raftkafka.group.group_table import ConsumerSettings, FetchEndOffsets, GroupTable, ShareSupport, StateResultsCallback
+from raftkafka.group.group_table import FetchEndOffsets, GroupTable, ShareSupport, StateResultsCallback
 from raftkafka.group.heartbeat_scheduler import HeartbeatScheduler
-from raftkafka.group.settings import ConsumerGroupSettings, GroupSettings, ShareGroupSettings
 from raftkafka.group.shard import GroupShard
 from raftkafka.protocol.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse
@@ -94,28 +95,24 @@ class GroupCoordinator:
         log: CoordinatorLog,
         topics: TopicResolver,
         scheduler: CooperativeScheduler,
-        settings: GroupSettings,
+        settings: BrokerSettings,
         rng: random.Random,
-        consumer_settings: ConsumerSettings | None = None,
-        share_settings: Callable[[str], ShareGroupSettings] = lambda group_id: ShareGroupSettings(),
+        group_config: Callable[[str], GroupConfig],
         session_lost: Callable[[int], bool] = lambda now_ms: False,
         session_expired: Callable[[int], bool] = lambda now_ms: False,
         failures: Failures | None = None,
     ) -> None:
-        """`consumer_settings` and `share_settings` return the current configs of a group. `session_lost` returns whether another node may
-        have taken over, and `session_expired` whether parked requests should stop waiting. See `coordinator.runtime`.
+        """`group_config` returns the current configs of a group. `session_lost` returns whether another node may have taken over, and
+        `session_expired` whether parked requests should stop waiting. See `coordinator.runtime`.
         """
-        self._consumer_settings = consumer_settings or (lambda group_id: ConsumerGroupSettings())
         heartbeat_scheduler = HeartbeatScheduler()
-        share = ShareSupport(
-            settings=share_settings, send_state_requests=self._send_state_requests, fetch_end_offsets=self._fetch_end_offsets
-        )
+        share = ShareSupport(send_state_requests=self._send_state_requests, fetch_end_offsets=self._fetch_end_offsets)
 
         def open_shard(handle: ShardHandle) -> GroupShard:
             return GroupShard(
                 handle=handle,
                 settings=settings,
-                consumer_settings=self._consumer_settings,
+                group_config=group_config,
                 topics=topics,
                 heartbeat_scheduler=heartbeat_scheduler,
                 rng=rng,
@@ -127,7 +124,7 @@ class GroupCoordinator:
             log=log,
             open_shard=open_shard,
             scheduler=scheduler,
-            commit_timeout_ms=settings.offset_commit_timeout_ms,
+            commit_timeout_ms=settings.offsets_commit_timeout_ms,
             session_lost=session_lost,
             session_expired=session_expired,
             disabled_rules=settings.disabled_rules,
@@ -306,7 +303,7 @@ class GroupCoordinator:
         from raftkafka.group.consumer import heartbeat  # deferred to shorten startup
 
         try:
-            heartbeat.validate(request, context.api_version, self._consumer_settings(request.group_id))
+            heartbeat.validate(request, context.api_version, self._settings)
             instant = Instant(now_ms, wall_ms)
             self._operate(request.group_id, lambda table: heartbeat.heartbeat(table, request, context, client, done, instant), instant)
         except ApiError as error:

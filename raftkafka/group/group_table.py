@@ -18,6 +18,8 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.scheduler import for_each
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.coordinator.runtime import Committed, ShardHandle
 from raftkafka.coordinator.share_states import ShareStateRequests, ShareStateResult, StateApi
@@ -26,8 +28,8 @@ from raftkafka.coordinator.verification import VerificationGuards
 from raftkafka.group.classic_group import ClassicGroup, ClassicGroupState, SendResponse
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.heartbeat_scheduler import HeartbeatScheduler
+from raftkafka.group.modern.pacing import Intervals
 from raftkafka.group.records import GroupMetadata, group_record
-from raftkafka.group.settings import ConsumerGroupSettings, GroupSettings, ShareGroupSettings
 from raftkafka.group.state import GroupState
 from raftkafka.protocol.primitives import MAX_STRING_BYTES, shortened
 
@@ -35,9 +37,6 @@ if TYPE_CHECKING:
     from raftkafka.group.consumer.consumer_group import ConsumerGroup
     from raftkafka.group.consumer.upgrade_plan import Upgrade
     from raftkafka.group.share.share_group import ShareGroup
-
-ConsumerSettings = Callable[[str], ConsumerGroupSettings]
-"""Returns the current configs of a consumer group, given its id."""
 
 StateResultsCallback = Callable[["GroupTable", Mapping[PartitionKey, ShareStateResult], Instant], None]
 SendGroupStateRequests = Callable[[StateApi, str, ShareStateRequests, StateResultsCallback, Callable[[ApiError], None]], None]
@@ -53,8 +52,6 @@ FetchEndOffsets = Callable[[Sequence[PartitionKey], Callable[[Mapping[PartitionK
 class ShareSupport:
     """The dependencies that only share groups need."""
 
-    settings: Callable[[str], ShareGroupSettings]
-    """Returns the current configs of a share group, given its id."""
     send_state_requests: SendGroupStateRequests
     fetch_end_offsets: FetchEndOffsets
 
@@ -74,16 +71,16 @@ class GroupTable:
         self,
         *,
         handle: ShardHandle,
-        settings: GroupSettings,
-        consumer_settings: ConsumerSettings,
+        settings: BrokerSettings,
+        group_config: Callable[[str], GroupConfig],
         topics: TopicResolver,
         heartbeat_scheduler: HeartbeatScheduler,
         rng: random.Random,
         share: ShareSupport,
     ) -> None:
         self.state = GroupState()
-        self.consumer_settings = consumer_settings
-        self.share_settings = share.settings
+        self.group_config = group_config
+        """Returns the current configs of a group, given its id."""
         self.send_state_requests = share.send_state_requests
         self.fetch_end_offsets = share.fetch_end_offsets
         self.topics = topics
@@ -104,6 +101,14 @@ class GroupTable:
         self.has_open_transaction = handle.has_open_transaction
         self.after_commit = handle.after_commit
         self.observe = handle.observe
+
+    def consumer_intervals(self, group_id: str) -> Intervals:
+        config = self.group_config(group_id)
+        return Intervals(config.consumer_heartbeat_interval_ms, config.consumer_assignment_interval_ms, self.settings.like_kafka)
+
+    def share_intervals(self, group_id: str) -> Intervals:
+        config = self.group_config(group_id)
+        return Intervals(config.share_heartbeat_interval_ms, config.share_assignment_interval_ms, self.settings.like_kafka)
 
     @property
     def consumers(self) -> dict[str, ConsumerGroup]:

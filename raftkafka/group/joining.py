@@ -11,6 +11,7 @@ from __future__ import annotations
 import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import UNKNOWN_MEMBER_ID, ClassicGroup, ClassicGroupState, JoinDone, Member
@@ -23,9 +24,10 @@ from raftkafka.group.rebalance import (
     rebalance_or_complete_join,
     schedule_heartbeat,
 )
-from raftkafka.group.settings import GroupSettings
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 
+NEW_MEMBER_JOIN_TIMEOUT_MS = 300_000
+"""How long a new member may wait in its first JoinGroup. As in Kafka, there is no config for this."""
 _FIRST_VERSION_REQUIRING_MEMBER_ID = 4
 _FIRST_VERSION_WITH_SKIP_ASSIGNMENT = 9
 
@@ -35,11 +37,11 @@ def join_error(member_id: str, code: ErrorCode) -> JoinGroupResponse:
     return JoinGroupResponse(error_code=code, member_id=member_id, protocol_name="")
 
 
-def rejection_of(request: JoinGroupRequest, settings: GroupSettings) -> JoinGroupResponse | None:
+def rejection_of(request: JoinGroupRequest, settings: BrokerSettings) -> JoinGroupResponse | None:
     """Returns the error response for a request that is invalid regardless of the state of the group, or None if it is valid."""
     if not request.group_id:
         return join_error(request.member_id, ErrorCode.INVALID_GROUP_ID)
-    if not settings.min_session_timeout_ms <= request.session_timeout_ms <= settings.max_session_timeout_ms:
+    if not settings.group_min_session_timeout_ms <= request.session_timeout_ms <= settings.group_max_session_timeout_ms:
         return join_error(request.member_id, ErrorCode.INVALID_SESSION_TIMEOUT)
     return None
 
@@ -89,7 +91,7 @@ def join(table: GroupTable, request: JoinGroupRequest, context: RequestContext, 
             joining.reject(request.member_id, ErrorCode.UNKNOWN_MEMBER_ID)
             return
         group = table.create(request.group_id, instant)
-    if not group.accepts(request.member_id, table.settings.max_size):
+    if not group.accepts(request.member_id, table.settings.group_max_size):
         group.remove(request.member_id)
         table.timers.cancel(heartbeat_key(group.group_id, request.member_id))
         joining.reject(UNKNOWN_MEMBER_ID, ErrorCode.GROUP_MAX_SIZE_REACHED)
@@ -175,7 +177,7 @@ def _add_member(table: GroupTable, group: ClassicGroup, joining: _Join, member_i
         group.new_member_added = True
     group.add(member)
     # A new member sends no heartbeats while it waits, and its client may have exited, so the wait has its own timeout.
-    schedule_heartbeat(table, group, member, joining.instant, timeout_ms=table.settings.new_member_join_timeout_ms)
+    schedule_heartbeat(table, group, member, joining.instant, timeout_ms=NEW_MEMBER_JOIN_TIMEOUT_MS)
     rebalance_or_complete_join(table, group, f"{member_id} is new; client reason: {joining.reason}", joining.instant)
 
 

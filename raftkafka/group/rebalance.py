@@ -37,7 +37,7 @@ def prepare_rebalance(table: GroupTable, group: ClassicGroup, reason: str, insta
     group.transition_to(ClassicGroupState.PREPARING_REBALANCE, instant.wall_ms)
     table.observe("group-rebalancing", group=group.group_id, generation=group.generation, reason=reason)
     if is_initial:
-        delay_ms = table.settings.initial_rebalance_delay_ms
+        delay_ms = table.settings.group_initial_rebalance_delay_ms
         remaining_ms = max(group.rebalance_timeout_ms - delay_ms, 0)
         _schedule_initial(table, group, delay_ms=delay_ms, remaining_ms=remaining_ms, instant=instant)
     elif _may_complete(table, group):
@@ -114,7 +114,7 @@ def _schedule_initial(table: GroupTable, group: ClassicGroup, *, delay_ms: int, 
             _schedule_initial(
                 table,
                 group,
-                delay_ms=min(table.settings.initial_rebalance_delay_ms, remaining_ms),
+                delay_ms=min(table.settings.group_initial_rebalance_delay_ms, remaining_ms),
                 remaining_ms=max(remaining_ms - delay_ms, 0),
                 instant=later,
             )

@@ -193,7 +193,7 @@ def _is_expired(table: GroupTable, group: AnyGroup, topic: str, committed: Commi
         return False
     if committed.expire_timestamp_ms >= 0:
         return instant.wall_ms >= committed.expire_timestamp_ms
-    return instant.wall_ms - since_ms >= table.settings.offsets_retention_ms
+    return instant.wall_ms - since_ms >= table.settings.offsets_retention_minutes * 60_000
 
 
 def _write_in_background(table: GroupTable, records: Mapping[str, list[CoordinatorRecord]], instant: Instant) -> int:

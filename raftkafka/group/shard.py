@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicId
 from raftkafka.base.scheduler import CooperativeTask
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.records import KeyValue, LogEntry
 from raftkafka.coordinator.runtime import ShardHandle
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import ClassicGroupState, SendResponse
 from raftkafka.group.context import TopicResolver
-from raftkafka.group.group_table import ConsumerSettings, GroupTable, ShareSupport
+from raftkafka.group.group_table import GroupTable, ShareSupport
 from raftkafka.group.heartbeat_scheduler import HeartbeatScheduler
 from raftkafka.group.joining import join_error
 from raftkafka.group.rebalance import prepare_rebalance, schedule_heartbeat, start_session_timers
 from raftkafka.group.removal import expire, remove_offsets_of_topics
-from raftkafka.group.settings import GroupSettings
 from raftkafka.protocol.messages.sync_group import SyncGroupResponse
 
 _EXPIRY_KEY = ("expiry",)
@@ -34,8 +35,8 @@ class GroupShard:
         self,
         *,
         handle: ShardHandle,
-        settings: GroupSettings,
-        consumer_settings: ConsumerSettings,
+        settings: BrokerSettings,
+        group_config: Callable[[str], GroupConfig],
         topics: TopicResolver,
         heartbeat_scheduler: HeartbeatScheduler,
         rng: random.Random,
@@ -45,7 +46,7 @@ class GroupShard:
         self.table = GroupTable(
             handle=handle,
             settings=settings,
-            consumer_settings=consumer_settings,
+            group_config=group_config,
             topics=topics,
             heartbeat_scheduler=heartbeat_scheduler,
             rng=rng,
@@ -74,7 +75,7 @@ class GroupShard:
             assert group is not None, "a loaded classic group was not found"
             yield US_PER_GROUP + US_PER_RESTORED_MEMBER * len(group.members)
             yield from start_session_timers(table, group)
-            if len(group.members) > table.settings.max_size:
+            if len(group.members) > table.settings.group_max_size:
                 prepare_rebalance(table, group, "the group is larger than group.max.size", table.now())
         for consumer_group in list(table.consumers.values()):
             from raftkafka.group.consumer.member_timers import start_timers_after_load  # deferred to shorten startup

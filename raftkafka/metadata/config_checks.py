@@ -13,16 +13,14 @@ from typing import cast
 
 from raftkafka.base.durations import duration_ms
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.config.definition import ConfigDef, ConfigType, ConfigValue, DynamicMode
+from raftkafka.config.group import bounds_of
 from raftkafka.metadata.config_defs import (
     BROKER_DEFS,
     CLIENT_METRICS_DEFS,
     GROUP_DEFS,
     LISTENER_PREFIX,
     TOPIC_DEFS,
-    ConfigDef,
-    ConfigType,
-    ConfigValue,
-    DynamicMode,
     InvalidValue,
     dynamic_broker_def,
     parse_value,
@@ -71,8 +69,7 @@ def check_topic_configs(configs: Mapping[str, str]) -> None:
     if values.get("remote.storage.enable"):
         reason = "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."
         raise ApiError(ErrorCode.INVALID_CONFIG, reason)
-    least = cast(int, values.get("min.compaction.lag.ms", 0))
-    most = cast(int, values.get("max.compaction.lag.ms", 2**63 - 1))
+    least, most = (int(configs.get(name) or TOPIC_DEFS[name].default or "") for name in ("min.compaction.lag.ms", "max.compaction.lag.ms"))
     if least > most:
         reason = f"conflict topic config setting min.compaction.lag.ms ({least}) > max.compaction.lag.ms ({most})"
         raise ApiError(ErrorCode.INVALID_CONFIG, reason)
@@ -216,7 +213,7 @@ def broker_value_error(name: str, text: str) -> str:
 def _check_for_topics(name: str, text: str) -> None:
     """Checks that the value is also valid for the topic configs that inherit it, which may have stricter limits."""
     for definition in TOPIC_DEFS.values():
-        if name in definition.broker_synonyms:
+        if name in definition.inherits:
             try:
                 parse_value(definition, value_for_topics(definition, name, text))
             except InvalidValue as error:
@@ -247,9 +244,7 @@ def _reconfiguration_error(reason: str) -> ApiError:
 
 
 def _check_bounds(name: str, value: int, broker_value: Callable[[str], str]) -> None:
-    kind, _, rest = name.partition(".")
-    rest = rest.removeprefix("num.")
-    least, most = f"group.{kind}.min.{rest}", f"group.{kind}.max.{rest}"
+    least, most = bounds_of(name)
     if least in BROKER_DEFS and value < int(broker_value(least)):
         raise ApiError(ErrorCode.INVALID_CONFIG, f"{name} must be greater than or equal to {least}")
     if most in BROKER_DEFS and value > int(broker_value(most)):

@@ -1,130 +1,45 @@
-"""Config definitions (type, default, allowed values and update mode), value parsing, and suggestions for misspelled names.
+"""The config definitions by name, value parsing, and suggestions for misspelled names. The `config` package declares the configs.
 
-Invariants
-- Values are stored and sent as text. The code that uses a value converts it with `parse_value`.
-- Every default that deliberately differs from Apache Kafka's is in `OUR_DEFAULTS`. docs/reference/configuration.md gives the reasons.
+Invariant: values are stored and sent as text. The code that uses a value converts it with `parse_value`.
 
-Sources: `config_table` (Apache Kafka 4.3.1); KIP-226 (dynamic broker configs). The error messages match Apache Kafka's, because its tools
-print them.
+Source: KIP-226 (dynamic broker configs). The error messages match Apache Kafka's, because its tools print them.
 """
 
 from __future__ import annotations
 
 import difflib
-import enum
 import re
 from collections.abc import Iterable, Mapping
 
-import attrs
-
-from raftkafka.metadata.config_table import BROKER_ROWS, TOPIC_ROWS, BrokerRow, TopicRow
-from raftkafka.metadata.own_config_table import OWN_ROWS
-from raftkafka.metadata.resource_config_table import CLIENT_METRICS_ROWS, DYNAMIC_ONLY_ROWS, GROUP_ROWS
-
-ConfigValue = bool | int | float | str | tuple[str, ...]
-
-OUR_DEFAULTS: Mapping[str, str] = {
-    "broker.heartbeat.interval.ms": "100",
-    "broker.session.timeout.ms": "1000",
-    "controller.quorum.election.timeout.ms": "400",
-    "controller.quorum.fetch.timeout.ms": "800",
-    "controller.quorum.retry.backoff.ms": "100",
-    "group.coordinator.rebalance.protocols": "classic,consumer",
-    "leader.imbalance.check.interval.seconds": "10",
-    "listeners": "PLAINTEXT://127.0.0.1:9092",
-    "log.dir": "/tmp/raftkafka-logs",
-    "metadata.log.max.record.bytes.between.snapshots": "4194304",
-    "offsets.topic.segment.bytes": "1048576",
-    "replica.fetch.backoff.ms": "50",
-}
-"""The broker configs whose defaults differ from Apache Kafka's. docs/reference/configuration.md gives the reasons."""
-
-
-class ConfigType(enum.IntEnum):
-    """The type of a config value. The number is the `config_type` in DescribeConfigs."""
-
-    UNKNOWN = 0
-    BOOLEAN = 1
-    STRING = 2
-    INT = 3
-    SHORT = 4
-    LONG = 5
-    DOUBLE = 6
-    LIST = 7
-    CLASS = 8
-    PASSWORD = 9
-
-
-class DynamicMode(enum.Enum):
-    """Whether a broker config can be changed at runtime, and at which level (KIP-226)."""
-
-    READ_ONLY = "read-only"
-    PER_BROKER = "per-broker"
-    CLUSTER_WIDE = "cluster-wide"
-
-
-@attrs.frozen(kw_only=True)
-class ConfigDef:
-    """The definition of one config. `broker_synonyms` are the broker configs that a topic config falls back to, in order.
-
-    A `default` of None means that the config has no default.
-    """
-
-    name: str
-    type: ConfigType
-    default: str | None
-    allowed: str = ""
-    mode: DynamicMode = DynamicMode.READ_ONLY
-    internal: bool = False
-    broker_synonyms: tuple[str, ...] = ()
-
-    @property
-    def sensitive(self) -> bool:
-        """Whether the value is a secret that must never be shown."""
-        return self.type is ConfigType.PASSWORD
+from raftkafka.base.repeated import repeated
+from raftkafka.config.broker import THROTTLE_RATES, BrokerSettings
+from raftkafka.config.definition import ConfigDef, ConfigType, ConfigValue, declared_in
+from raftkafka.config.group import GROUP_CONFIGS, GROUP_DEFAULTS
+from raftkafka.config.ignored import CLIENT_METRICS_CONFIGS, IGNORED_BROKER_CONFIGS, IGNORED_GROUP_CONFIGS, IGNORED_TOPIC_CONFIGS
+from raftkafka.config.node import NODE_CONFIGS
+from raftkafka.config.security import SECURITY_CONFIGS
+from raftkafka.config.topic import LOG_CONFIGS, OTHER_TOPIC_CONFIGS, TOPIC_DEFAULTS
+from raftkafka.metadata.configs import ResourceType
 
 
 class InvalidValue(ValueError):
     """A config value is invalid. The message is a complete sentence that names the config and the value."""
 
 
-def _broker_defs(rows: Iterable[BrokerRow]) -> dict[str, ConfigDef]:
-    defs = {}
-    for marked_name, default, type_name, mode, allowed in rows:
-        name = marked_name.lstrip("~")
-        defs[name] = ConfigDef(
-            name=name,
-            type=ConfigType[type_name],
-            default=OUR_DEFAULTS.get(name, default),
-            allowed=allowed,
-            mode=DynamicMode(mode),
-            internal=marked_name.startswith("~"),
-        )
-    return defs
+def _by_name(*groups: Iterable[ConfigDef]) -> Mapping[str, ConfigDef]:
+    definitions = sorted((each for group in groups for each in group), key=lambda each: each.name)
+    by_name = {each.name: each for each in definitions}
+    assert len(by_name) == len(definitions), f"declared twice: {repeated([each.name for each in definitions])}"
+    return by_name
 
 
-def _defs_with_synonyms(rows: Iterable[TopicRow]) -> dict[str, ConfigDef]:
-    defs = {}
-    for marked_name, default, type_name, synonyms, allowed in rows:
-        name = marked_name.lstrip("~")
-        defs[name] = ConfigDef(
-            name=name,
-            type=ConfigType[type_name],
-            default=default,
-            allowed=allowed,
-            internal=marked_name.startswith("~"),
-            broker_synonyms=tuple(synonyms.split()),
-        )
-    return defs
-
-
-OWN_DEFS: Mapping[str, ConfigDef] = _broker_defs(OWN_ROWS)
-"""The broker configs that raftkafka has and Apache Kafka does not."""
-BROKER_DEFS: Mapping[str, ConfigDef] = {**_broker_defs(BROKER_ROWS), **OWN_DEFS}
-TOPIC_DEFS: Mapping[str, ConfigDef] = _defs_with_synonyms(TOPIC_ROWS)
-GROUP_DEFS: Mapping[str, ConfigDef] = _defs_with_synonyms(GROUP_ROWS)
-CLIENT_METRICS_DEFS: Mapping[str, ConfigDef] = _defs_with_synonyms(CLIENT_METRICS_ROWS)
-DYNAMIC_ONLY_DEFS: Mapping[str, ConfigDef] = _broker_defs(DYNAMIC_ONLY_ROWS)
+BROKER_DEFS = _by_name(
+    declared_in(BrokerSettings).values(), NODE_CONFIGS, SECURITY_CONFIGS, TOPIC_DEFAULTS, GROUP_DEFAULTS, *IGNORED_BROKER_CONFIGS.values()
+)
+TOPIC_DEFS = _by_name(LOG_CONFIGS.values(), OTHER_TOPIC_CONFIGS, IGNORED_TOPIC_CONFIGS)
+GROUP_DEFS = _by_name(GROUP_CONFIGS.values(), IGNORED_GROUP_CONFIGS)
+CLIENT_METRICS_DEFS = _by_name(CLIENT_METRICS_CONFIGS)
+DYNAMIC_ONLY_DEFS = _by_name(THROTTLE_RATES)
 """The broker configs that can only be set dynamically, and not in a properties file."""
 
 LISTENER_PREFIX = "listener.name."
@@ -137,12 +52,28 @@ def dynamic_broker_def(name: str) -> ConfigDef | None:
     return BROKER_DEFS.get(name) or DYNAMIC_ONLY_DEFS.get(name)
 
 
-BROKER_KEY_FALLBACKS: Mapping[str, tuple[str, ...]] = {
-    "log.roll.ms": ("log.roll.ms", "log.roll.hours"),
-    "log.roll.jitter.ms": ("log.roll.jitter.ms", "log.roll.jitter.hours"),
-    "log.flush.interval.ms": ("log.flush.interval.ms", "log.flush.scheduler.interval.ms"),
-    "log.retention.ms": ("log.retention.ms", "log.retention.minutes", "log.retention.hours"),
-}
+def definition_of(resource_type: int, name: str) -> ConfigDef | None:
+    """Returns the definition of a config of this resource type, or None if it is unknown."""
+    match resource_type:
+        case ResourceType.TOPIC:
+            return TOPIC_DEFS.get(name)
+        case ResourceType.BROKER:
+            return dynamic_broker_def(name)
+        case ResourceType.CLIENT_METRICS:
+            return CLIENT_METRICS_DEFS.get(name)
+        case ResourceType.GROUP:
+            return GROUP_DEFS.get(name)
+        case _:
+            return None
+
+
+def documentation(resource_type: int, name: str) -> str | None:
+    """Returns the description of a config, or None if the config is unknown or has no effect."""
+    definition = definition_of(resource_type, name)
+    return None if definition is None else definition.doc
+
+
+BROKER_KEY_FALLBACKS = {each.inherits[0]: each.inherits for each in TOPIC_DEFS.values() if len(each.inherits) > 1}
 """The broker configs that fall back to other configs, usually with coarser units, in order of precedence."""
 
 _THROTTLED_REPLICAS = "[partitionId]"
@@ -217,7 +148,7 @@ def _parse_type(definition: ConfigDef, text: str) -> ConfigValue:
 
 
 def _why_invalid(definition: ConfigDef, value: ConfigValue, text: str) -> str:
-    """Returns the reason why `value` is not allowed, or "" if it is. `allowed` uses the notation of `config_table`."""
+    """Returns the reason why `value` is not allowed, or "" if it is. `ConfigDef.allowed` explains the notation."""
     allowed = definition.allowed
     if not allowed or allowed == "non-null string":
         return ""

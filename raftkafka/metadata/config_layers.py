@@ -15,17 +15,14 @@ from collections.abc import Collection, Mapping
 
 import attrs
 
+from raftkafka.config.definition import ConfigDef, ConfigType, DynamicMode
 from raftkafka.metadata.config_defs import (
     BROKER_DEFS,
     BROKER_KEY_FALLBACKS,
     CLIENT_METRICS_DEFS,
     DYNAMIC_ONLY_DEFS,
     GROUP_DEFS,
-    OWN_DEFS,
     TOPIC_DEFS,
-    ConfigDef,
-    ConfigType,
-    DynamicMode,
     dynamic_broker_def,
     value_in_ms,
 )
@@ -96,7 +93,7 @@ def effective_topic_value(name: str, overrides: Mapping[str, str], layers: Broke
     if name in overrides:
         return overrides[name]
     definition = TOPIC_DEFS[name]
-    for synonym in definition.broker_synonyms:
+    for synonym in definition.inherits:
         value = layers.lookup(synonym)
         if value is not None:
             return value_for_topics(definition, synonym, value)
@@ -128,7 +125,7 @@ def describe_broker(layers: BrokerLayers, *, names: Collection[str] | None = Non
     described = [
         _describe_broker_key(definition, layers)
         for name, definition in BROKER_DEFS.items()
-        if (name in names if names else not definition.internal and (name not in OWN_DEFS or name in layers.static))
+        if (name in names if names else not definition.internal and (not definition.own or layers.lookup(name) is not None))
     ]
     for layer, source in layers.by_precedence()[:2]:
         for name, value in layer.items():
@@ -157,8 +154,8 @@ def describe_group(
     for name, definition in sorted(GROUP_DEFS.items()):
         if names and name not in names:
             continue
-        if definition.broker_synonyms:
-            synonyms = _broker_synonyms(definition.broker_synonyms[0], layers)
+        if definition.inherits:
+            synonyms = _broker_synonyms(definition.inherits[0], layers)
         else:
             synonyms = (ConfigSynonym(name, definition.default, ConfigSource.DEFAULT_CONFIG),)
         if name in overrides:
@@ -212,8 +209,8 @@ def _describe_as_set(name: str, value: str, source: ConfigSource) -> DescribedCo
 
 def _describe_topic_key(definition: ConfigDef, overrides: Mapping[str, str], layers: BrokerLayers) -> DescribedConfig:
     synonyms: tuple[ConfigSynonym, ...] = ()
-    if definition.broker_synonyms:
-        synonyms = _broker_synonyms(definition.broker_synonyms[0], layers)
+    if definition.inherits:
+        synonyms = _broker_synonyms(definition.inherits[0], layers)
     if definition.name in overrides:
         own = ConfigSynonym(definition.name, overrides[definition.name], ConfigSource.DYNAMIC_TOPIC_CONFIG)
         synonyms = (own, *synonyms)

@@ -1,6 +1,6 @@
 """The dynamic configs in the metadata image, by resource.
 
-This module only stores the values that were set. `config_layers` and `topic_config` apply precedence and defaults.
+This module only stores the values that were set. `config_layers` and `config_resolver` apply precedence and defaults.
 
 Sources: KIP-226 (dynamic broker configs), KIP-339 (IncrementalAlterConfigs).
 """

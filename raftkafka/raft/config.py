@@ -12,19 +12,25 @@ import attrs
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 
+HEARTBEAT_INTERVAL_MS = 100
+IDLE_HEARTBEAT_INTERVAL_MS = 300
+
 
 @attrs.frozen(kw_only=True)
 class RaftConfig:
-    """The configuration of a Raft node. Times are in milliseconds and sizes are in bytes."""
+    """The configuration of a Raft node. Times are in milliseconds and sizes are in bytes.
 
-    heartbeat_interval_ms: int = 100
-    idle_heartbeat_interval_ms: int = 300
+    The three timeouts without a default come from the broker configs `controller.quorum.*` (`broker.components.raft_config`).
+    """
+
+    heartbeat_interval_ms: int = HEARTBEAT_INTERVAL_MS
+    idle_heartbeat_interval_ms: int = IDLE_HEARTBEAT_INTERVAL_MS
     """The heartbeat interval while all nodes are quiet (`RaftState.is_quiet`). The timeouts then grow by the difference."""
-    election_timeout_min_ms: int = 600
+    election_timeout_min_ms: int
     """A follower that has heard from its leader within this time rejects all vote requests (leader stickiness, thesis 4.2.3)."""
-    election_timeout_max_ms: int = 1200
+    election_timeout_max_ms: int
     """Each follower picks a random election timeout between the minimum and this value (paper 5.2)."""
-    check_quorum_timeout_ms: int = 1800
+    check_quorum_timeout_ms: int
     """A leader resigns if a majority has not responded within this time (thesis 6.2; KRaft uses 1.5 x the fetch timeout)."""
 
     first_election_min_ms: int = 30

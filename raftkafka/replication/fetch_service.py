@@ -18,13 +18,14 @@ from collections.abc import Callable
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.protocol.fetch_codec import UNKNOWN_HIGH_WATERMARK, FetchPartitionResult, FetchRequestData
 from raftkafka.replication.deadlines import Deadlines
 from raftkafka.replication.fetch_context import FINAL_EPOCH, INITIAL_EPOCH, FetchContext, FetchedPartition, FetchSessions
 from raftkafka.replication.fetch_reader import has_whole_log, is_throttled, read, record_follower_progress
 from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.replicas import Replicas
-from raftkafka.replication.values import FetchDone, FetchReply, ReplicaSettings
+from raftkafka.replication.values import FetchDone, FetchReply
 
 MIN_BYTES_RECHECK_MS = 5
 """The shortest interval between checks of a consumer fetch with `min_bytes` above 1, however often the high watermark advances."""
@@ -32,6 +33,11 @@ MIN_BYTES_RECHECK_MS = 5
 MAX_EXPIRED_PER_STEP = 50
 """The most expired fetches to complete in one step, because hundreds may expire together."""
 
+READ_FOLLOWER_LINGER_MS, UNREAD_FOLLOWER_LINGER_MS = 5, 100
+"""How long a leader waits for new records before it sends a follower the new high watermark alone. If consumers fetch from followers
+(KIP-392), the follower needs it soon. Otherwise the follower needs it only in a leader election, where a stale value costs one round trip,
+and an extra message after each batch would cost more than the batch itself.
+"""
 IDLE_HOLD_MS = 5_000
 """How much longer an idle leader holds a follower's empty fetch."""
 HOLDS_PER_TIMEOUT = 6
@@ -46,7 +52,7 @@ class FetchService:
     def __init__(
         self,
         replicas: Replicas,
-        settings: ReplicaSettings,
+        settings: BrokerSettings,
         rng: random.Random,
         *,
         acknowledged: Callable[[Leader, NodeId, int], None],
@@ -59,10 +65,11 @@ class FetchService:
         self._is_idle = False
         self._held: dict[FetchContext, None] = {}
         """The fetches that wait past their deadline because the cluster is idle."""
-        self._hold_ms = min(IDLE_HOLD_MS, min(settings.replica_lag_time_max_ms, settings.fetch_timeout_ms) // HOLDS_PER_TIMEOUT)
+        self._linger_ms = READ_FOLLOWER_LINGER_MS if settings.rack_aware_selector else UNREAD_FOLLOWER_LINGER_MS
+        self._hold_ms = min(IDLE_HOLD_MS, min(settings.replica_lag_time_max_ms, settings.replica_socket_timeout_ms) // HOLDS_PER_TIMEOUT)
         self._collected_bytes = 0
         """The number of record bytes that the last `_collect` call read."""
-        self.sessions = FetchSessions(slots=settings.fetch_session_slots, rng=rng)
+        self.sessions = FetchSessions(slots=settings.max_incremental_fetch_session_cache_slots, rng=rng)
         self.deadlines: Deadlines[FetchContext] = Deadlines(granularity_ms=1)
 
     def fetch(
@@ -138,7 +145,7 @@ class FetchService:
         left = context.max_bytes
         self._replicas.throttle.read_bytes = 0
         if context.replica_id < 0:
-            left = min(left, self._settings.client_fetch_max_bytes)
+            left = min(left, self._settings.fetch_max_bytes)
         min_bytes = context.min_bytes
         has_room = True
         if context.room is not None:
@@ -251,7 +258,7 @@ class FetchService:
         """Holds the fetch until its deadline. A follower waits less if it lacks the latest high watermark or its throttle ends sooner."""
         deadline_ms = context.deadline_ms
         if context.replica_id >= 0 and any(map(_follower_lacks_high_watermark, context.dirty)):
-            deadline_ms = min(deadline_ms, now_ms + self._settings.high_watermark_linger_ms)
+            deadline_ms = min(deadline_ms, now_ms + self._linger_ms)
         if context.replica_id >= 0 and self._replicas.throttle.limits_leader:
             deadline_ms = min(deadline_ms, self._throttled_until_ms(context, now_ms))
         self.deadlines.set(context, deadline_ms)
@@ -277,7 +284,7 @@ class FetchService:
             if state_changed or (end_moved and context.replica_id >= 0):
                 self.ready[context] = None
             elif high_watermark_moved and context.replica_id >= 0:
-                self._wake_by(context, now_ms + self._settings.high_watermark_linger_ms)
+                self._wake_by(context, now_ms + self._linger_ms)
             elif high_watermark_moved and context.min_bytes > 1:
                 self._wake_by(context, now_ms + MIN_BYTES_RECHECK_MS)
             elif high_watermark_moved:

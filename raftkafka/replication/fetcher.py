@@ -19,12 +19,13 @@ from raftkafka.base.errors import ApiError, CorruptRecord
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData, FetchResponseData
 from raftkafka.replication.follower import FetchAction, apply_fetched
 from raftkafka.replication.follower_throttle import FollowerThrottle
 from raftkafka.replication.partition import NO_REPLICA, Partition
 from raftkafka.replication.replicas import Replicas
-from raftkafka.replication.values import CloseLeaderLink, OpenLeaderLink, ReplicaSettings, SendFetch
+from raftkafka.replication.values import CloseLeaderLink, OpenLeaderLink, SendFetch
 
 NO_SESSION = 0
 NEVER_REQUESTED = 2**62
@@ -78,7 +79,7 @@ class LeaderFetcher:
         "targets",
     )
 
-    def __init__(self, leader_id: NodeId, replicas: Replicas, settings: ReplicaSettings) -> None:
+    def __init__(self, leader_id: NodeId, replicas: Replicas, settings: BrokerSettings) -> None:
         self.leader_id = leader_id
         self.targets: dict[PartitionKey, FetchTarget] = {}
         self._replicas = replicas
@@ -137,7 +138,7 @@ class LeaderFetcher:
         self._response_deadline_ms = NEVER_MS
         self._reset_session()
         self._link_retry_ms = now_ms + self._backoff_ms
-        self._backoff_ms = min(2 * self._backoff_ms, self._settings.fetch_backoff_ms)
+        self._backoff_ms = min(2 * self._backoff_ms, self._settings.replica_fetch_backoff_ms)
 
     def _reset_session(self) -> None:
         self._generation += 1
@@ -189,9 +190,9 @@ class LeaderFetcher:
         request = FetchRequestData(
             partitions=partitions,
             forgotten=[(None, bytes(key.topic_id), key.partition) for key in self._forgotten] if self._forgotten else [],
-            max_wait_ms=0 if self._session_id == NO_SESSION and not self._leader_declined_session else settings.fetch_wait_max_ms,
-            min_bytes=settings.fetch_min_bytes,
-            max_bytes=settings.fetch_response_max_bytes,
+            max_wait_ms=0 if self._session_id == NO_SESSION and not self._leader_declined_session else settings.replica_fetch_wait_max_ms,
+            min_bytes=settings.replica_fetch_min_bytes,
+            max_bytes=settings.replica_fetch_response_max_bytes,
             replica_id=self._replicas.node_id,
             replica_epoch=self._replicas.broker_epoch,
             session_id=self._session_id,
@@ -204,7 +205,7 @@ class LeaderFetcher:
             self._session_epoch = self._session_epoch + 1 if self._session_epoch < LAST_SESSION_EPOCH else 1
         self._in_flight.append((self._generation, self._next_request))
         self._next_request += 1
-        self._response_deadline_ms = now_ms + settings.fetch_wait_max_ms + settings.fetch_timeout_ms
+        self._response_deadline_ms = now_ms + settings.replica_fetch_wait_max_ms + settings.replica_socket_timeout_ms
         self._replicas.outputs.append(SendFetch(self.leader_id, request))
 
     def _partition_request(self, key: PartitionKey, now_ms: int) -> FetchPartition:
@@ -219,7 +220,7 @@ class LeaderFetcher:
             key.topic_id,
             key.partition,
             target.requested_offset,
-            self._throttle.max_bytes(partition, self._settings.fetch_max_bytes, now_ms),
+            self._throttle.max_bytes(partition, self._settings.replica_fetch_max_bytes, now_ms),
             current_leader_epoch=partition.leader_epoch,
             last_fetched_epoch=log.epochs.latest_epoch,
             log_start_offset=NO_REPLICA if partition.is_leaving else log.log_start_offset,
@@ -233,7 +234,7 @@ class LeaderFetcher:
         generation, number = self._in_flight.popleft()
         self._backoff_ms = FIRST_BACKOFF_MS
         self._response_deadline_ms = (
-            now_ms + self._settings.fetch_wait_max_ms + self._settings.fetch_timeout_ms if self._in_flight else NEVER_MS
+            now_ms + self._settings.replica_fetch_wait_max_ms + self._settings.replica_socket_timeout_ms if self._in_flight else NEVER_MS
         )
         if generation == self._generation:
             if response.error_code:
@@ -253,7 +254,7 @@ class LeaderFetcher:
         """Starts a new session because the leader rejected the old one. Backs off if it rejected a full request, which is unexpected."""
         if self._session_id == NO_SESSION:
             for key in self.targets:
-                self._delay(key, now_ms + self._settings.fetch_backoff_ms)
+                self._delay(key, now_ms + self._settings.replica_fetch_backoff_ms)
         self._replicas.outputs.append(observed("fetch-session-rejected", leader=self.leader_id, error_code=error_code))
         self._reset_session()
 
@@ -287,7 +288,7 @@ class LeaderFetcher:
                     traffic.received_while_moving(partition, result.records_size, self._replicas.node_id)
             case FetchAction.RETRY:
                 self._delay(key, now_ms + target.backoff_ms)
-                target.backoff_ms = min(2 * target.backoff_ms, self._settings.fetch_backoff_ms)
+                target.backoff_ms = min(2 * target.backoff_ms, self._settings.replica_fetch_backoff_ms)
             case FetchAction.WAIT_FOR_METADATA:
                 self._delay(key, NEVER_MS)
             case FetchAction.IDLE:
@@ -364,7 +365,7 @@ class LeaderFetcher:
 class FetcherPool:
     """The fetchers, one per leader broker. `assign` and `unassign` keep each followed partition in exactly one of them."""
 
-    def __init__(self, replicas: Replicas, settings: ReplicaSettings) -> None:
+    def __init__(self, replicas: Replicas, settings: BrokerSettings) -> None:
         self._replicas = replicas
         self._settings = settings
         self._fetchers: dict[NodeId, LeaderFetcher] = {}

@@ -35,13 +35,13 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.base.rules import Rule
+from raftkafka.config.definition import LONG_MAX
 from raftkafka.coordinator.verification import VerificationGuards
 from raftkafka.metadata.control_messages import AlterPartitionItem, IsrMember
 from raftkafka.metadata.topics import RECOVERED, PartitionRegistration
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.ports import LeaderContext
 from raftkafka.replication.values import ProduceDone
-from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.log_manager import STOPPING
 from raftkafka.storage.partition_log import PartitionLog
 

@@ -7,9 +7,9 @@ from typing import Protocol
 
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey
 from raftkafka.base.rules import Rule
+from raftkafka.config.topic import LogConfig
 from raftkafka.decisions.table import Decisions
 from raftkafka.replication.unreachable_brokers import UnreachableBrokers
-from raftkafka.storage.config import LogConfig
 from raftkafka.storage.partition_log import PartitionLog
 
 

@@ -22,6 +22,7 @@ from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import Rule
 from raftkafka.base.scheduler import CooperativeScheduler
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.timers import Instant
 from raftkafka.metadata.control_messages import AlterPartitionReply
 from raftkafka.metadata.image import MetadataDelta, MetadataImage
@@ -51,7 +52,6 @@ from raftkafka.replication.values import (
     ProducerDescription,
     ProducerTransaction,
     ReplicaOutput,
-    ReplicaSettings,
 )
 from raftkafka.storage.partition_log import AppendResult, PartitionLog
 from raftkafka.storage.producers import AppendOrigin
@@ -72,7 +72,7 @@ class ReplicaManager:
         *,
         node_id: NodeId,
         logs: Logs,
-        settings: ReplicaSettings,
+        settings: BrokerSettings,
         topic_config: TopicConfig,
         rng: random.Random,
         scheduler: CooperativeScheduler,
@@ -138,7 +138,7 @@ class ReplicaManager:
             self._deletions.brokers_changed()
         if self._next_isr_check_ms == NEVER_MS:
             self._next_isr_check_ms = now_ms + self._settings.replica_lag_time_max_ms // 2
-            self._next_checkpoint_ms = now_ms + self._settings.high_watermark_checkpoint_interval_ms
+            self._next_checkpoint_ms = now_ms + self._settings.replica_high_watermark_checkpoint_interval_ms
 
     def _log_replaced(self, log: PartitionLog) -> None:
         """Switches a replica to its new log object after a move to another log directory."""
@@ -457,7 +457,7 @@ class ReplicaManager:
         if now_ms >= self._silent.next_check_ms:
             self._remove_silent_followers(now_ms)
         if now_ms >= self._next_checkpoint_ms:
-            self._next_checkpoint_ms = now_ms + self._settings.high_watermark_checkpoint_interval_ms
+            self._next_checkpoint_ms = now_ms + self._settings.replica_high_watermark_checkpoint_interval_ms
             self.checkpoint_high_watermarks()
             self._fetches.sessions.expire(now_ms)
 

@@ -8,6 +8,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_TOPIC_ID, NodeId, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.config.definition import LONG_MAX
 from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 from raftkafka.metadata.image import BrokerRegistration, MetadataImage
 from raftkafka.replication.partition import Partition
@@ -16,7 +17,6 @@ from raftkafka.replication.throttle import ReplicationThrottle
 from raftkafka.replication.traffic import TrafficMeter
 from raftkafka.replication.unreachable_brokers import UnreachableBrokers
 from raftkafka.replication.values import ReplicaOutput
-from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.partition_log import PartitionLog
 
 

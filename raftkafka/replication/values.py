@@ -12,36 +12,10 @@ import attrs
 from raftkafka.base.disk import Buffer
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.base.observed import ObservedEvent
-from raftkafka.base.rules import NO_RULES, Rules
-from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
+from raftkafka.config.topic import LogConfig
 from raftkafka.metadata.control_messages import AlterPartition
 from raftkafka.protocol.fetch_codec import FetchPartitionResult, FetchRequestData
 from raftkafka.protocol.produce_codec import ProducePartitionResult
-from raftkafka.storage.config import LogConfig
-
-
-@attrs.frozen(kw_only=True)
-class ReplicaSettings:
-    """The replication configs of a broker. The comments give the Kafka config names."""
-
-    replica_lag_time_max_ms: int = 30_000  # replica.lag.time.max.ms
-    follower_silence_ms: int = 3_500
-    """How long producers wait for a follower that does not fetch at all. The default is one long poll plus one session timeout."""
-    fetch_wait_max_ms: int = 500  # replica.fetch.wait.max.ms
-    fetch_min_bytes: int = 1  # replica.fetch.min.bytes
-    fetch_max_bytes: int = 1_048_576  # replica.fetch.max.bytes, per partition
-    fetch_response_max_bytes: int = 10_485_760  # replica.fetch.response.max.bytes
-    fetch_backoff_ms: int = 1_000  # replica.fetch.backoff.ms, the longest backoff; the first is 5 ms
-    fetch_timeout_ms: int = 30_000  # replica.socket.timeout.ms
-    high_watermark_checkpoint_interval_ms: int = 5_000  # replica.high.watermark.checkpoint.interval.ms
-    high_watermark_linger_ms: int = 5
-    """How long a new high watermark waits for data to travel with before the leader sends it to a follower by itself (KIP-1166)."""
-    client_fetch_max_bytes: int = 57_671_680  # fetch.max.bytes
-    fetch_session_slots: int = 1_000  # max.incremental.fetch.session.cache.slots
-    rack_aware_selector: bool = False  # replica.selector.class is the RackAwareReplicaSelector (KIP-392)
-    decisions: Decisions = STANDARD_DECISIONS
-    like_kafka: bool = False  # like.kafka: switches off `silent_followers` and `sequence_gaps`
-    disabled_rules: Rules = NO_RULES  # The safety rules that are disabled for teaching; see `base.rules`.
 
 
 @attrs.frozen(kw_only=True)

@@ -15,6 +15,7 @@ from typing import Any
 
 import attrs
 
+from raftkafka.config.security import default_of
 from raftkafka.security.exchange import AuthenticatedUser, AuthenticationDeferred, AuthenticationError
 
 _RSA_ALGORITHMS = ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512")
@@ -89,8 +90,8 @@ class TokenRules:
 
     issuer: str | None = None
     audience: tuple[str, ...] = ()
-    clock_skew_s: int = 30
-    name_claim: str = "sub"
+    clock_skew_s: int = int(default_of("sasl.oauthbearer.clock.skew.seconds"))
+    name_claim: str = default_of("sasl.oauthbearer.sub.claim.name")
 
 
 class OAuthServer:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping
 
 import attrs
 
+from raftkafka.config.security import default_of
 from raftkafka.security.exchange import ClientExchange, ServerExchange
 from raftkafka.security.jaas import JaasConfig, JaasError, module_of, parse_jaas
 from raftkafka.security.listener_keys import MECHANISMS
@@ -16,27 +17,6 @@ from raftkafka.security.oauth import OAuthServer, TokenKeys, TokenRules
 from raftkafka.security.plain import PlainClient, PlainServer
 from raftkafka.security.scram import ScramClient, ScramCredential, ScramServer
 from raftkafka.security.scram_decoys import Decoys
-
-SASL_KEYS = frozenset(
-    (
-        "connections.max.reauth.ms",
-        "connection.failed.authentication.delay.ms",
-        "sasl.enabled.mechanisms",
-        "sasl.jaas.config",
-        "sasl.mechanism.controller.protocol",
-        "sasl.mechanism.inter.broker.protocol",
-        "sasl.oauthbearer.clock.skew.seconds",
-        "sasl.oauthbearer.expected.audience",
-        "sasl.oauthbearer.expected.issuer",
-        "sasl.oauthbearer.jwks.endpoint.refresh.ms",
-        "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
-        "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
-        "sasl.oauthbearer.jwks.endpoint.url",
-        "sasl.oauthbearer.sub.claim.name",
-        "sasl.server.max.receive.size",
-    )
-)
-"""The configs that this module and the broker's authenticator read."""
 
 SCRAM = tuple(name for name in MECHANISMS if name.startswith("SCRAM"))
 CredentialOf = Callable[[str, str], ScramCredential | None]
@@ -94,7 +74,8 @@ def client_exchange(mechanism: str, options: Mapping[str, str], *, nonce: bytes)
 
 def enabled_mechanisms(keys: Mapping[str, str]) -> tuple[str, ...]:
     """Returns the mechanisms that a listener's configs enable. Kafka's default is GSSAPI, which `sasl_settings` rejects."""
-    return tuple(name.strip().upper() for name in keys.get("sasl.enabled.mechanisms", "").split(",") if name.strip()) or ("GSSAPI",)
+    key = "sasl.enabled.mechanisms"
+    return tuple(name.strip().upper() for name in keys.get(key, "").split(",") if name.strip()) or (default_of(key),)
 
 
 def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettings:
@@ -127,20 +108,20 @@ def sasl_settings(keys: Mapping[str, str], *, serves: bool = True) -> SaslSettin
     url = (keys.get("sasl.oauthbearer.jwks.endpoint.url") or "").strip()
     if serves and "OAUTHBEARER" in mechanisms and not url.startswith(("file:", "http://", "https://")):
         raise SaslError("sasl.oauthbearer.jwks.endpoint.url: OAUTHBEARER needs the issuer's JWKS, as a file:, http: or https: URL.")
-    max_reauth_ms = _number(keys, "connections.max.reauth.ms", 0)
+    max_reauth_ms = _number(keys, "connections.max.reauth.ms")
     return SaslSettings(
         mechanisms=mechanisms,
         lines=lines,
         token_rules=TokenRules(
             issuer=keys.get("sasl.oauthbearer.expected.issuer") or None,
             audience=tuple(name.strip() for name in (keys.get("sasl.oauthbearer.expected.audience") or "").split(",") if name.strip()),
-            clock_skew_s=_number(keys, "sasl.oauthbearer.clock.skew.seconds", 30),
-            name_claim=keys.get("sasl.oauthbearer.sub.claim.name") or "sub",
+            clock_skew_s=_number(keys, "sasl.oauthbearer.clock.skew.seconds"),
+            name_claim=keys.get("sasl.oauthbearer.sub.claim.name") or default_of("sasl.oauthbearer.sub.claim.name"),
         ),
         token_keys_url=url,
-        token_keys_refresh_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000),
-        token_keys_backoff_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100),
-        token_keys_backoff_max_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000),
+        token_keys_refresh_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.refresh.ms"),
+        token_keys_backoff_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"),
+        token_keys_backoff_max_ms=_number(keys, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"),
         max_reauth_ms={name: _number(keys, f"{name.lower()}.connections.max.reauth.ms", max_reauth_ms) for name in mechanisms},
     )
 
@@ -159,10 +140,10 @@ def _check_oauth_options(options: Mapping[str, str]) -> None:
         )
 
 
-def _number(keys: Mapping[str, str], key: str, default: int) -> int:
+def _number(keys: Mapping[str, str], key: str, default: int | None = None) -> int:
     text = (keys.get(key) or "").strip()
     if not text:
-        return default
+        return int(default_of(key)) if default is None else default
     if not text.isdecimal():
         raise SaslError(f"{key}: {text!r} is not a non-negative integer.")
     return int(text)

@@ -14,32 +14,13 @@ from collections.abc import Mapping
 
 import attrs
 
+from raftkafka.config.security import SECURITY_CONFIGS, default_of
 from raftkafka.security.principal_rules import PrincipalRules, RuleError
-from raftkafka.security.stores import JKS, PEM, STORE_TYPES, Store, StoreError, load_key, load_trusted
+from raftkafka.security.stores import PEM, STORE_TYPES, Store, StoreError, load_key, load_trusted
 from raftkafka.security.tls_versions import TlsVersions, VersionError, tls_versions
 
 _CLIENT_AUTH = {"none": ssl.CERT_NONE, "requested": ssl.CERT_OPTIONAL, "required": ssl.CERT_REQUIRED}
-TLS_KEYS = frozenset(
-    f"ssl.{name}"
-    for name in (
-        "cipher.suites",
-        "client.auth",
-        "enabled.protocols",
-        "endpoint.identification.algorithm",
-        "key.password",
-        "keystore.certificate.chain",
-        "keystore.key",
-        "keystore.location",
-        "keystore.password",
-        "keystore.type",
-        "principal.mapping.rules",
-        "protocol",
-        "truststore.certificates",
-        "truststore.location",
-        "truststore.password",
-        "truststore.type",
-    )
-)
+TLS_KEYS = frozenset(config.name for config in SECURITY_CONFIGS if config.name.startswith("ssl."))
 """The configs that this module reads."""
 _CHECKS_HOST_NAME = {"https": True, "ldaps": True, "ldap": True, "": False, "none": False}
 
@@ -67,18 +48,18 @@ class TlsSettings:
 
 def tls_settings(keys: Mapping[str, str]) -> TlsSettings:
     """Parses a listener's configs (`listener_keys.tls_keys_of_listener`). Raises `TlsError`."""
-    client_auth = (keys.get("ssl.client.auth") or "none").strip()
+    client_auth = (keys.get("ssl.client.auth") or default_of("ssl.client.auth")).strip()
     if client_auth not in _CLIENT_AUTH:
         raise TlsError(f"ssl.client.auth: {client_auth!r} is not one of {', '.join(_CLIENT_AUTH)}.")
     try:
-        rules = PrincipalRules.parse(keys.get("ssl.principal.mapping.rules") or "DEFAULT")
+        rules = PrincipalRules.parse(keys.get("ssl.principal.mapping.rules") or default_of("ssl.principal.mapping.rules"))
     except RuleError as error:
         raise TlsError(f"ssl.principal.mapping.rules: {error}") from None
     try:
         versions = tls_versions(keys)
     except VersionError as error:
         raise TlsError(str(error)) from None
-    algorithm = keys.get("ssl.endpoint.identification.algorithm", "https").strip()
+    algorithm = keys.get("ssl.endpoint.identification.algorithm", default_of("ssl.endpoint.identification.algorithm")).strip()
     if algorithm.lower() not in _CHECKS_HOST_NAME:
         raise TlsError(
             f"ssl.endpoint.identification.algorithm: {algorithm!r} is unknown. Write https, or leave it empty to skip the check."
@@ -154,7 +135,7 @@ def _configure(context: ssl.SSLContext, settings: TlsSettings) -> None:
 def _store(keys: Mapping[str, str], what: str, *, inline: tuple[str, ...]) -> Store | None:
     """Returns the key store or trust store that the configs name, or None."""
     type_key, location_key, password_key = f"ssl.{what}.type", f"ssl.{what}.location", f"ssl.{what}.password"
-    kind = (keys.get(type_key) or JKS).strip().upper()
+    kind = (keys.get(type_key) or default_of(type_key)).strip().upper()
     location, password = (keys.get(location_key) or "").strip(), keys.get(password_key)
     given = [key for key in inline if keys.get(key)]
     if kind not in STORE_TYPES:

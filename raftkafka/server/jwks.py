@@ -25,7 +25,7 @@ COOLDOWN_SECONDS = 10.0
 
 
 async def refresh_jwks(
-    keys: TokenKeys, *, url: str, refresh_ms: int, log: ServerLog, retry_backoff_ms: int = 100, retry_backoff_max_ms: int = 10_000
+    keys: TokenKeys, *, url: str, refresh_ms: int, log: ServerLog, retry_backoff_ms: int, retry_backoff_max_ms: int
 ) -> None:
     """Runs until it is cancelled. The pause after a failed fetch doubles from `retry_backoff_ms` up to `retry_backoff_max_ms`."""
     # A fetch that hangs, for example in DNS, must not use up the default threads, which run fsync.

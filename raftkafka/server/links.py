@@ -153,7 +153,7 @@ class Links:
         """Connects and sets `link.stream`, which stays None on failure. Returns whether the connection was refused."""
         sock: StreamSocket | None = None
         try:
-            with link.opening, trio.move_on_after(self._settings.connect_timeout_ms / 1000):
+            with link.opening, trio.move_on_after(self._settings.config.controller_quorum_request_timeout_ms / 1000):
                 await self._faults.reachable(link.peer_id)
                 plain = await _connect(host, port)
                 sock = plain if self._tls is None and self._exchange_of is None else await self._authenticate(plain, link, host)
@@ -172,7 +172,7 @@ class Links:
                 poller=self._driver.poller,
                 pool=self._pool,
                 nursery=self._nursery,
-                max_frame_bytes=self._settings.max_frame_bytes,
+                max_frame_bytes=self._settings.config.socket_request_max_bytes,
                 now_ms=self._driver.now_ms(),
             )
             self._faults.delay(link.stream, link.peer_id)

@@ -195,7 +195,7 @@ class Listeners:
         """Opens all listeners without accepting yet, and returns their addresses with the actual ports. Raises `ListenError`."""
         bound = []
         for address in self._settings.listeners:
-            sock = _listen(address, self._settings.backlog, self._settings.inherited)
+            sock = _listen(address, self._settings.config.socket_listen_backlog_size, self._settings.inherited)
             self._sockets.append(sock)
             bound.append(ListenerAddress(name=address.name, host=address.host, port=sock.getsockname()[1]))
         return tuple(bound)
@@ -264,7 +264,7 @@ class Listeners:
             poller=self._driver.poller,
             pool=self._pool,
             nursery=self._nursery,
-            max_frame_bytes=self._settings.max_unauthenticated_frame_bytes.get(listener, self._settings.max_frame_bytes),
+            max_frame_bytes=self._settings.max_unauthenticated_frame_bytes.get(listener, self._settings.config.socket_request_max_bytes),
             now_ms=self._driver.now_ms(),
             unsent=self._unsent,
             slow_queue=self._slow_queue,
@@ -316,7 +316,7 @@ class Listeners:
         self._faults.delay(inbound.stream, node_id)
 
     def _on_authenticated(self, stream: FrameStream) -> None:
-        stream.max_frame_bytes = self._settings.max_frame_bytes
+        stream.max_frame_bytes = self._settings.config.socket_request_max_bytes
 
     def _make_room(self, *, is_throttled: bool = False) -> bool:
         """Returns whether one more provisional connection or link may be opened, and closes the oldest provisional one if necessary.
@@ -452,8 +452,8 @@ class Listeners:
 
     def _overdue(self, stream: FrameStream, now_ms: int) -> str:
         settings = self._settings
-        if now_ms - stream.active_ms > settings.idle_ms:
-            return f"idle for connections.max.idle.ms ({settings.idle_ms})"
+        if now_ms - stream.active_ms > settings.config.connections_max_idle_ms:
+            return f"idle for connections.max.idle.ms ({settings.config.connections_max_idle_ms})"
         if stream.frame_since_ms and not stream.paused:
             allowed_ms = settings.frame_deadline_ms + 1000 * stream.waiting_bytes // settings.frame_bytes_per_second
             if now_ms - stream.frame_since_ms > allowed_ms:

@@ -112,7 +112,7 @@ def server_settings(config: BrokerConfig, budget: DescriptorBudget) -> ServerSet
     return ServerSettings(
         serves_one_request_at_a_time=config.like_kafka,
         listeners=tuple(ListenerAddress(name=each.name, host=each.host, port=each.port) for each in config.listeners),
-        max_frame_bytes=config.socket_request_max_bytes,
+        config=config,
         max_unauthenticated_frame_bytes={
             each.name: config.sasl_server_max_receive_size for each in config.listeners if each.security_protocol.startswith("SASL")
         },
@@ -120,9 +120,6 @@ def server_settings(config: BrokerConfig, budget: DescriptorBudget) -> ServerSet
         max_connections=budget.connections,
         max_beyond_limits=budget.beyond_limits,
         persist_threads=budget.persist_threads,
-        idle_ms=config.connections_max_idle_ms,
-        backlog=config.socket_listen_backlog_size,
-        connect_timeout_ms=config.controller_quorum_request_timeout_ms,
         receive_buffer_bytes=config.socket_receive_buffer_bytes if "socket.receive.buffer.bytes" in config.static else -1,
         send_buffer_bytes=config.socket_send_buffer_bytes if "socket.send.buffer.bytes" in config.static else -1,
     )

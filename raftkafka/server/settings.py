@@ -7,6 +7,8 @@ from collections.abc import Mapping
 
 import attrs
 
+from raftkafka.config.broker import BrokerSettings
+
 KIB = 1024
 MIB = 1024 * KIB
 
@@ -25,13 +27,12 @@ class ListenerAddress:
 
 @attrs.frozen(kw_only=True)
 class ServerSettings:
-    """The server's limits. A field that comes from a Kafka config names that config."""
+    """The server's limits. A field that is derived from a Kafka config names that config."""
 
     listeners: tuple[ListenerAddress, ...]
+    config: BrokerSettings = attrs.field(factory=BrokerSettings)
     inherited: Mapping[tuple[str, int], socket.socket] = attrs.field(factory=dict)
     """The sockets that the parent process has bound for this node, by IP address and port."""
-    max_frame_bytes: int = 100 * MIB
-    """`socket.request.max.bytes`"""
     max_unauthenticated_frame_bytes: Mapping[str, int] = attrs.field(factory=dict)
     """`sasl.server.max.receive.size` for each SASL listener. It limits frames until the client has authenticated."""
     in_flight_bytes: int | None = None
@@ -44,8 +45,6 @@ class ServerSettings:
     """The number of `Persist` effects that run concurrently. Further ones wait for a thread."""
     provisional_timeout_ms: int = 2_000
     """The time within which a provisional connection must identify itself as a node."""
-    idle_ms: int = 600_000
-    """`connections.max.idle.ms`. A client that does not read its responses also becomes idle."""
     frame_deadline_ms: int = 30_000
     """A frame must arrive within this time, plus one second for every `frame_bytes_per_second` received. This stops slowloris attacks."""
     frame_bytes_per_second: int = 64 * KIB
@@ -53,10 +52,6 @@ class ServerSettings:
     """`socket.receive.buffer.bytes`. With -1, the kernel tunes the size for each connection."""
     send_buffer_bytes: int = -1
     """`socket.send.buffer.bytes`"""
-    backlog: int = 128
-    """`socket.listen.backlog.size`"""
-    connect_timeout_ms: int = 2_000
-    """`controller.quorum.request.timeout.ms`: the time allowed for opening a link to another node."""
     pause_above_bytes: int = MIB
     """The server stops reading from a connection that has more unsent bytes than this."""
     max_pending_requests: int = 1_000

@@ -26,6 +26,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rules
+from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.share_states import SendStateRequests, ShareKey
 from raftkafka.coordinator.timers import Instant, Timers
 from raftkafka.protocol.messages import share_acknowledge, share_fetch
@@ -34,7 +35,6 @@ from raftkafka.share.fetches import AuthorizeTopic, ParkedFetches, ResponseCapac
 from raftkafka.share.led_partition import LedPartition
 from raftkafka.share.log import ReadBatches, SharedLog
 from raftkafka.share.sessions import FINAL_EPOCH, INITIAL_EPOCH, ShareSession, ShareSessions
-from raftkafka.share.settings import ShareSettings
 from raftkafka.share.share_partition import Acknowledgement, AcknowledgeType, FetchLimits
 
 MAX_MEMBER_ID_LENGTH = 36
@@ -53,7 +53,7 @@ class ShareLeader:
         *,
         log: SharedLog,
         send_state_requests: SendStateRequests,
-        settings: Callable[[str], ShareSettings],
+        settings: Callable[[str], GroupConfig],
         session_limit: Callable[[], int],
         has_topic: Callable[[TopicId], bool] = lambda topic_id: True,
         session_lost: Callable[[int], bool] = lambda now_ms: False,
@@ -218,7 +218,7 @@ class ShareLeader:
                 share_acknowledge.ShareAcknowledgeTopicResponse(topic_id=topic_id, partitions=partitions)
                 for topic_id, partitions in _by_topic(results).items()
             ]
-            lock_ms = self._settings(group_id).record_lock_duration_ms
+            lock_ms = self._settings(group_id).share_record_lock_duration_ms
             done(share_acknowledge.ShareAcknowledgeResponse(acquisition_lock_timeout_ms=lock_ms, responses=responses))
 
         self._apply_acknowledgements(session, acknowledgements, request.is_renew_ack, authorize, on_acknowledged, instant)
@@ -279,7 +279,7 @@ class ShareLeader:
                 renews = any(AcknowledgeType.RENEW in batch.types for batch in batches)
                 if renews and not is_renewal:
                     raise ApiError(ErrorCode.INVALID_REQUEST, "A request that renews acquisition locks must set IsRenewAck.")
-                if renews and not led.settings.renews:
+                if renews and not led.settings.share_renew_acknowledge_enable:
                     raise ApiError(ErrorCode.INVALID_RECORD_STATE, "The group's share.renew.acknowledge.enable is false.")
                 if renews and readable.leader_epoch > led.leader_epoch + 1:  # A renewal is not written, so no coordinator fences it.
                     raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The partition leader has changed in the meantime. Fetch again.")
@@ -414,7 +414,7 @@ class ShareLeader:
             share_fetch.ShareFetchableTopicResponse(topic_id=topic_id, partitions=partitions)
             for topic_id, partitions in _by_topic(fetch.results).items()
         ]
-        lock_ms = self._settings(fetch.session.group_id).record_lock_duration_ms
+        lock_ms = self._settings(fetch.session.group_id).share_record_lock_duration_ms
         fetch.done(share_fetch.ShareFetchResponse(acquisition_lock_timeout_ms=lock_ms, responses=responses))
 
     def _counted_topic(self, key: PartitionKey) -> TopicId:

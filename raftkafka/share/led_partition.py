@@ -17,11 +17,13 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import partial
 
+from raftkafka.base.durations import duration_ms
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.share_states import (
     NO_START_OFFSET,
     SendStateRequests,
@@ -34,7 +36,6 @@ from raftkafka.coordinator.share_states import (
 from raftkafka.coordinator.timers import Instant, Timers
 from raftkafka.share.counts import ShareCounts
 from raftkafka.share.log import SharedLog
-from raftkafka.share.settings import OffsetReset, ShareSettings
 from raftkafka.share.share_partition import Acknowledgement, SharePartition
 
 RETRY_MS = 100
@@ -60,7 +61,7 @@ class LedPartition:
         send_state_requests: SendStateRequests,
         log: SharedLog,
         timers: Timers,
-        settings: Callable[[str], ShareSettings],
+        settings: Callable[[str], GroupConfig],
         changed: Callable[[LedPartition, Instant], None],
         lost: Callable[[LedPartition, ApiError, Instant], None],
         session_lost: Callable[[int], bool],
@@ -96,7 +97,7 @@ class LedPartition:
         self._pending_acknowledgements: deque[tuple[int, AcknowledgementCallback]] = deque()
 
     @property
-    def settings(self) -> ShareSettings:
+    def settings(self) -> GroupConfig:
         """The current configs of the group."""
         return self._settings(self.key.group_id)
 
@@ -163,11 +164,10 @@ class LedPartition:
         self._mark_ready(instant)
 
     def _find_start(self, log_start_offset: int, instant: Instant) -> int:
-        settings = self.settings
-        if settings.offset_reset is OffsetReset.EARLIEST:
+        strategy, _, duration = self.settings.share_auto_offset_reset.partition(":")
+        if strategy == "earliest":
             return log_start_offset
-        is_latest = settings.offset_reset is OffsetReset.LATEST
-        return self._log.offset_at(self.key.partition, -1 if is_latest else max(0, instant.wall_ms - settings.reset_duration_ms))
+        return self._log.offset_at(self.key.partition, -1 if strategy == "latest" else max(0, instant.wall_ms - duration_ms(duration)))
 
     def _mark_ready(self, instant: Instant) -> None:
         self.is_ready = True

@@ -32,9 +32,9 @@ import attrs
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.never import NEVER_MS
+from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.share_states import DeliveryState, StateBatch
 from raftkafka.share.runs import Run, Runs
-from raftkafka.share.settings import ShareSettings
 
 
 class AcknowledgeType(enum.IntEnum):
@@ -141,21 +141,21 @@ class SharePartition:
 
     # --- acquiring
 
-    def next_offset(self, settings: ShareSettings) -> int | None:
+    def next_offset(self, settings: GroupConfig) -> int | None:
         """Returns the offset to read next, or None if no record is available and the lock window is full."""
         for run in self._runs:
             if run.value.state is DeliveryState.AVAILABLE:
                 return run.first_offset
         return self._runs.end_offset if self._room(settings) > 0 else None
 
-    def _room(self, settings: ShareSettings) -> int:
-        return settings.partition_max_record_locks - (self._runs.end_offset - self._runs.start_offset)
+    def _room(self, settings: GroupConfig) -> int:
+        return settings.share_partition_max_record_locks - (self._runs.end_offset - self._runs.start_offset)
 
     def acquire(
-        self, member_id: str, batches: Iterable[LogBatch], limits: FetchLimits, settings: ShareSettings, now_ms: int
+        self, member_id: str, batches: Iterable[LogBatch], limits: FetchLimits, settings: GroupConfig, now_ms: int
     ) -> list[Acquired]:
         """Acquires available records for a member from batches that were read at `next_offset`. Gaps in the log are archived."""
-        lock = Lock(member_id, now_ms + settings.record_lock_duration_ms)
+        lock = Lock(member_id, now_ms + settings.share_record_lock_duration_ms)
         acquired: list[Acquired] = []
         left, offset = limits.max_records, self.next_offset(settings)
         if offset is None:
@@ -186,7 +186,7 @@ class SharePartition:
         return acquired
 
     def _take(
-        self, first_offset: int, end_offset: int, lock: Lock, left: int, has_others: bool, settings: ShareSettings
+        self, first_offset: int, end_offset: int, lock: Lock, left: int, has_others: bool, settings: GroupConfig
     ) -> tuple[list[Acquired], bool]:
         """Locks up to `left` available records in the range. Returns them, and whether the fetch must stop here to isolate redeliveries."""
         taken: list[Acquired] = []
@@ -195,7 +195,7 @@ class SharePartition:
             if run.value.state is not DeliveryState.AVAILABLE or left <= 0:
                 continue
             size = run.end_offset - run.first_offset
-            batch_limit = isolated_batch_size(count, size, settings.delivery_count_limit)
+            batch_limit = isolated_batch_size(count, size, settings.share_delivery_count_limit)
             needs_isolation = batch_limit is not None
             if needs_isolation and (has_others or taken):
                 return taken, True
@@ -218,13 +218,13 @@ class SharePartition:
 
     # --- acknowledging
 
-    def acknowledge(self, member_id: str, acknowledgements: Iterable[Acknowledgement], settings: ShareSettings, now_ms: int) -> int | None:
+    def acknowledge(self, member_id: str, acknowledgements: Iterable[Acknowledgement], settings: GroupConfig, now_ms: int) -> int | None:
         """Applies all of a member's acknowledgements or none. Returns the version that must be durable before the response, if any.
 
         Acknowledgements of records below the log start offset succeed and change nothing. Raises INVALID_RECORD_STATE for another record
         that the member does not hold, and INVALID_REQUEST for a record that was never delivered.
         """
-        lock = Lock(member_id, now_ms + settings.record_lock_duration_ms)
+        lock = Lock(member_id, now_ms + settings.share_record_lock_duration_ms)
         version, next_first_offset = self.version + 1, -1
         changes: list[Run[Delivery]] = []
         has_deleted_records = False
@@ -268,7 +268,7 @@ class SharePartition:
                 self._runs.put(run.first_offset, run.end_offset, Delivery(value.next_state, value.delivery_count))
         self._move_start()
 
-    def write_failed(self, version: int, settings: ShareSettings, now_ms: int) -> None:
+    def write_failed(self, version: int, settings: GroupConfig, now_ms: int) -> None:
         """Rolls back the acknowledgements up to this version after their write has failed.
 
         The outcome of that write is unknown, so the version increases and the state is written again.
@@ -282,15 +282,15 @@ class SharePartition:
 
     # --- releasing locks
 
-    def release(self, member_id: str, settings: ShareSettings) -> None:
+    def release(self, member_id: str, settings: GroupConfig) -> None:
         """Releases the unacknowledged records of a member whose session has ended."""
         self._release_locks(lambda lock: lock.member_id == member_id, settings)
 
-    def expire(self, settings: ShareSettings, now_ms: int) -> int:
+    def expire(self, settings: GroupConfig, now_ms: int) -> int:
         """Releases the records whose locks have expired, and returns their number."""
         return self._release_locks(lambda lock: lock.deadline_ms <= now_ms, settings)
 
-    def _release_locks(self, ends: Callable[[Lock], bool], settings: ShareSettings) -> int:
+    def _release_locks(self, ends: Callable[[Lock], bool], settings: GroupConfig) -> int:
         count = 0
         for run in list(self._runs):
             value = run.value
@@ -359,8 +359,8 @@ def isolated_batch_size(count: int, size: int, limit: int) -> int | None:
     return max(1, size >> (count - isolation_threshold + 1)) if count >= isolation_threshold else None
 
 
-def _state_after_release(count: int, settings: ShareSettings) -> DeliveryState:
-    return DeliveryState.AVAILABLE if count < settings.delivery_count_limit else DeliveryState.ARCHIVED
+def _state_after_release(count: int, settings: GroupConfig) -> DeliveryState:
+    return DeliveryState.AVAILABLE if count < settings.share_delivery_count_limit else DeliveryState.ARCHIVED
 
 
 def _is_held(value: Delivery, member_id: str, now_ms: int) -> bool:
@@ -368,7 +368,7 @@ def _is_held(value: Delivery, member_id: str, now_ms: int) -> bool:
     return lock is not None and value.next_state is None and lock.member_id == member_id and lock.deadline_ms > now_ms
 
 
-def _acknowledged(value: Delivery, kind: AcknowledgeType, version: int, lock: Lock, settings: ShareSettings) -> Delivery:
+def _acknowledged(value: Delivery, kind: AcknowledgeType, version: int, lock: Lock, settings: GroupConfig) -> Delivery:
     """Returns the delivery state of a record after this acknowledgement."""
     match kind:
         case AcknowledgeType.RENEW:

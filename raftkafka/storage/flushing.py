@@ -13,7 +13,8 @@ from __future__ import annotations
 import attrs
 
 from raftkafka.base.never import NEVER_MS
-from raftkafka.storage.config import LONG_MAX, LogConfig
+from raftkafka.config.definition import LONG_MAX
+from raftkafka.config.topic import LogConfig
 
 
 @attrs.frozen(kw_only=True)

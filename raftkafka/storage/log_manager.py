@@ -20,25 +20,23 @@ import random
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from functools import partial
 
-import attrs
-
 from raftkafka.base.disk import Disk, FileWrite, Persist, write_new_file
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, TopicPartition
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.base.rules import Rule
 from raftkafka.base.scheduler import run_to_completion
-from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage.checkpoints import (
     CLEAN_SHUTDOWN_FILE,
     PARTITION_METADATA_FILE,
     encode_clean_shutdown,
     encode_partition_metadata,
 )
-from raftkafka.storage.cleaner.log_cleaner import CleanerSettings, LogCleaner
-from raftkafka.storage.config import LogConfig
+from raftkafka.storage.cleaner.log_cleaner import LogCleaner
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.names import existing_names, free_name
 from raftkafka.storage.directories.placement import LogPlacement
@@ -66,27 +64,17 @@ from raftkafka.storage.recovery.running_marker import RunningMarker
 CLEAN_EPOCH_UNKNOWN = -1
 
 
-@attrs.frozen(kw_only=True)
-class LogManagerSettings:
-    """The log manager's configs. A log uses `default_config`, and deletes nothing, until `configure` gives it its topic's config."""
-
-    default_config: LogConfig = attrs.field(factory=LogConfig)
-    retention_check_interval_ms: int = 300_000
-    checkpoint_interval_ms: int = 60_000
-    """How often recovery points and log start offsets are written, in addition to each `checkpoint` call."""
-    cleaner: CleanerSettings = attrs.field(factory=CleanerSettings)
-    decisions: Decisions = STANDARD_DECISIONS
-    trusts_page_cache: bool = True
-    """Whether a kill without a reboot counts as a shutdown that lost nothing. In Apache Kafka it is an unclean shutdown."""
-    disabled_rules: Rules = NO_RULES
-    """The safety rules that are disabled for teaching; see `base.rules`."""
-
-
 class LogManager:
     """Manages the logs of one node. `drain` returns events and `Persist` effects. Report each completed `Persist` with `persisted`."""
 
     def __init__(
-        self, *, disk: Disk, log_dirs: Sequence[str], settings: LogManagerSettings | None = None, rng: random.Random | None = None
+        self,
+        *,
+        disk: Disk,
+        log_dirs: Sequence[str],
+        settings: BrokerSettings | None = None,
+        default_config: LogConfig | None = None,
+        rng: random.Random | None = None,
     ) -> None:
         self.previous_broker_epoch = CLEAN_EPOCH_UNKNOWN
         """The broker epoch of the previous process, if it lost no data: it shut down cleanly, or was killed without a reboot of the host.
@@ -107,7 +95,9 @@ class LogManager:
         self.failures = Failures()
         """Contains unexpected exceptions, so that each affects only one log. The node replaces it with its own instance."""
         self._disk = disk
-        self._settings = settings or LogManagerSettings()
+        self._settings = settings = settings or BrokerSettings()
+        self._default_config = default_config or LogConfig()
+        """A log uses this config, and deletes nothing, until `configure` gives it its topic's config."""
         self._rng = rng or random.Random(0)
         self.placement = LogPlacement(log_dirs)
         self._logs: dict[PartitionKey, PartitionLog] = {}
@@ -139,7 +129,7 @@ class LogManager:
         self.retention = LogRetention(
             self._logs,
             self._removal,
-            interval_ms=self._settings.retention_check_interval_ms,
+            interval_ms=settings.log_retention_check_interval_ms,
             high_watermark=lambda key: self.high_watermark_of(key),  # noqa: PLW0108 (its owner sets another later)
             observe=self._observe,
             report_offline=self._report_offline,
@@ -151,14 +141,14 @@ class LogManager:
             placement=self.placement,
             flushes=self._flushes,
             retention=self.retention,
-            interval_ms=self._settings.checkpoint_interval_ms,
+            interval_ms=min(settings.log_flush_offset_checkpoint_interval_ms, settings.log_flush_start_offset_checkpoint_interval_ms),
             failed=self._checkpoints_failed,
         )
         self.high_watermark_of: Callable[[PartitionKey], int] = self._checkpoints.high_watermark
         """Returns a log's current high watermark. It defaults to the checkpointed value, and the node replaces it with the live one."""
         self.cleaner = LogCleaner(
             disk=disk,
-            settings=self._settings.cleaner,
+            settings=settings,
             disabled_rules=self._settings.disabled_rules,
             limit=self._cleanable_end,
             hosts=lambda log: self._logs.get(log.key) is log,
@@ -191,7 +181,7 @@ class LogManager:
         epochs = list(dict.fromkeys(directory.clean_broker_epoch for directory in self.placement.directories))
         if len(epochs) == 1 and epochs[0] is not None:
             self.previous_broker_epoch = epochs[0]
-        elif self._settings.trusts_page_cache:
+        elif not self._settings.like_kafka:  # In Apache Kafka, even a kill without a reboot is an unclean shutdown.
             self.previous_broker_epoch = self._running.killed_epoch()
 
     def loading(self) -> Generator[int, None, None]:
@@ -357,7 +347,7 @@ class LogManager:
         except Exception as error:  # The failing log has already left the queue, so the next tick continues with the others.
             self.failures.contain(error, part="retention")
         self._checkpoints.tick(now_ms)
-        if not self._stopping and self.moves.tick(now_ms, delete_delay_ms=self._settings.default_config.file_delete_delay_ms):
+        if not self._stopping and self.moves.tick(now_ms, delete_delay_ms=self._default_config.file_delete_delay_ms):
             self._checkpoints.due_by(now_ms)
         self._removal.tick(now_ms)
         try:
@@ -490,7 +480,7 @@ class LogManager:
             opening = opening_found(
                 self._disk,
                 each,
-                config=self._settings.default_config,
+                config=self._default_config,
                 observe=self._observe,
                 disabled_rules=self._settings.disabled_rules,
                 nothing_lost=self.previous_broker_epoch != CLEAN_EPOCH_UNKNOWN,
@@ -513,7 +503,7 @@ class LogManager:
             topic=found.place.topic,
             partition=found.place.partition,
             topic_id=found.topic_id,
-            config=self._settings.default_config,
+            config=self._default_config,
         )
         log.failed(error)
         self._report_offline(log, f"{type(error).__name__}: {error}")

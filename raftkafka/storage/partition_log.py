@@ -22,13 +22,13 @@ from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.scheduler import run_to_completion
+from raftkafka.config.topic import LogConfig
 from raftkafka.decisions.table import STANDARD_DECISIONS
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.batches.replicated import Portion, portions
 from raftkafka.storage.batches.validation import checked_batch, read_produced_batch
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
-from raftkafka.storage.config import LogConfig, TimestampType
 from raftkafka.storage.flushing import FlushPlan, FlushState
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET, OFFSET_ENTRY_BYTES, AbortedTransaction
 from raftkafka.storage.leader_epochs import LeaderEpochCache
@@ -246,7 +246,7 @@ class PartitionLog:
                 self.producers.check_epoch(header)
         if isinstance(records, bytes) or (isinstance(records, memoryview) and records.readonly):
             records = bytearray(records)
-        log_append_time = config.timestamp_type is TimestampType.LOG_APPEND_TIME
+        log_append_time = config.uses_append_time
         if log_append_time:
             patch_log_append_time(records, 0, wall_ms=wall_ms)
             header = read_header(records)

@@ -11,8 +11,8 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage.batches.times import TimedRecord
-from raftkafka.storage.config import LogConfig
 from raftkafka.storage.record_batch import NO_TIMESTAMP
 from raftkafka.storage.segment import LogSegment
 

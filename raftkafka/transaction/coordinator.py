@@ -22,6 +22,7 @@ from raftkafka.base.ids import NodeId, TopicPartition
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import Rule
 from raftkafka.base.scheduler import CooperativeScheduler
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
@@ -32,11 +33,16 @@ from raftkafka.protocol.messages.list_transactions import ListTransactionsReques
 from raftkafka.protocol.messages.write_txn_markers import WriteTxnMarkersResponse
 from raftkafka.transaction import overview
 from raftkafka.transaction.markers import MarkerBatch, MarkerQueue, PendingCompletion
-from raftkafka.transaction.settings import LEADER_RETRY_MS, TransactionSettings
 from raftkafka.transaction.shard import TransactionShard
 from raftkafka.transaction.transitions import Decision, NeedsProducerId, decide_add, decide_end, decide_fence, decide_init, verify
 from raftkafka.transaction.values import NO_PRODUCER_EPOCH, NO_PRODUCER_ID, TRANSACTION_VERSION_2, Producer, Transaction
 
+COMMIT_TIMEOUT_MS = 5_000
+"""How long a request waits for its record to be committed."""
+CONCURRENT_TRANSACTIONS_WAIT_MS = 500
+"""How long a request waits for the previous transition or transaction before it fails with CONCURRENT_TRANSACTIONS."""
+LEADER_RETRY_MS = 100
+"""How long a partition leader of Apache Kafka retries adding its partition after CONCURRENT_TRANSACTIONS. Here its request waits."""
 TRANSACTIONS_TOPIC = "__transaction_state"
 
 Codes = Mapping[TopicPartition, ErrorCode]
@@ -79,7 +85,7 @@ class TransactionCoordinator:
         log: CoordinatorLog,
         topics: Topics,
         scheduler: CooperativeScheduler,
-        settings: TransactionSettings,
+        settings: BrokerSettings,
         cluster_version: Callable[[], int],
         allocate_producer_id: AllocateProducerId,
         session_lost: Callable[[int], bool] = lambda now_ms: False,
@@ -97,7 +103,7 @@ class TransactionCoordinator:
             log=log,
             open_shard=open_shard,
             scheduler=scheduler,
-            commit_timeout_ms=settings.commit_timeout_ms,
+            commit_timeout_ms=COMMIT_TIMEOUT_MS,
             session_lost=session_lost,
             session_expired=session_expired,
             disabled_rules=settings.disabled_rules,
@@ -280,7 +286,7 @@ class TransactionCoordinator:
             )
 
         transactional_id = request.transactional_id or ""
-        if transactional_id and not 0 < request.transaction_timeout_ms <= self._settings.max_timeout_ms:
+        if transactional_id and not 0 < request.transaction_timeout_ms <= self._settings.transaction_max_timeout_ms:
             reject(ErrorCode.INVALID_TRANSACTION_TIMEOUT)
         else:
             self._submit(transactional_id, decide, respond, reject, Instant(now_ms, wall_ms))
@@ -382,7 +388,7 @@ class TransactionCoordinator:
             decide=decide,
             done=done,
             reject=lambda error: on_error(client_error(error)),
-            deadline_ms=instant.now_ms + max(min_wait_ms, self._settings.concurrent_transactions_wait_ms),
+            deadline_ms=instant.now_ms + max(min_wait_ms, 0 if self._settings.like_kafka else CONCURRENT_TRANSACTIONS_WAIT_MS),
         )
         self._begin(request, instant)
 

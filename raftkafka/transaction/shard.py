@@ -17,12 +17,12 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.rules import Rule
 from raftkafka.base.scheduler import STEP_US, CooperativeTask
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
 from raftkafka.coordinator.runtime import Committed, ShardHandle
 from raftkafka.coordinator.timers import Instant
 from raftkafka.transaction.markers import MarkerQueue, PendingCompletion
 from raftkafka.transaction.records import transaction_record
-from raftkafka.transaction.settings import TransactionSettings
 from raftkafka.transaction.state import TransactionStates
 from raftkafka.transaction.transitions import Decision, completed
 from raftkafka.transaction.values import NO_PRODUCER_EPOCH, Transaction, TransactionStatus
@@ -54,7 +54,7 @@ class TransactionShard:
         self,
         *,
         handle: ShardHandle,
-        settings: TransactionSettings,
+        settings: BrokerSettings,
         markers: MarkerQueue,
         cluster_version: Callable[[], int],
         abort: Callable[[str, Transaction, Instant], None],
@@ -102,8 +102,10 @@ class TransactionShard:
                 yield STEP_US // 2
         if self.state.unreadable_count:
             self._handle.observe("transaction-records-unreadable", count=self.state.unreadable_count)
-        self._repeat(_TIMEOUTS_KEY, self._settings.timeout_check_interval_ms, self._abort_timed_out, instant)
-        self._repeat(_EXPIRY_KEY, self._settings.expiry_check_interval_ms, self._expire, instant)
+        self._repeat(
+            _TIMEOUTS_KEY, self._settings.transaction_abort_timed_out_transaction_cleanup_interval_ms, self._abort_timed_out, instant
+        )
+        self._repeat(_EXPIRY_KEY, self._settings.transaction_remove_expired_transaction_cleanup_interval_ms, self._expire, instant)
 
     def end(self, instant: Instant) -> None:
         """Stops sending markers, and fails the parked requests with NOT_COORDINATOR."""
@@ -233,7 +235,7 @@ class TransactionShard:
                 transaction is not None
                 and transaction.status is not TransactionStatus.ONGOING
                 and not transaction.status.is_prepared
-                and transaction.update_ms + self._settings.id_expiration_ms <= instant.wall_ms
+                and transaction.update_ms + self._settings.transactional_id_expiration_ms <= instant.wall_ms
                 and not self.state.is_pending(transactional_id)
             ):
                 self._remove(transactional_id, instant)

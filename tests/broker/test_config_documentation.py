@@ -7,21 +7,23 @@ import re
 import pytest
 
 from raftkafka.broker.config.broker_config import EFFECTIVE_KEYS
-from raftkafka.metadata.config_defs import BROKER_DEFS, DYNAMIC_ONLY_DEFS, GROUP_DEFS, TOPIC_DEFS
-from raftkafka.metadata.config_docs import BROKER_DOCS, GROUP_DOCS, TOPIC_DOCS, documentation
+from raftkafka.metadata.config_defs import BROKER_DEFS, DYNAMIC_ONLY_DEFS, GROUP_DEFS, TOPIC_DEFS, documentation
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResponse
 from tests.broker.one_node import OneNode
 
+BROKER_DOCS = {name: each.doc for name, each in {**BROKER_DEFS, **DYNAMIC_ONLY_DEFS}.items() if each.doc}
+TOPIC_DOCS = {name: each.doc for name, each in TOPIC_DEFS.items() if each.doc}
+GROUP_DOCS = {name: each.doc for name, each in GROUP_DEFS.items() if each.doc}
+
 
 def test_every_config_with_an_effect_is_documented() -> None:
-    assert sorted({*(EFFECTIVE_KEYS & BROKER_DEFS.keys()), *DYNAMIC_ONLY_DEFS} - BROKER_DOCS.keys()) == []
+    assert BROKER_DOCS.keys() == {*(EFFECTIVE_KEYS & BROKER_DEFS.keys()), *DYNAMIC_ONLY_DEFS}
     assert TOPIC_DOCS.keys() == {name for name in TOPIC_DEFS if not name.startswith(("remote.", "local.", "preallocate"))}
     assert GROUP_DOCS.keys() == {name for name in GROUP_DEFS if not name.startswith("streams.")}
 
 
-def test_each_text_is_one_sentence_about_a_config_that_exists() -> None:
-    assert BROKER_DOCS.keys() <= {*BROKER_DEFS, *DYNAMIC_ONLY_DEFS}
+def test_each_text_is_one_sentence() -> None:
     for text in (*BROKER_DOCS.values(), *TOPIC_DOCS.values(), *GROUP_DOCS.values()):
         assert re.fullmatch(r"[A-Z].*\.", text) and ". " not in text, text
 

@@ -13,11 +13,11 @@ from raftkafka.broker.membership.directory_reports import DirectoryReports
 from raftkafka.broker.membership.lifecycle import BrokerLifecycle
 from raftkafka.broker.quorum.control_frames import ControlRequest
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
+from raftkafka.config.topic import LogConfig
 from raftkafka.metadata.control_messages import AssignReplicas, AssignReplicasReply
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionRecord, RegisterBrokerRecord, TopicRecord
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.storage.config import LogConfig
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
 from tests.broker.one_node import OneNode

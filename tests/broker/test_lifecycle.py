@@ -10,6 +10,7 @@ from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.membership.lifecycle import BrokerLifecycle, BrokerState, LifecycleSettings
 from raftkafka.broker.quorum.control_frames import ControlRequest
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.metadata.control_messages import BrokerHeartbeat, BrokerHeartbeatReply, RegisterBroker, RegisterBrokerReply
 from tests.broker.sessions import three_node_session
 
@@ -34,7 +35,7 @@ class LifecycleHarness:
             rack=None,
             directories=(DirectoryId(b"a" * 16),),
             previous_broker_epoch=self.previous_broker_epoch,
-            heartbeat_interval_ms=500,
+            config=BrokerSettings(broker_heartbeat_interval_ms=500),
         )
         self.channel = ControllerChannel(send=self._send)
         self.channel.controller_changed(NodeId(2))

@@ -9,7 +9,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.broker.config.like_kafka import KAFKA_DEFAULTS
 from raftkafka.broker.config.loader import config_from_properties
 from raftkafka.controller.sessions import BrokerSessions
-from raftkafka.metadata.config_table import BROKER_ROWS
+from raftkafka.metadata.config_defs import BROKER_DEFS
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
@@ -17,8 +17,7 @@ from tests.broker.one_node import PROPERTIES, OneNode
 
 
 def test_defaults_are_those_of_apache_kafka_and_explicit_values_win() -> None:
-    kafkas = {row[0]: row[1] for row in BROKER_ROWS}
-    assert all(kafkas[key] == value for key, value in KAFKA_DEFAULTS.items() if key != "leader.rebalance.strategy")
+    assert all(BROKER_DEFS[key].kafka_default == value for key, value in KAFKA_DEFAULTS.items())
     given = {key: value for key, value in PROPERTIES.items() if key not in KAFKA_DEFAULTS}
     config = config_from_properties({**given, "like.kafka": "true", "broker.heartbeat.interval.ms": "500"})
     assert (config.broker_session_timeout_ms, config.broker_heartbeat_interval_ms) == (9_000, 500)

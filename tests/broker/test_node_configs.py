@@ -57,6 +57,6 @@ def test_topic_is_auto_created_only_if_broker_and_client_allow_it() -> None:
 
 def test_coordinators_keep_the_check_interval_of_apache_kafka_unless_it_is_set() -> None:
     def interval_ms(**properties: str) -> int:
-        return OneNode(is_up=False, **properties).node.components.controller._settings.coordinator_check_interval_ms
+        return OneNode(is_up=False, **properties).node.components.controller._balancer._coordinator_check_interval_ms
 
     assert (interval_ms(), interval_ms(leader_imbalance_check_interval_seconds="10")) == (300_000, 10_000)

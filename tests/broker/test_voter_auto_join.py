@@ -14,12 +14,12 @@ from raftkafka.protocol.framing import read_message, write_message
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.protocol.messages.update_raft_voter import UpdateRaftVoterRequest
-from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.messages import AppendRequest, Entry, EntryKind
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Endpoint, Voter, VoterSet, encode_voters
 from raftkafka.simulation.disk import SimDisk
+from tests.raft.config import RAFT_CONFIG
 
 LEADER, OWN = NodeId(1), NodeId(4)
 OWN_DIRECTORY, OTHER_DIRECTORY, LEADERS_DIRECTORY = b"4" * 16, b"x" * 16, b"1" * 16
@@ -42,7 +42,7 @@ class Controller:
             voters={} if formatted else LEADER_ALONE,
             disk=disk,
             directory="raft",
-            config=RaftConfig(),
+            config=RAFT_CONFIG,
             rng=random.Random(0),
         )
         self.raft.start(0)

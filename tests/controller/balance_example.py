@@ -8,6 +8,7 @@ from pathlib import Path
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.load_balance import BalanceLimits, LoadedPartition, PartitionLoad, broker_loads, plan_leaders
 
 PAGE = Path(__file__).parents[2] / "docs" / "operate" / "balancing.md"
@@ -88,7 +89,7 @@ def _partition(index: int, rates: Rates, *, leader: NodeId) -> LoadedPartition:
 
 def _round(partitions: Sequence[LoadedPartition]) -> tuple[list[LoadedPartition], list[str]]:
     """Plans one round, and returns the resulting partitions and the lines of its table."""
-    plan = plan_leaders(BROKERS, partitions, BalanceLimits())
+    plan = plan_leaders(BROKERS, partitions, BalanceLimits.of(BrokerSettings()))
     loads = dict(broker_loads(BROKERS, partitions))
     lines = [
         f"{'':22}" + "".join(f"{f'broker {broker}':>11}" for broker in BROKERS) + f"{'hottest / mean':>17}",

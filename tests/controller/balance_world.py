@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.controller.balancing.load_balance import PartitionLoad
-from raftkafka.controller.settings import BalanceSettings
 from raftkafka.metadata.control_messages import PartitionTraffic
 from raftkafka.protocol.messages.balance_cluster import BalanceClusterRequest, BalanceClusterResponse
 from tests.controller.world import World
@@ -24,8 +23,8 @@ Traffic = Callable[[int], float]
 class BalanceWorld(World):
     """`traffic` holds each partition's produce rate, and consumers fetch half as much. Time advances one heartbeat at a time."""
 
-    def __init__(self, *, brokers: int = 3, balance: Mapping[str, Any] | None = None, **settings: Any) -> None:
-        super().__init__(balance=BalanceSettings(**(balance or {})), **settings)
+    def __init__(self, *, brokers: int = 3, **settings: Any) -> None:
+        super().__init__(**settings)
         self.traffic: dict[PartitionKey, Traffic] = {}
         self.begun_ms = self.now_ms
         self.observed: list[ObservedEvent] = []

@@ -9,9 +9,9 @@ import pytest
 
 from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.auto_reassignment import FOLLOWER_RATE, FOLLOWER_REPLICAS, MARKER_CONFIG
 from raftkafka.controller.controller import QuorumController
-from raftkafka.controller.settings import BalanceSettings, ControllerSettings
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -95,7 +95,7 @@ def test_replicas_move_one_at_a_time_until_balanced(world: BalanceWorld) -> None
 
 
 def test_throttle_is_high_enough_for_the_replica_to_catch_up() -> None:
-    world = BalanceWorld(brokers=3, balance={"replica_throttle_bytes_per_second": 1_000_000})
+    world = BalanceWorld(brokers=3, leader_rebalance_replica_throttle_bytes_per_second=1_000_000)
     world.create("t", [[1, 2], [2, 1]] * 2)
     for index in range(4):
         world.write("t", index, 5 * MB)
@@ -167,7 +167,7 @@ def test_next_controller_removes_throttle_even_with_auto_rebalance_disabled(worl
         node_id=NodeId(2),
         cluster_id=CLUSTER_ID,
         log=world.log,
-        settings=ControllerSettings(default_replication_factor=3, auto_leader_rebalance_enable=False),
+        settings=BrokerSettings(default_replication_factor=3, auto_leader_rebalance_enable=False),
         rng=random.Random(7),
     )
     world.controller.gained_leadership(2, world.image, world.now_ms)
@@ -177,9 +177,9 @@ def test_next_controller_removes_throttle_even_with_auto_rebalance_disabled(worl
 
 
 def test_replica_moves_can_be_disabled() -> None:
-    world = BalanceWorld(brokers=4, balance={"moves_replicas": False})
+    world = BalanceWorld(brokers=4, leader_rebalance_replica_moves_enable=False)
     world.create("t", [[1, 2], [2, 1]])
     world.write("t", 0, 4 * MB)
     world.write("t", 1, 4 * MB)
     assert of_kind(world.pass_time(30_000), "replica-moving") == []
-    assert BalanceSettings().moves_replicas
+    assert BrokerSettings().leader_rebalance_replica_moves_enable

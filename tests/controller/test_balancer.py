@@ -8,7 +8,7 @@ import pytest
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import INTERNAL_TOPICS, NodeId
-from raftkafka.controller.settings import BalanceStrategy
+from raftkafka.controller.balancing.balancer import BalanceStrategy
 from raftkafka.metadata.control_messages import AssignReplicas
 from tests.controller.balance_world import MB, BalanceWorld, Traffic, fluctuating
 from tests.controller.test_directories import directory, register
@@ -104,7 +104,9 @@ UNEVEN = [0.4, 0.17, 0.14, 0.08, 0.07, 0.07]
 
 
 def on_two_of_five(leaders: list[int]) -> BalanceWorld:
-    world = BalanceWorld(brokers=5, balance={"moves_replicas": False, "cooldown_ms": 2_000}, min_insync_replicas=1)
+    world = BalanceWorld(
+        brokers=5, leader_rebalance_replica_moves_enable=False, leader_rebalance_load_cooldown_ms=2_000, min_insync_replicas=1
+    )
     world.create("t", [[leader, 3 - leader] for leader in leaders])
     return world
 
@@ -150,7 +152,7 @@ def test_moved_partitions_get_a_cooldown(world: BalanceWorld) -> None:
 
 
 def test_partition_that_moves_again_soon_gets_a_double_cooldown() -> None:
-    world = BalanceWorld(brokers=2, balance={"moves_replicas": False}, min_insync_replicas=1)
+    world = BalanceWorld(brokers=2, leader_rebalance_replica_moves_enable=False, min_insync_replicas=1)
     world.create("t", [[1, 2], [1, 2]])
     world.create("u", [[2]])
     world.write("t", 0, 8 * MB)
@@ -166,7 +168,8 @@ def test_partition_that_moves_again_soon_gets_a_double_cooldown() -> None:
     assert not any(each.resting_ms for each in world.balance().partitions)
 
 
-def test_new_controller_waits_for_load_reports_before_moving(world: BalanceWorld) -> None:
+def test_new_controller_waits_for_load_reports_before_moving() -> None:
+    world = BalanceWorld(broker_session_timeout_ms=3_000)  # The silent broker must not be fenced.
     skewed(world)
     world.silent = {3}
     assert world.moves(world.pass_time(2_500)) == []
@@ -245,7 +248,7 @@ def test_preferred_election_is_skipped_if_it_would_overload_the_broker(world: Ba
 
 
 def test_preferred_strategy_ignores_load() -> None:
-    world = BalanceWorld(balance={"strategy": BalanceStrategy.PREFERRED})
+    world = BalanceWorld(leader_rebalance_strategy="preferred")
     skewed(world)
     assert world.moves(world.pass_time(30_000)) == []
     assert world.balance().strategy == "preferred"
@@ -278,7 +281,8 @@ def test_neither_leaders_nor_replicas_of_an_internal_topic_move_for_load(topic: 
 @pytest.mark.parametrize("strategy", BalanceStrategy)
 @pytest.mark.parametrize("topic", sorted(INTERNAL_TOPICS))
 def test_coordinators_return_to_a_restarted_broker_only_at_their_periodic_check(topic: str, strategy: BalanceStrategy) -> None:
-    world = BalanceWorld(balance={"strategy": strategy}, coordinator_check_interval_ms=40_000)
+    # Only the check of the coordinators reads its interval from `static`, so the other check still runs every 10 s.
+    world = BalanceWorld(leader_rebalance_strategy=strategy.value, static={"leader.imbalance.check.interval.seconds": "40"})
     world.create("t", [[1, 2, 3]])
     world.create(topic, [[1, 2, 3]] * 4)
     for index in range(3):

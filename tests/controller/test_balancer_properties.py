@@ -46,8 +46,10 @@ def generated_clusters(draw: st.DrawFn) -> GeneratedCluster:
 def world_of(generated: GeneratedCluster, *, moves_replicas: bool = False) -> BalanceWorld:
     world = BalanceWorld(
         brokers=generated.brokers,
-        balance={"cooldown_ms": COOLDOWN_MS, "max_moves": MAX_MOVES, "moves_replicas": moves_replicas},
-        leader_imbalance_check_interval_ms=5_000,
+        leader_rebalance_load_cooldown_ms=COOLDOWN_MS,
+        leader_rebalance_load_moves_max=MAX_MOVES,
+        leader_rebalance_replica_moves_enable=moves_replicas,
+        leader_imbalance_check_interval_seconds=5,
         min_insync_replicas=1,
     )
     world.create("t", generated.assignments)

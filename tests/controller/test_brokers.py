@@ -7,10 +7,14 @@ import pytest
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NodeId
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.controller.cluster_control import SHUTDOWN_WAIT_MS
 from raftkafka.metadata.control_messages import AllocateProducerIds, RegisterBroker
 from raftkafka.metadata.records import BrokerRegistrationChangeRecord, PartitionChangeRecord, decode_batch
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from tests.controller.world import CLUSTER_ID, World
+
+SESSION_MS = BrokerSettings().broker_session_timeout_ms
 
 
 @pytest.fixture
@@ -44,7 +48,7 @@ def test_fencing_and_unfencing_keep_the_broker_epoch(world: World) -> None:
 
 def test_duplicate_registration_is_rejected_while_session_is_valid(world: World) -> None:
     assert world.register(2).error == ErrorCode.DUPLICATE_BROKER_REGISTRATION
-    world.now_ms += 2_999
+    world.now_ms += SESSION_MS - 1
     assert world.register(2).error == ErrorCode.DUPLICATE_BROKER_REGISTRATION
 
 
@@ -98,10 +102,10 @@ def test_heartbeat_from_unregistered_broker_is_rejected(world: World) -> None:
 
 def test_broker_is_fenced_when_its_session_expires(world: World) -> None:
     world.create("t")
-    world.now_ms += 1_000
+    world.now_ms += 100
     for node in (2, 3):
         world.heartbeat(node)
-    world.now_ms += 1_999
+    world.now_ms += SESSION_MS - 101
     world.controller.tick(world.now_ms)
     assert world.controller.next_deadline_ms() == world.now_ms + 1
     world.now_ms += 1
@@ -117,7 +121,7 @@ def test_controller_pause_does_not_expire_sessions(world: World) -> None:
     world.controller.tick(world.now_ms)
     world.commit()
     assert not any(broker.fenced for broker in world.image.brokers.values())
-    world.now_ms += 3_000
+    world.now_ms += SESSION_MS
     world.controller.tick(world.now_ms)
     world.commit()
     assert all(broker.fenced for broker in world.image.brokers.values())
@@ -164,7 +168,8 @@ def test_controlled_shutdown_moves_leaders_and_waits_until_all_live_brokers_know
     assert world.image.brokers[NodeId(1)].fenced
 
 
-def test_shutdown_heartbeat_gets_a_timely_response_when_brokers_lag(world: World) -> None:
+def test_shutdown_heartbeat_gets_a_timely_response_when_brokers_lag() -> None:
+    world = World(broker_session_timeout_ms=3 * SHUTDOWN_WAIT_MS).join(1, 2, 3)  # No session may expire during the wait.
     replies = world.start(world.heartbeat_request(1, want_shutdown=True))
     world.commit()
     world.now_ms = world.controller.next_deadline_ms()
@@ -254,7 +259,7 @@ def test_exit_of_old_process_does_not_fence_new_process(world: World) -> None:
 def test_new_controller_ignores_exits_older_than_the_session_timeout(world: World) -> None:
     world.controller.lost_leadership(world.now_ms)
     world.lose(1)
-    world.now_ms += 3_000
+    world.now_ms += SESSION_MS
     world.controller.gained_leadership(2, world.image, world.now_ms)
     world.commit()
     assert not world.image.brokers[NodeId(1)].fenced
@@ -265,7 +270,7 @@ def test_heartbeat_response_carries_the_last_fencing_offset() -> None:
     world = World().join(1, 2, 3)
     unfenced = world.heartbeat(1).fencing_offset
     assert world.image.brokers[NodeId(1)].broker_epoch < unfenced <= world.image.offset
-    world.now_ms += 3_000
+    world.now_ms += SESSION_MS
     world.heartbeat(2)
     world.controller.tick(world.now_ms)
     world.commit()
@@ -273,7 +278,7 @@ def test_heartbeat_response_carries_the_last_fencing_offset() -> None:
     again = world.heartbeat(1, applied=unfenced)
     assert not again.is_fenced
     assert again.fencing_offset == world.image.offset
-    assert again.session_timeout_ms == 3_000
+    assert again.session_timeout_ms == SESSION_MS
 
 
 def test_fence_request_waits_until_new_controller_has_heard_all_brokers() -> None:

@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.load_balance import (
     BalanceLimits,
     BalancePlan,
@@ -18,7 +19,7 @@ from raftkafka.controller.balancing.load_balance import (
     plan_leaders,
 )
 
-LIMITS = BalanceLimits()
+LIMITS = BalanceLimits.of(BrokerSettings())
 MB = 1_000_000.0
 TOPIC = TopicId(bytes(16))
 

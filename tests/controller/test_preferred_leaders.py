@@ -6,8 +6,8 @@ import pytest
 
 from raftkafka.base.ids import NodeId
 from raftkafka.controller.balancing import round as balance_round
+from raftkafka.controller.balancing.balancer import BalanceStrategy
 from raftkafka.controller.balancing.preferred_leaders import displaced_leaders
-from raftkafka.controller.settings import BalanceSettings, BalanceStrategy
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from tests.controller.balance_world import BalanceWorld
 from tests.controller.world import World
@@ -35,7 +35,7 @@ def wait(world: World) -> None:
 
 @pytest.fixture
 def world() -> World:
-    world = World(leader_imbalance_check_interval_ms=INTERVAL_MS)
+    world = World(leader_imbalance_check_interval_seconds=INTERVAL_MS // 1_000)
     world.join(1, 2, 3)
     return world
 
@@ -63,7 +63,7 @@ def test_a_balanced_cluster_writes_nothing(world: World) -> None:
 
 
 def test_disabled_auto_rebalance_moves_nothing() -> None:
-    world = World(leader_imbalance_check_interval_ms=INTERVAL_MS, auto_leader_rebalance_enable=False)
+    world = World(leader_imbalance_check_interval_seconds=INTERVAL_MS // 1_000, auto_leader_rebalance_enable=False)
     world.join(1, 2, 3)
     returned_broker(world)
     assert world.propose_isr("t", [2, 3, 1]).error == 0
@@ -74,8 +74,11 @@ def test_disabled_auto_rebalance_moves_nothing() -> None:
 @pytest.mark.parametrize(("percentage", "goes"), [(0, True), (24, True), (25, False), (100, False)])
 def test_preferred_elections_run_only_above_imbalance_percentage(percentage: int, goes: bool) -> None:
     """Another broker leads one of the four partitions that prefer broker 1, which is an imbalance of 25%."""
-    balance = BalanceSettings(strategy=BalanceStrategy.PREFERRED, imbalance_percentage=percentage)
-    world = World(leader_imbalance_check_interval_ms=INTERVAL_MS, balance=balance)
+    world = World(
+        leader_imbalance_check_interval_seconds=INTERVAL_MS // 1_000,
+        leader_rebalance_strategy="preferred",
+        leader_imbalance_per_broker_percentage=percentage,
+    )
     world.join(1, 2, 3)
     world.create("t", [[1, 2, 3]])
     world.create("others", [[1, 2, 3], [1, 2, 3], [1, 2, 3], [2, 3, 1]])
@@ -99,7 +102,7 @@ def elect(world: World, topic: str, partitions: list[int]) -> None:
 
 
 def test_preferred_strategy_elects_restarted_broker_immediately() -> None:
-    world = World(leader_imbalance_check_interval_ms=60_000, balance=BalanceSettings(strategy=BalanceStrategy.PREFERRED))
+    world = World(leader_imbalance_check_interval_seconds=60, leader_rebalance_strategy="preferred")
     world.join(1, 2, 3)
     returned_broker(world)
     assert world.propose_isr("t", [2, 3, 1]).error == 0
@@ -112,7 +115,7 @@ def test_preferred_strategy_elects_restarted_broker_immediately() -> None:
 @pytest.mark.parametrize("strategy", BalanceStrategy)
 def test_many_preferred_elections_are_split_into_several_decisions(strategy: BalanceStrategy, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(balance_round, "MAX_PREFERRED_ELECTIONS", 2)
-    world = BalanceWorld(leader_imbalance_check_interval_ms=60_000, balance={"strategy": strategy})
+    world = BalanceWorld(leader_imbalance_check_interval_seconds=60, leader_rebalance_strategy=strategy.value)
     world.create("t", [[1, 2, 3]] * 5)
     world.kill(1)
     world.register(1)
@@ -128,7 +131,7 @@ def test_many_preferred_elections_are_split_into_several_decisions(strategy: Bal
 
 
 def test_every_move_of_a_large_decision_is_logged_with_its_reason() -> None:
-    world = BalanceWorld(leader_imbalance_check_interval_ms=60_000)
+    world = BalanceWorld(leader_imbalance_check_interval_seconds=60)
     world.create("t", [[1, 2, 3]] * 60)
     world.kill(1)
     world.register(1)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from raftkafka.base.ids import NodeId
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.load_balance import BalanceLimits, plan_leaders
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.controller.balance_world import MB, BalanceWorld
@@ -51,7 +52,7 @@ def test_less_loaded_rack_wins_tie_between_target_brokers() -> None:
     racks: dict[NodeId, str | None] = {NodeId(1): "a", NodeId(2): "b", NodeId(3): "c", NodeId(4): "b"}
     partitions = [partition(0, 1, (1, 2, 3), 0, bytes_out=4 * MB), partition(1, 1, (1, 2, 3), 0, bytes_out=4 * MB)]
     partitions.append(partition(2, 4, (4,), 0, bytes_out=2 * MB))
-    limits = BalanceLimits()
+    limits = BalanceLimits.of(BrokerSettings())
     with_racks = plan_leaders(sorted(racks), partitions, limits, racks=racks)
     assert [move.target for move in with_racks.moves] == [3]
     assert [move.target for move in plan_leaders(sorted(racks), partitions, limits).moves] == [2], "without racks the lower id"

@@ -5,12 +5,14 @@ from __future__ import annotations
 import itertools
 from collections.abc import Sequence
 
+import attrs
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.load_balance import BalanceLimits, PartitionLoad
 from raftkafka.controller.balancing.replica_balance import drain, fair_share
 from raftkafka.controller.balancing.replica_offloading import plan_offloading
@@ -202,7 +204,7 @@ def test_fair_share_handles_thousands_of_replicas() -> None:
 
 # --- relieving hot brokers
 
-LIMITS = BalanceLimits()
+LIMITS = BalanceLimits.of(BrokerSettings())
 
 
 @given(clusters())
@@ -256,6 +258,6 @@ def test_smallest_partition_wins_a_tie() -> None:
     ],
 )
 def test_verdict_explains_why_no_replica_move_helps(partitions: list[PlacedPartition], verdict: str) -> None:
-    plan = plan_offloading([broker(1), broker(2)], partitions, BalanceLimits(min_gain=0.3))
+    plan = plan_offloading([broker(1), broker(2)], partitions, attrs.evolve(LIMITS, min_gain=0.3))
     assert plan.moves == ()
     assert plan.verdict.startswith(verdict)

@@ -8,8 +8,8 @@ from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.controller import QuorumController
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.control_messages import (
     AlterPartition,
     AlterPartitionItem,
@@ -62,7 +62,7 @@ class World:
             node_id=NodeId(1),
             cluster_id=CLUSTER_ID,
             log=self.log,
-            settings=ControllerSettings(**{"default_replication_factor": 3, **settings}),
+            settings=BrokerSettings(**{"default_replication_factor": 3, **settings}),
             rng=random.Random(7),
         )
         self.controller.gained_leadership(1, self.image, self.now_ms)

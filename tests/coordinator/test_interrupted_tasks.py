@@ -21,7 +21,6 @@ from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.coordinator.records import LogRecord, decode_batches
 from raftkafka.coordinator.share_states import ShareKey, ShareStateRequest, StateApi
 from raftkafka.coordinator.timers import Instant
-from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.group.state import GroupState
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
@@ -172,7 +171,7 @@ def assign_consumer_group() -> Scenario:
 
 
 def assign_ranges() -> Scenario:
-    world = ShareWorld(consumer=ConsumerGroupSettings(assignors=("range",)))
+    world = ShareWorld(group_consumer_assignors=("range",))
     members = [Member(world, f"m{number}") for number in range(2)]
     for member in members:
         member.join()
@@ -248,7 +247,7 @@ def with_offsets(**settings: Any) -> ShareWorld:
 
 
 def expire_offsets() -> Scenario:
-    world = with_offsets(offsets_retention_ms=1_000, offsets_retention_check_interval_ms=HOUR_MS)
+    world = with_offsets(offsets_retention_minutes=1, offsets_retention_check_interval_ms=HOUR_MS)
     world.now_ms += HOUR_MS
     world.coordinator.tick(*world.time)
     return Scenario(world, lambda: world.coordinator.table("a").state.groups, {}, retry=lambda: world.advance(HOUR_MS))

@@ -10,8 +10,9 @@ import attrs
 
 from raftkafka.base.ids import TopicId
 from raftkafka.base.scheduler import CooperativeScheduler
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.config.group import GroupConfig
 from raftkafka.group.coordinator import OFFSETS_TOPIC, GroupCoordinator
-from raftkafka.group.settings import ConsumerGroupSettings, GroupSettings
 from raftkafka.protocol.framing import read_message, write_message, write_versioned
 from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscription
 from raftkafka.protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
@@ -119,13 +120,13 @@ class World:
         topics: Topics | None = None,
         seed: int = 7,
         partitions: int = 1,
-        consumer: ConsumerGroupSettings | None = None,
+        group_config: GroupConfig | None = None,
         **settings: Any,
     ) -> None:
         self.log = log or FakeLog()
         self.topics = topics or Topics({OFFSETS_TOPIC: partitions, "orders": 4, "clicks": 2})
-        self.settings = GroupSettings(**{"initial_rebalance_delay_ms": 0, **settings})
-        self.consumer = consumer or ConsumerGroupSettings()
+        self.settings = BrokerSettings(**{"group_initial_rebalance_delay_ms": 0, **settings})
+        self.group_config = group_config or GroupConfig()
         self.now_ms = 1_000
         self.seed = seed
         self.scheduler = CooperativeScheduler()
@@ -146,7 +147,7 @@ class World:
             topics=self.topics,
             scheduler=self.scheduler,
             settings=self.settings,
-            consumer_settings=lambda group_id: self.consumer,
+            group_config=lambda group_id: self.group_config,
             rng=random.Random(self.seed),
             **self.session.arguments(),
         )

@@ -174,7 +174,7 @@ def test_deleting_a_topic_removes_its_offsets() -> None:
 
 def test_offsets_of_a_simple_group_expire_after_their_commit() -> None:
     """KIP-211."""
-    world = World(offsets_retention_ms=7 * DAY_MS)
+    world = World(offsets_retention_minutes=7 * 24 * 60)
     world.commit_code(1)
     world.advance(4 * DAY_MS)
     world.commit_code(2, topic="clicks")
@@ -187,7 +187,7 @@ def test_offsets_of_a_simple_group_expire_after_their_commit() -> None:
 
 
 def test_offsets_of_a_group_expire_after_it_became_empty() -> None:
-    world = World(offsets_retention_ms=7 * DAY_MS)
+    world = World(offsets_retention_minutes=7 * 24 * 60)
     (member,) = world.stable(session_ms=1_800_000)
     world.commit_code(1, member_id=member, generation=1)
     for _ in range(8 * 48):
@@ -202,7 +202,7 @@ def test_offsets_of_a_group_expire_after_it_became_empty() -> None:
 
 def test_join_during_offset_expiry_succeeds_and_keeps_the_remaining_offsets() -> None:
     partitions = range(3_000)
-    world = World(topics=Topics({OFFSETS_TOPIC: 1, "orders": len(partitions)}), offsets_retention_ms=7 * DAY_MS)
+    world = World(topics=Topics({OFFSETS_TOPIC: 1, "orders": len(partitions)}), offsets_retention_minutes=7 * 24 * 60)
     (member,) = world.stable()
     commits = [OffsetCommitRequestPartition(partition_index=partition, committed_offset=1) for partition in partitions]
     topics = [OffsetCommitRequestTopic(name="orders", partitions=commits)]

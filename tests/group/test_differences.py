@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.group.settings import ConsumerGroupSettings, MigrationPolicy
 from raftkafka.protocol.messages import alter_share_group_offsets as alter
 from raftkafka.protocol.messages import describe_share_group_offsets as describe
 from raftkafka.protocol.messages.leave_group import MemberIdentity
@@ -55,7 +54,7 @@ def test_downgrade_by_a_static_member_rebalances_while_partitions_are_moving() -
 
 
 def test_classic_members_take_over_from_a_crashed_member_if_the_group_cannot_be_downgraded() -> None:
-    world = World(consumer=ConsumerGroupSettings(migration_policy=MigrationPolicy.UPGRADE))
+    world = World(group_consumer_migration_policy="upgrade")
     old, crashed = Classic(world), Member(world, "N")
     classic_group(world, old)
     crashed.join()

@@ -7,8 +7,8 @@ from collections.abc import Callable
 import pytest
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.config.group import GroupConfig
 from raftkafka.group.classic_group import ClassicGroup, ClassicGroupState
-from raftkafka.group.settings import ConsumerGroupSettings
 from tests.coordinator.fake_log import FakeLog
 from tests.group.consumer.members import Member
 from tests.group.harness import World
@@ -38,7 +38,7 @@ def group_of(world: World) -> ClassicGroup:
 
 @pytest.mark.parametrize(("serving_ms", "lapsed_ms"), [(5_000, 1_000), (100, 100), (20, 180)])
 def test_dead_members_expire_on_time_despite_repeated_lapses(serving_ms: int, lapsed_ms: int) -> None:
-    world = World(consumer=ConsumerGroupSettings(session_timeout_ms=SESSION_MS))
+    world = World(group_config=GroupConfig(consumer_session_timeout_ms=SESSION_MS))
     world.stable()
     Member(world, "m", group="new").join()
     end_ms = world.now_ms + SESSION_MS + 2_000

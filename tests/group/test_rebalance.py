@@ -8,6 +8,7 @@ import attrs
 import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.group.joining import NEW_MEMBER_JOIN_TIMEOUT_MS
 from raftkafka.protocol.messages.leave_group import MemberIdentity
 from tests.coordinator.fake_log import FakeLog
 from tests.group.harness import World, subscription
@@ -71,7 +72,7 @@ def test_assignments_are_sent_only_after_their_commit() -> None:
 
 def test_new_members_extend_the_initial_rebalance_delay() -> None:
     """KIP-134."""
-    world = World(initial_rebalance_delay_ms=3_000)
+    world = World(group_initial_rebalance_delay_ms=3_000)
     first = world.new_id()
     join = world.join(first)
     world.advance(2_000)
@@ -180,7 +181,7 @@ def test_pending_member_cannot_take_an_instance_id() -> None:
 
 
 def test_group_max_size_is_enforced() -> None:
-    world = World(max_size=2)
+    world = World(group_max_size=2)
     members = world.stable(2)
     assert world.join().value.error_code == ErrorCode.GROUP_MAX_SIZE_REACHED
     assert world.join(members[1]).value.error_code == ErrorCode.NONE, "an existing member may rejoin"
@@ -269,11 +270,11 @@ def test_expired_pending_member_does_not_block_a_rebalance() -> None:
 
 
 def test_new_member_expires_while_its_join_is_pending() -> None:
-    world = World(new_member_join_timeout_ms=30_000)
+    world = World()
     world.stable(session_ms=1_800_000, rebalance_ms=600_000)
     new = world.new_id()
     waiting = world.join(new)
-    world.advance(30_000)
+    world.advance(NEW_MEMBER_JOIN_TIMEOUT_MS)
     assert waiting.value.error_code == ErrorCode.UNKNOWN_MEMBER_ID
 
 
@@ -293,7 +294,7 @@ def test_leave_triggers_a_rebalance_and_the_last_leave_empties_the_group() -> No
 
 
 def test_group_accepts_any_protocol_after_its_only_member_leaves_during_the_initial_delay() -> None:
-    world = World(initial_rebalance_delay_ms=3_000)
+    world = World(group_initial_rebalance_delay_ms=3_000)
     member = world.new_id()
     world.join(member)
     world.leave(MemberIdentity(member_id=member))
@@ -484,6 +485,6 @@ def test_there_is_no_coordinator_without_an_offsets_topic() -> None:
 def test_freshly_loaded_group_that_is_too_large_rebalances() -> None:
     world = World()
     world.stable(3)
-    world.settings = attrs.evolve(world.settings, max_size=2)
+    world.settings = attrs.evolve(world.settings, group_max_size=2)
     world.fail_over()
     assert state(world) == "PreparingRebalance"

@@ -56,7 +56,7 @@ class Run:
 
     def __init__(self, *, commits_at_once: bool) -> None:
         self.log = FakeLog(commits_at_once=commits_at_once)
-        self.world = World(log=self.log, max_size=3, offsets_retention_ms=900_000)
+        self.world = World(log=self.log, group_max_size=3, offsets_retention_minutes=15)
         self.clients = [Client(number) for number in range(6)]
         self.told: dict[tuple[str, int, str], bytes] = {}
         self.offset = 0

@@ -29,7 +29,7 @@ class ScriptRunner:
 
     def __init__(self) -> None:
         self.log = FakeLog()
-        self.world = World(log=self.log, initial_rebalance_delay_ms=3_000)
+        self.world = World(log=self.log, group_initial_rebalance_delay_ms=3_000)
         self.ids: dict[str, str] = {}
         self.earlier_ids: dict[str, str] = {}
         self.generations: dict[str, int] = {}

@@ -73,7 +73,7 @@ def test_old_incarnation_is_fenced_everywhere() -> None:
 
 
 def test_old_incarnation_that_waits_in_a_join_is_fenced_at_once() -> None:
-    world = World(initial_rebalance_delay_ms=3_000)
+    world = World(group_initial_rebalance_delay_ms=3_000)
     first = world.join(instance="one")
     second = world.join(instance="one")
     assert first.value.error_code == ErrorCode.FENCED_INSTANCE_ID

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.config.definition import ConfigType
 from raftkafka.metadata.config_checks import (
     broker_value_error,
     check_broker_configs,
@@ -15,9 +16,9 @@ from raftkafka.metadata.config_checks import (
     check_topic_configs,
     parse_connection_overrides,
 )
-from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS, ConfigType, canonical_text
+from raftkafka.metadata.config_defs import BROKER_DEFS, TOPIC_DEFS, canonical_text
 from raftkafka.metadata.config_layers import BrokerLayers
-from raftkafka.metadata.topic_config import topic_settings
+from raftkafka.metadata.config_resolver import topic_config
 
 THROTTLED = "leader.replication.throttled.replicas"
 DYNAMIC = "Invalid value org.apache.kafka.common.config.ConfigException: {} for configuration Invalid dynamic configuration"
@@ -123,7 +124,7 @@ def test_plugin_and_listener_configs_are_accepted(name: str) -> None:
 
 def test_any_negative_broker_retention_becomes_minus_one_for_topics() -> None:
     check_broker_configs({"log.retention.ms": "-2"}, per_broker=True)
-    assert topic_settings({}, BrokerLayers(dynamic={"log.retention.ms": "-2"})).log.retention_ms == -1
+    assert topic_config({}, BrokerLayers(dynamic={"log.retention.ms": "-2"})).retention_ms == -1
 
 
 def test_every_default_passes_its_own_checks() -> None:

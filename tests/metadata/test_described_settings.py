@@ -1,4 +1,4 @@
-"""DescribeConfigs returns the same entries as Apache Kafka 4.3.1 with the same configuration, except for `OUR_DEFAULTS`."""
+"""DescribeConfigs returns the same entries as Apache Kafka 4.3.1 with the same configuration, except where a default differs on purpose."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.metadata.config_defs import OUR_DEFAULTS
+from raftkafka.metadata.config_defs import BROKER_DEFS
 from raftkafka.metadata.config_layers import (
     BrokerLayers,
     DescribedConfig,
@@ -53,11 +53,13 @@ def row(config: DescribedConfig) -> list[str]:
 def expected(row: list[str]) -> list[str]:
     """Returns Apache Kafka's row with raftkafka's default substituted."""
     name, value, read_only, type_number, synonyms = row
-    if name not in OUR_DEFAULTS:
+    definition = BROKER_DEFS.get(name)
+    if definition is None or definition.kafka_default is None:
         return row
+    assert synonyms.endswith(f"5:{name}={definition.kafka_default}")
     is_default = synonyms == f"5:{name}={value}"
     others = "" if is_default else synonyms.rpartition(", ")[0] + ", "
-    return [name, OUR_DEFAULTS[name] if is_default else value, read_only, type_number, f"{others}5:{name}={OUR_DEFAULTS[name]}"]
+    return [name, definition.default if is_default else value, read_only, type_number, f"{others}5:{name}={definition.default}"]
 
 
 @pytest.mark.parametrize("kind", list(DESCRIBED))

@@ -5,14 +5,7 @@ import pytest
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.metadata.config_checks import check_broker_configs, check_topic_configs
-from raftkafka.metadata.config_defs import (
-    BROKER_DEFS,
-    DYNAMIC_ONLY_DEFS,
-    GROUP_DEFS,
-    OUR_DEFAULTS,
-    TOPIC_DEFS,
-    parse_value,
-)
+from raftkafka.metadata.config_defs import BROKER_DEFS, DYNAMIC_ONLY_DEFS, GROUP_DEFS, TOPIC_DEFS, parse_value
 from raftkafka.metadata.config_layers import (
     BrokerLayers,
     ConfigSource,
@@ -21,8 +14,8 @@ from raftkafka.metadata.config_layers import (
     describe_cluster_defaults,
     describe_topic,
 )
+from raftkafka.metadata.config_resolver import ConfigResolver, topic_config
 from raftkafka.metadata.configs import ConfigsImage, ResourceType
-from raftkafka.metadata.topic_config import TopicConfigResolver, topic_settings
 
 
 def shown(described: DescribedConfig) -> str:
@@ -59,17 +52,17 @@ def test_every_topic_key_but_the_internal_one_is_described() -> None:
 
 def test_coarser_broker_key_is_given_in_milliseconds() -> None:
     layers = BrokerLayers(static={"log.retention.hours": "2", "log.roll.hours": "1"})
-    log = topic_settings({}, layers).log
+    log = topic_config({}, layers)
     assert (log.retention_ms, log.segment_ms) == (7_200_000, 3_600_000)
 
 
 def test_finer_broker_key_wins_over_coarser() -> None:
     layers = BrokerLayers(static={"log.retention.hours": "2"}, cluster={"log.retention.ms": "5"})
-    assert topic_settings({}, layers).log.retention_ms == 5
+    assert topic_config({}, layers).retention_ms == 5
 
 
 def test_unlimited_retention_in_hours_stays_unlimited() -> None:
-    assert topic_settings({}, BrokerLayers(static={"log.retention.hours": "-1"})).log.retention_ms == -1
+    assert topic_config({}, BrokerLayers(static={"log.retention.hours": "-1"})).retention_ms == -1
 
 
 def test_precedence_is_topic_then_broker_then_cluster_then_file_then_default() -> None:
@@ -77,12 +70,12 @@ def test_precedence_is_topic_then_broker_then_cluster_then_file_then_default() -
     layers = {"static": {key: "2"}, "cluster": {key: "3"}, "dynamic": {key: "4"}}
     for count, expected in ((0, 1), (1, 2), (2, 3), (3, 4)):
         chosen = dict(list(layers.items())[:count])
-        assert topic_settings({}, BrokerLayers(**chosen)).min_insync_replicas == expected
-    assert topic_settings({key: "5"}, BrokerLayers(**layers)).min_insync_replicas == 5
+        assert topic_config({}, BrokerLayers(**chosen)).min_insync_replicas == expected
+    assert topic_config({key: "5"}, BrokerLayers(**layers)).min_insync_replicas == 5
 
 
 def test_internal_segment_bytes_beats_the_minimum_of_segment_bytes() -> None:
-    assert topic_settings({"internal.segment.bytes": "1000"}, BrokerLayers()).log.segment_bytes == 1000
+    assert topic_config({"internal.segment.bytes": "1000"}, BrokerLayers()).segment_bytes == 1000
 
 
 def test_password_is_never_shown() -> None:
@@ -99,11 +92,6 @@ def test_cluster_defaults_are_only_what_is_set() -> None:
 def test_value_from_the_file_is_named_static() -> None:
     (described,) = describe_broker(BrokerLayers(static={"num.partitions": "3"}), names=["num.partitions"])
     assert (described.value, described.source, described.read_only) == ("3", ConfigSource.STATIC_BROKER_CONFIG, True)
-
-
-@pytest.mark.parametrize("name", sorted(OUR_DEFAULTS))
-def test_our_default_is_allowed(name: str) -> None:
-    parse_value(BROKER_DEFS[name], OUR_DEFAULTS[name])
 
 
 def test_every_default_is_allowed() -> None:
@@ -151,14 +139,14 @@ def test_per_broker_key_cannot_be_a_cluster_default() -> None:
 
 
 def test_topics_with_equal_overrides_share_their_settings() -> None:
-    resolver = TopicConfigResolver(node_id=NodeId(1), static={})
+    resolver = ConfigResolver(node_id=NodeId(1), static={})
     configs = ConfigsImage(by_resource={(ResourceType.TOPIC, "b"): {"retention.ms": "1"}})
-    assert resolver.settings(configs, "a") is resolver.settings(configs, "c")
-    assert resolver.settings(configs, "b").log.retention_ms == 1
+    assert resolver.topic(configs, "a") is resolver.topic(configs, "c")
+    assert resolver.topic(configs, "b").retention_ms == 1
 
 
 def test_changed_cluster_default_reaches_every_topic() -> None:
-    resolver = TopicConfigResolver(node_id=NodeId(1), static={})
-    assert resolver.settings(ConfigsImage(), "a").min_insync_replicas == 1
+    resolver = ConfigResolver(node_id=NodeId(1), static={})
+    assert resolver.topic(ConfigsImage(), "a").min_insync_replicas == 1
     changed = ConfigsImage(by_resource={(ResourceType.BROKER, ""): {"min.insync.replicas": "2"}})
-    assert resolver.settings(changed, "a").min_insync_replicas == 2
+    assert resolver.topic(changed, "a").min_insync_replicas == 2

@@ -13,13 +13,13 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, TypeAlias
 
+import attrs
 import msgpack
 
 from raftkafka.base.disk import FileWrite, Persist
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.codec import decode_message, encode_message
-from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.effects import Committed, DriverEffect, SendMessage, SnapshotLoaded
 from raftkafka.raft.membership import VoterChangeRejected
@@ -28,6 +28,7 @@ from raftkafka.raft.node import NotLeader
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.raft.voters import Voter, VoterSet
 from raftkafka.simulation.disk import SimDisk
+from tests.raft.config import RAFT_CONFIG
 from tests.raft.formatting import format_effect, format_log, format_message
 
 _InFlight: TypeAlias = tuple[NodeId, NodeId, RaftMessage]
@@ -78,7 +79,7 @@ class ScriptCluster:
         self.now_ms = 0
         self.members: dict[NodeId, ScriptNode] = {}
         self.voters: dict[NodeId, Voter] = {}
-        self.config = RaftConfig()
+        self.config = RAFT_CONFIG
         self.queue: deque[_InFlight] = deque()
         self.isolated: dict[NodeId, None] = {}
         self.slow_disks: dict[NodeId, None] = {}
@@ -95,7 +96,7 @@ class ScriptCluster:
 
     def do_cluster(self, voters: str, observers: str = "0", *settings: str) -> None:
         """`cluster 3 1 name=value ...` starts three voters and one observer with the given `RaftConfig` values."""
-        self.config = RaftConfig(**{name: int(value) for name, value in (setting.split("=") for setting in settings)})
+        self.config = attrs.evolve(RAFT_CONFIG, **{name: int(value) for name, value in (setting.split("=") for setting in settings)})
         self.voters = {NodeId(i + 1): Voter() for i in range(int(voters))}
         for i in range(int(voters) + int(observers)):
             self.members[NodeId(i + 1)] = ScriptNode(NodeId(i + 1))

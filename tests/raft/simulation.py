@@ -15,6 +15,7 @@ import random
 import sys
 from collections.abc import Callable, Iterator
 
+import attrs
 import msgpack
 import xxhash
 
@@ -22,7 +23,6 @@ from raftkafka.base.disk import Persist
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
 from raftkafka.raft.codec import decode_message, encode_message
-from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.effects import Committed, DriverEffect, SendMessage, SnapshotLoaded
 from raftkafka.raft.membership import VoterChangeRejected
@@ -31,6 +31,7 @@ from raftkafka.raft.node import NotLeader
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.voters import Voter
 from raftkafka.unsafe_decisions import decisions_without
+from tests.raft.config import RAFT_CONFIG
 from tests.raft.invariants import Invariants, Violation, require
 from tests.raft.sim_node import SimNode
 from tests.raft.swarm import Swarm
@@ -55,7 +56,8 @@ class Simulation:
         self.seed = seed
         self.rng = random.Random(seed)
         self.swarm = swarm or Swarm.draw(self.rng)
-        self.config = RaftConfig(
+        self.config = attrs.evolve(
+            RAFT_CONFIG,
             max_append_bytes=self.rng.choice((100, 1_000, 1 << 20)),
             max_in_flight=self.rng.choice((2, 32)),
             snapshot_chunk_bytes=self.rng.choice((2_000, 1 << 19)),

@@ -9,17 +9,17 @@ import pytest
 
 from raftkafka.base.ids import NodeId
 from raftkafka.raft.codec import decode_message, encode_message
-from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.effects import LeadershipGained, SendAtOnce, SendMessage
 from raftkafka.raft.election import start_election
 from raftkafka.raft.lease import quorum_silence_ms
 from raftkafka.raft.node import RaftNode
 from raftkafka.raft.voters import Voter
+from tests.raft.config import RAFT_CONFIG
 
 
 def started(number, count=3):
     voters = {NodeId(each): Voter() for each in range(1, count + 1)}
-    node = RaftNode(node_id=NodeId(number), directory_id=b"d" * 16, voters=voters, config=RaftConfig(), rng=random.Random(0))
+    node = RaftNode(node_id=NodeId(number), directory_id=b"d" * 16, voters=voters, config=RAFT_CONFIG, rng=random.Random(0))
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
     return node
 

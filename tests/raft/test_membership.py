@@ -8,19 +8,19 @@ import pytest
 
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import NodeId
-from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.membership import VoterChangeError, VoterChangeRejected
 from raftkafka.raft.messages import AppendResponse, VoteResponse
 from raftkafka.raft.node import NotLeader, RaftNode
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.voters import Voter, VoterHistory, decode_voters, encode_voters
+from tests.raft.config import RAFT_CONFIG
 
 ONE, TWO, THREE = NodeId(1), NodeId(2), NodeId(3)
 OWN = b"d" * 16
 
 
 def sole_leader() -> RaftNode:
-    node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter()}, config=RaftConfig(), rng=random.Random(0))
+    node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter()}, config=RAFT_CONFIG, rng=random.Random(0))
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
     node.log_persisted(1)
     return node
@@ -37,7 +37,7 @@ def test_last_voter_cannot_be_removed() -> None:
 
 
 def test_remove_voter_requires_matching_node_and_directory() -> None:
-    node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter(directory_id=OWN)}, config=RaftConfig(), rng=random.Random(0))
+    node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter(directory_id=OWN)}, config=RAFT_CONFIG, rng=random.Random(0))
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
     node.log_persisted(1)
     assert rejection_reason(lambda: node.remove_voter(TWO, None, 0)) is VoterChangeError.VOTER_NOT_FOUND
@@ -51,14 +51,14 @@ def test_add_voter_rejects_existing_voter_and_unknown_observer() -> None:
 
 
 def test_only_the_leader_changes_voters() -> None:
-    node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter(), TWO: Voter()}, config=RaftConfig(), rng=random.Random(0))
+    node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter(), TWO: Voter()}, config=RAFT_CONFIG, rng=random.Random(0))
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
     with pytest.raises(NotLeader):
         node.remove_voter(TWO, None, 0)
 
 
 def test_node_with_different_directory_is_not_a_voter() -> None:
-    node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter(directory_id=b"x" * 16)}, config=RaftConfig(), rng=random.Random(0))
+    node = RaftNode(node_id=ONE, directory_id=OWN, voters={ONE: Voter(directory_id=b"x" * 16)}, config=RAFT_CONFIG, rng=random.Random(0))
     assert not node.state.is_voter
 
 
@@ -102,7 +102,7 @@ def test_update_voter_changes_only_endpoints() -> None:
 def test_acks_and_votes_from_different_directory_do_not_count() -> None:
     """KIP-853: one of two voters has lost its disk. Responses from its new directory can neither elect a leader nor commit entries."""
     voters = {ONE: Voter(directory_id=OWN), TWO: Voter(directory_id=b"t" * 16)}
-    node = RaftNode(node_id=ONE, directory_id=OWN, voters=voters, config=RaftConfig(), rng=random.Random(0))
+    node = RaftNode(node_id=ONE, directory_id=OWN, voters=voters, config=RAFT_CONFIG, rng=random.Random(0))
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
 
     def vote(directory: bytes, *, pre_vote: bool) -> VoteResponse:
@@ -133,7 +133,7 @@ def test_acks_and_votes_from_different_directory_do_not_count() -> None:
 def test_remove_voter_requires_live_majority_of_remaining_voters() -> None:
     """One of three voters is down. The live follower cannot be removed, because the leader alone is not a majority of two."""
     node = RaftNode(
-        node_id=ONE, directory_id=OWN, voters={ONE: Voter(), TWO: Voter(), THREE: Voter()}, config=RaftConfig(), rng=random.Random(0)
+        node_id=ONE, directory_id=OWN, voters={ONE: Voter(), TWO: Voter(), THREE: Voter()}, config=RAFT_CONFIG, rng=random.Random(0)
     )
     node.start(epoch=0, voted_for=None, snapshot=None, entries=(), now_ms=0)
     node.tick(2_000)

@@ -9,13 +9,13 @@ import xxhash
 
 from raftkafka.base.disk import Persist
 from raftkafka.base.ids import NodeId
-from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.effects import DriverEffect, SendMessage
 from raftkafka.raft.messages import AppendRequest, AppendResponse, Entry, EntryKind, SnapshotRequest
 from raftkafka.raft.store import RaftStore
 from raftkafka.raft.voters import Voter, encode_voters
 from raftkafka.simulation.disk import SimDisk
+from tests.raft.config import RAFT_CONFIG
 
 OLD_LEADER, NEW_LEADER = NodeId(1), NodeId(3)
 
@@ -38,7 +38,7 @@ class Follower:
             voters={NodeId(node_id): Voter() for node_id in (1, 2, 3)},
             disk=self.disk,
             directory="raft",
-            config=RaftConfig(),
+            config=RAFT_CONFIG,
             rng=random.Random(0),
         )
         self.driver.start(0)

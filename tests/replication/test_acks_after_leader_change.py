@@ -14,18 +14,18 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.metadata.records import PartitionChangeRecord
-from raftkafka.replication.values import ReplicaSettings
 from raftkafka.storage.record_batch import patch_offset_and_epoch
-from tests.replication.world import KEY, Node, Response, World, batch
+from tests.replication.world import KEY, SETTLE_MS, Node, Response, World, batch
 
 
-def world_with_blocked_fetches(*, nodes: int = 3, settings: ReplicaSettings | None = None) -> World:
+def world_with_blocked_fetches(*, nodes: int = 3, settings: BrokerSettings | None = None) -> World:
     """Returns a cluster in which broker 1 leads. Its appends reach brokers 2 and 3, but their fetch requests do not reach it."""
-    world = World(nodes=nodes, settings=settings or ReplicaSettings(replica_lag_time_max_ms=1_000))
+    world = World(nodes=nodes, settings=settings or BrokerSettings(replica_lag_time_max_ms=1_000))
     world.create_topic()
     world.produce(1, "a")
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.blocked |= {(2, 1), (3, 1)}
     return world
 
@@ -42,7 +42,7 @@ def test_former_leader_acknowledges_records_that_the_new_leader_has() -> None:
     world.elect(2)
     assert response.times == 0
     world.heal()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert (response.produced.error_code, response.produced.base_offset) == (0, 1)
     assert [world[n].values() for n in (1, 2, 3)] == [["a", "b"]] * 3
 
@@ -52,14 +52,14 @@ def test_former_leader_rejects_records_after_truncating_them() -> None:
     world = World()
     world.create_topic()
     world.produce(1, "a")
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.partition_network((1, 2), (1, 3))
     response = world.produce(1, "b")
     world.elect(2)
     world.advance(100)
     assert response.times == 0, "the former leader does not know the outcome yet"
     world.heal()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert (response.produced.error_code, response.produced.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (2, 1))
     assert world[1].values() == ["a"]
 
@@ -73,7 +73,7 @@ def test_each_request_gets_the_outcome_of_its_own_records() -> None:
     world.elect(2)
     taken = world.produce(2, "d")  # The same offset that "c" has on the old leader.
     world.heal()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert (kept.produced.error_code, lost.produced.error_code, taken.produced.error_code) == (0, ErrorCode.NOT_LEADER_OR_FOLLOWER, 0)
     assert world[1].values() == ["a", "b", "d"]
 
@@ -94,15 +94,15 @@ class SlowWorld(World):
 def test_other_records_at_the_same_offset_do_not_acknowledge_truncated_ones() -> None:
     world = SlowWorld()
     world.create_topic()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.partition_network((1, 2), (1, 3))
     lost = world.produce(1, "b")
     world.elect(2)
     world.produce(2, "c")
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.busy = 1
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert (world[1].values(), world[1].partition().high_watermark) == (["c"], 1)
     world.busy = -1
     world.process_pending(world[1])
@@ -116,7 +116,7 @@ def test_reelected_leader_completes_its_waiting_requests() -> None:
         world.elect(leader)
     assert response.times == 0
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert response.produced.error_code == 0
     assert [world[n].values() for n in (1, 2, 3)] == [["a", "b"]] * 3
 
@@ -128,26 +128,26 @@ def test_request_survives_several_leader_changes() -> None:
     world.elect(2)
     world.elect(3)
     world.elect(-1)
-    world.advance(50)
+    world.advance(SETTLE_MS)
     world.elect(3)
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert response.produced.error_code == 0
     assert world[3].values() == ["a", "b"]
 
 
-def response_after_deletion_at_new_leader(*, pending: int, deleted: int, settings: ReplicaSettings | None = None) -> Response:
+def response_after_deletion_at_new_leader(*, pending: int, deleted: int, settings: BrokerSettings | None = None) -> Response:
     """Broker 1 is isolated with a batch of `pending` records. Broker 2 then commits and deletes `deleted` records at the same offsets."""
-    world = World(settings=settings or ReplicaSettings())
+    world = World(settings=settings or BrokerSettings())
     world.create_topic()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.partition_network((1, 2), (1, 3))
     response = world.produce(1, *["lost"] * pending)
     world.elect(2, isr=(2, 3))
     world.produce(2, *["other"] * deleted)
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world[2].manager.delete_records([(KEY, deleted)], timeout_ms=100, now_ms=world.now_ms, done=Response())
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert response.times == 0
     world.heal()
     world.advance(600)
@@ -162,7 +162,7 @@ def test_log_restart_does_not_acknowledge_records_that_no_other_replica_had(pend
 
 
 def test_keeping_waiters_through_a_log_restart_acknowledges_lost_records() -> None:
-    broken = ReplicaSettings(disabled_rules=frozenset({Rule.FAIL_ACKS_ON_LOG_RESTART}))
+    broken = BrokerSettings(disabled_rules=frozenset({Rule.FAIL_ACKS_ON_LOG_RESTART}))
     assert response_after_deletion_at_new_leader(pending=1, deleted=5, settings=broken).produced.error_code == 0
 
 
@@ -171,7 +171,7 @@ def test_gap_at_the_start_of_the_leaders_log_does_not_acknowledge_records() -> N
     world = World()
     world.create_topic()
     world.produce(1, "a")
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.partition_network((1, 2), (1, 3))
     lost = world.produce(1, "b")
     world.elect(3, isr=(2, 3))
@@ -195,7 +195,7 @@ def test_request_on_a_former_leader_times_out() -> None:
     world.advance(400)
     assert response.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert response.times == 1
     assert not world[1].partition().acks
 
@@ -218,7 +218,7 @@ def test_removed_leader_replica_stays_until_its_requests_complete() -> None:
     assert kept.times == 0
     assert world[1].manager.partition(KEY) is not None
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert kept.produced.error_code == 0
     assert world[1].manager.partition(KEY) is None
     assert world[1].logs.get(KEY) is None
@@ -228,13 +228,13 @@ def test_removed_leader_replica_stays_until_its_requests_complete() -> None:
 def test_removed_replica_learns_of_truncation_from_a_later_leader() -> None:
     world = World()
     world.create_topic()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.partition_network((1, 2), (1, 3))
     lost = world.produce(1, "b")
     reassign(world, 2, 3, leader=2)
     world.elect(3)
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert (lost.produced.error_code, lost.produced.current_leader) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, (3, 2))
     assert world[1].manager.partition(KEY) is None
 
@@ -276,11 +276,11 @@ def test_idempotent_retry_gets_the_original_offset() -> None:
     world.elect(2)
     again = world.produce(2, records=bytearray(records))
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert first.produced.base_offset == again.produced.base_offset == 1
 
 
-def duplicates_after_leader_changes(seed: int, *, settings: ReplicaSettings, pause: int) -> Counter[str]:
+def duplicates_after_leader_changes(seed: int, *, settings: BrokerSettings, pause: int) -> Counter[str]:
     """Runs non-idempotent producers while the leader changes, and returns the duplicated values.
 
     The leader changes every `pause` steps, if its followers have fetched from it by then. Otherwise a follower could become the leader with
@@ -289,7 +289,7 @@ def duplicates_after_leader_changes(seed: int, *, settings: ReplicaSettings, pau
     rng = random.Random(seed)
     world = World(settings=settings)
     world.create_topic()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     leader, sent = 1, 0
     waiting: dict[str, Response] = {}
     for step in range(5_000):
@@ -320,11 +320,11 @@ def duplicates_after_leader_changes(seed: int, *, settings: ReplicaSettings, pau
 @pytest.mark.parametrize("pause", [6, 10, 60])
 @pytest.mark.parametrize("seed", range(3))
 def test_leader_changes_do_not_duplicate_non_idempotent_records(seed: int, pause: int) -> None:
-    assert not duplicates_after_leader_changes(seed, settings=ReplicaSettings(), pause=pause)
+    assert not duplicates_after_leader_changes(seed, settings=BrokerSettings(), pause=pause)
 
 
 def test_rejecting_on_leader_change_duplicates_records() -> None:
-    broken = ReplicaSettings(disabled_rules=frozenset({Rule.RESOLVE_ACKS_AS_FOLLOWER}))
+    broken = BrokerSettings(disabled_rules=frozenset({Rule.RESOLVE_ACKS_AS_FOLLOWER}))
     assert any(duplicates_after_leader_changes(seed, settings=broken, pause=60) for seed in range(3))
 
 
@@ -347,14 +347,14 @@ def test_former_leader_with_an_unverifiable_tail_does_not_join_the_isr() -> None
     """Broker 2 has deleted the records that would show the divergence. If broker 1 joined, its election would commit the lost batches."""
     world = World()
     world.create_topic()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.partition_network((1, 2), (1, 3))
     lost = [world.produce(1, "lost") for _ in range(5)]
     world.elect(2, isr=(2, 3))
     world.produce(2, *["other"] * 3)
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world[2].manager.delete_records([(KEY, 3)], timeout_ms=100, now_ms=world.now_ms, done=Response())
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.heal()
     while 1 not in world.isr():
         if not world.deliver():

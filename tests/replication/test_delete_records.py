@@ -6,8 +6,8 @@ import attrs
 import pytest
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.config.topic import LogConfig
 from raftkafka.replication.delete_records import TO_HIGH_WATERMARK, DeletedRecords
-from raftkafka.storage.config import LogConfig
 from tests.replication.world import KEY, Response, World
 
 

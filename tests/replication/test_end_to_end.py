@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
-from tests.replication.world import World
+from tests.replication.world import SETTLE_MS, World
 
 
 def test_records_reach_all_replicas_and_are_acknowledged() -> None:
@@ -44,7 +44,7 @@ def test_failover_keeps_acknowledged_records() -> None:
     world.elect(2, isr=(2, 3))
     world.run()
     second = world.produce(2, "b")
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert first.produced.error_code == second.produced.error_code == ErrorCode.NONE
     assert world[2].values() == world[3].values() == ["a", "b"]
     world.restart(1)

@@ -7,10 +7,12 @@ import pytest
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicId
+from raftkafka.config.broker import RACK_AWARE_SELECTOR
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
 from raftkafka.replication import fetch_context
+from raftkafka.replication.fetch_service import UNREAD_FOLLOWER_LINGER_MS
 from raftkafka.replication.values import FetchReply
-from tests.replication.world import KEY, SETTINGS, TOPIC, Response, World, batch
+from tests.replication.world import KEY, SETTINGS, SETTLE_MS, TOPIC, Response, World, batch
 
 
 def committed(*letters: str, nodes: int = 3, **options: object) -> World:
@@ -21,7 +23,7 @@ def committed(*letters: str, nodes: int = 3, **options: object) -> World:
     for letter in letters:
         world.produce(1, letter)
         world.run()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     return world
 
 
@@ -92,7 +94,7 @@ def test_long_poll_without_data_completes_at_its_deadline() -> None:
     response = world.consume(1, 1, max_wait_ms=300)
     world.advance(290)
     assert response.times == 0
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert response.result.records_size == 0
 
 
@@ -100,10 +102,10 @@ def test_long_poll_waits_for_min_bytes() -> None:
     world = committed("a")
     response = world.consume(1, 1, max_wait_ms=10_000, min_bytes=2 * len(batch("b")))
     world.produce(1, "b")
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert response.times == 0
     world.produce(1, "c")
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert response.result.records_size == 2 * len(batch("b"))
 
 
@@ -179,7 +181,7 @@ def test_follower_serves_consumers_up_to_its_own_high_watermark() -> None:
 
 
 def test_long_poll_on_a_follower_completes_when_its_high_watermark_advances() -> None:
-    world = committed("a")
+    world = committed("a", settings=attrs.evolve(SETTINGS, replica_selector_class=RACK_AWARE_SELECTOR))
     response = world.consume(2, 1)
     world.produce(1, "b")
     world.run()
@@ -190,7 +192,7 @@ def test_long_poll_on_a_follower_completes_when_its_high_watermark_advances() ->
 
 def test_consumer_is_sent_to_the_replica_in_its_rack() -> None:
     """KIP-392: the replica must be in the ISR, unfenced and have the offset. The leader serves its own rack and racks without a replica."""
-    world = committed("a", settings=attrs.evolve(SETTINGS, rack_aware_selector=True), racks=True)
+    world = committed("a", settings=attrs.evolve(SETTINGS, replica_selector_class=RACK_AWARE_SELECTOR), racks=True)
     redirected = world.consume(1, 0, rack="rack-3").result
     assert (redirected.preferred_read_replica, redirected.records_size) == (3, 0)
     assert world.consume(1, 0, rack="rack-1").result.preferred_read_replica == -1
@@ -210,7 +212,7 @@ def test_high_watermark_reaches_followers_without_new_records() -> None:
     world.produce(1, "a")
     world.run()
     assert world[2].partition().high_watermark == 0
-    world.advance(10)
+    world.advance(UNREAD_FOLLOWER_LINGER_MS)
     assert [world[n].partition().high_watermark for n in (1, 2, 3)] == [1, 1, 1]
 
 
@@ -299,7 +301,7 @@ def test_newer_request_in_a_session_completes_the_waiting_one() -> None:
 
 
 def test_full_session_cache_evicts_only_old_sessions() -> None:
-    world = committed("a", settings=attrs.evolve(SETTINGS, fetch_session_slots=1))
+    world = committed("a", settings=attrs.evolve(SETTINGS, max_incremental_fetch_session_cache_slots=1))
     for node_id in (2, 3):
         world.stop(node_id)
     world.stop(1)

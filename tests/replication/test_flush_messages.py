@@ -6,16 +6,16 @@ import pytest
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
+from raftkafka.config.topic import LogConfig
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.metadata.records import ConfigRecord
-from raftkafka.storage.config import LogConfig
-from tests.replication.world import TOPIC, World
+from tests.replication.world import SETTLE_MS, TOPIC, World
 
 
 def durable_world(*, nodes: int = 3, flush_messages: int = 1) -> World:
     world = World(nodes=nodes, log_config=LogConfig(flush_messages=flush_messages))
     world.create_topic(*range(1, nodes + 1))
-    world.advance(20)
+    world.advance(SETTLE_MS)
     for node_id in world.nodes:
         world.flush(node_id)
     return world
@@ -24,7 +24,7 @@ def durable_world(*, nodes: int = 3, flush_messages: int = 1) -> World:
 def test_acks_1_waits_for_the_leaders_flush() -> None:
     world = durable_world()
     response = world.produce(1, "a", acks=1)
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert response.times == 0
     world.flush(1)
     assert response.produced.error_code == 0
@@ -38,7 +38,7 @@ def test_acks_all_waits_for_the_flush_of_every_isr_member() -> None:
     world = durable_world()
     response = world.produce(1, "a")
     for node_id in (2, 1, 3):
-        world.advance(50)
+        world.advance(SETTLE_MS)
         assert response.times == 0
         assert [world[n].partition().high_watermark for n in (1, 2, 3)] == [0, 0, 0]
         world.flush(node_id)
@@ -50,7 +50,7 @@ def test_acks_all_waits_for_the_flush_of_every_isr_member() -> None:
 def test_single_replica_commits_after_its_flush() -> None:
     world = durable_world(nodes=1)
     response = world.produce(1, "a")
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert (response.times, world[1].partition().high_watermark) == (0, 0)
     world.flush(1)
     assert (response.produced.error_code, world[1].partition().high_watermark) == (0, 1)
@@ -88,7 +88,7 @@ def test_restarted_follower_acknowledges_only_after_a_flush() -> None:
     world.stop(3)
     world.change_isr(1, 2)
     world.restart(3)
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert world[1].leader().followers[3].log_end_offset <= 0  # type: ignore[index]
     world.flush(3)
     world.run()
@@ -121,13 +121,13 @@ def test_truncated_follower_flushes_and_resumes_fetching() -> None:
     world.elect(2)
     world.heal()
     for _ in range(10):
-        world.advance(20)
+        world.advance(SETTLE_MS)
         for node_id in (1, 2, 3):
             world.flush(node_id)
     assert lost.produced.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
     after = world.produce(2, "c")
     for _ in range(10):
-        world.advance(20)
+        world.advance(SETTLE_MS)
         for node_id in (1, 2, 3):
             world.flush(node_id)
     assert after.produced.error_code == 0
@@ -145,7 +145,7 @@ def test_request_times_out_if_the_flush_hangs(acks: int) -> None:
 def test_removing_the_config_releases_waiting_requests() -> None:
     world = durable_world()
     response = world.produce(1, "a")
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert response.times == 0
     for node in world.nodes.values():
         node.log_config = LogConfig()

@@ -9,7 +9,7 @@ from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.replication.offset_queries import EARLIEST, LATEST, LATEST_TIERED, MAX_TIMESTAMP
 from raftkafka.replication.values import ListedOffset
 from raftkafka.storage.log_manager import STOPPING
-from tests.replication.world import KEY, START_MS, World, batch
+from tests.replication.world import KEY, SETTLE_MS, START_MS, World, batch
 
 
 def list_offset(world: World, timestamp: int, *, node_id: int = 1, replica_id: int = -1, epoch: int = -1) -> ListedOffset:
@@ -21,7 +21,7 @@ def alone(*, min_insync_replicas: int) -> World:
     world = World(min_insync_replicas=min_insync_replicas)
     world.create_topic()
     world.produce(1, "a")
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.partition_network((1, 2), (1, 3))
     return world
 
@@ -140,7 +140,7 @@ def test_producer_is_deduplicated_by_the_next_leader() -> None:
     world.run()
     world.elect(2)
     again = world.produce(2, records=batch("a", producer_id=7, producer_epoch=0, base_sequence=0))
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert again.produced.base_offset == 0
     assert world[2].values() == ["a"]
 
@@ -170,7 +170,7 @@ def test_request_keeps_waiting_across_an_epoch_bump() -> None:
     world.elect(1)
     assert response.times == 0
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert response.produced.error_code == 0
 
 
@@ -188,7 +188,7 @@ def test_new_leader_withholds_the_latest_offset_until_it_catches_up() -> None:
     assert list_offset(world, EARLIEST).offset == 0
     assert list_offset(world, LATEST, replica_id=2).offset == 3
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert list_offset(world, LATEST) == ListedOffset(offset=3, leader_epoch=2)
     assert list_offset(world, START_MS) == ListedOffset(timestamp=START_MS, offset=0, leader_epoch=1)
 

@@ -8,7 +8,7 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId
 from raftkafka.metadata.control_messages import AlterPartitionReply
 from raftkafka.metadata.records import BrokerDirectoriesRecord, PartitionChangeRecord
-from tests.replication.world import KEY, Response, World
+from tests.replication.world import KEY, SETTLE_MS, Response, World
 
 
 def lagging_follower(*, min_insync_replicas: int = 1) -> World:
@@ -222,7 +222,7 @@ def test_fenced_replica_is_not_proposed() -> None:
     world.run()
     assert response.produced.error_code == 0  # The leader does not wait for the fenced replica.
     world.heal()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.fence(3, fenced=False)
     world.run()
     assert sorted(world.isr()) == [1, 2, 3]  # Unfencing is enough, without another fetch.
@@ -243,7 +243,7 @@ def test_replica_with_a_stale_broker_epoch_is_not_proposed() -> None:
     world.advance(200)
     assert world.alter_requests == []
     world.heal()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert proposed(world) == [1, 2, 3]
 
 
@@ -276,11 +276,11 @@ def test_new_leader_does_not_expand_before_its_high_watermark_has_reached_its_ep
         world.seed(node_id, (1, "abc"))
     world.partition_network((1, 2))
     world.create_topic(isr=(1, 2), epoch=2)
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert world[1].partition().high_watermark == 0
     assert world.isr() == (1, 2)  # Node 3 has all records, but node 2 has not fetched yet.
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert world.isr() == (1, 2, 3)
 
 
@@ -290,7 +290,7 @@ def test_leader_under_min_isr_expands_despite_a_frozen_high_watermark() -> None:
     for node_id in (1, 2):
         world.seed(node_id, (1, "abc"))
     world.create_topic(isr=(1,), epoch=2)
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert 2 in world.isr()
     assert world[1].partition().high_watermark == 3
 

@@ -7,7 +7,7 @@ import re
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.metadata.records import PartitionChangeRecord, PartitionRecord
 from raftkafka.replication.values import LeadershipGained, LeadershipLost, OpenLeaderLink
-from tests.replication.world import KEY, START_MS, TOPIC, World
+from tests.replication.world import KEY, SETTLE_MS, START_MS, TOPIC, World
 
 
 def test_deleting_a_topic_removes_all_replicas_and_logs() -> None:
@@ -85,7 +85,7 @@ def test_partition_without_a_leader_is_not_fetched_until_it_has_one() -> None:
     assert world.fetches == before
     world.elect(3, isr=(2, 3))
     response = world.produce(3, "b")
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert response.produced.error_code == 0
 
 
@@ -186,7 +186,8 @@ def test_follower_backs_off_if_the_leader_closes_every_connection() -> None:
             connections += 1
             manager.leader_link_opened(NodeId(1), world.now_ms)
             manager.fetch_failed(NodeId(1), world.now_ms)
-    assert 1 < connections < 20
+    with_longest_backoff = 10_000 // world[2].settings.replica_fetch_backoff_ms
+    assert with_longest_backoff <= connections < with_longest_backoff + 10
 
 
 def test_follower_reconnects_after_a_fetch_timeout() -> None:
@@ -206,7 +207,7 @@ def test_follower_opens_a_new_session_if_the_leader_lost_the_old_one() -> None:
     world[1].manager._fetches.sessions._sessions.clear()  # As if another process responded on the same connection.
     world.advance(600)
     response = world.produce(1, "a")
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert response.produced.error_code == 0
     assert "fetch-session-rejected" in world[2].kinds()
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
-from tests.replication.world import KEY, World, batch
+from tests.replication.world import KEY, SETTLE_MS, World, batch
 
 
 def isolated_leader_world() -> World:
@@ -11,7 +11,7 @@ def isolated_leader_world() -> World:
     world = World()
     world.create_topic()
     world.produce(1, "a")
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.partition_network((1, 2), (1, 3))
     return world
 
@@ -43,7 +43,7 @@ def test_waiting_idempotent_batch_times_out_and_is_not_duplicated() -> None:
     lose_session(world, is_lost=False)
     again = world.produce(1, records=bytearray(records))
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert (again.produced.error_code, again.produced.base_offset) == (0, 1)
     assert world[1].values() == ["a", "b"]
 
@@ -51,7 +51,7 @@ def test_waiting_idempotent_batch_times_out_and_is_not_duplicated() -> None:
 def test_waiting_non_idempotent_batch_keeps_waiting() -> None:
     world = World()
     world.create_topic()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.blocked |= {(2, 1), (3, 1)}
     waiting = world.produce(1, "a")
     world.run()
@@ -59,7 +59,7 @@ def test_waiting_non_idempotent_batch_keeps_waiting() -> None:
     assert waiting.times == 0
     world.elect(2)
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert waiting.produced.error_code == 0
     assert world[2].values() == ["a"]
 

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import attrs
+from raftkafka.config.broker import BrokerSettings
+from tests.replication.world import KEY, World, batch
 
-from tests.replication.world import KEY, SETTINGS, World, batch
-
-PATIENT = attrs.evolve(SETTINGS, replica_lag_time_max_ms=30_000, follower_silence_ms=1_500)
+PATIENT = BrokerSettings()
 
 
 def three(*blocked: tuple[int, int], min_insync_replicas: int = 1) -> World:

@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftkafka.base.ids import NodeId, PartitionKey
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.records import ConfigRecord, PartitionChangeRecord
 from raftkafka.replication.throttle import (
@@ -18,7 +19,6 @@ from raftkafka.replication.throttle import (
     NO_LIMIT,
     ByteRate,
 )
-from raftkafka.replication.values import ReplicaSettings
 from tests.replication.world import KEY, TOPIC, World, batch
 
 BATCH = "x" * 1_000
@@ -35,7 +35,7 @@ def configure(world: World, name: str, value: str | None, *, broker: str | None 
 
 def filled_world(count: int) -> World:
     """Returns a cluster in which nodes 1 and 2 hold `count` batches of about 1 KB. Node 3 is not a replica yet."""
-    world = World(settings=ReplicaSettings(replica_lag_time_max_ms=60_000, fetch_max_bytes=10_000))
+    world = World(settings=BrokerSettings(replica_lag_time_max_ms=60_000, replica_fetch_max_bytes=10_000))
     world.create_topic(1, 2)
     world.run()
     for _ in range(count):
@@ -120,7 +120,7 @@ def test_replica_catches_up_after_a_network_partition_although_isr_traffic_excee
 @pytest.mark.parametrize("end", ["leader", "follower"])
 def test_many_partitions_share_a_throttle(end: str) -> None:
     rate, replicas = RATES[end]
-    world = World(settings=ReplicaSettings(replica_lag_time_max_ms=60_000))
+    world = World(settings=BrokerSettings(replica_lag_time_max_ms=60_000))
     keys = [PartitionKey(KEY.topic_id, index) for index in range(8)]
     for key in keys:
         world.create_topic(1, 2, key=key)

@@ -14,7 +14,7 @@ from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication.markers import MarkerEntry
 from raftkafka.replication.values import ProduceEntry, ProducerTransaction
 from raftkafka.storage.record_batch import Record, build_batch
-from tests.replication.world import KEY, START_MS, TOPIC, Node, World
+from tests.replication.world import KEY, SETTLE_MS, START_MS, TOPIC, Node, World
 
 OTHER_KEY = KEY._replace(partition=1)
 
@@ -191,7 +191,7 @@ def test_transaction_whose_abort_marker_is_lost_in_an_unclean_election_is_not_co
     producer.send(0)
     producer.respond()
     world.process_pending(world[1])
-    world.advance(20)
+    world.advance(SETTLE_MS)
     world.partition_network((1, 2))
     world.fence(2, fenced=True)
     world.change_isr(1)

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.replication.world import KEY, World
+from tests.replication.world import KEY, SETTLE_MS, World
 
 Log = tuple[tuple[int, str], ...]
 
@@ -18,7 +18,7 @@ def replicate(leader: Log, follower: Log, *, leader_start: int = 0, follower_sta
     world.seed(1, *leader, start_offset=leader_start)
     world.seed(2, *follower, start_offset=follower_start)
     world.create_topic(1, 2, isr=(1,), epoch=9)
-    world.advance(20)
+    world.advance(SETTLE_MS)
     return world
 
 
@@ -57,7 +57,7 @@ def test_follower_truncates_only_records_with_a_corrupt_future_epoch() -> None:
     world.seed(2, (1, "abc"), (1025, "d"))
     world.create_topic(1, 2, isr=(1,), epoch=9)
     assert world[2].partition().log.log_end_offset == 3
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert world[2].records() == world[1].records()
 
 
@@ -115,7 +115,7 @@ def test_former_leader_truncates_unreplicated_records() -> None:
     world.elect(2, isr=(2, 3))
     world.produce(2, "b")
     world.heal()
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert world[1].records() == world[2].records() == [(0, "a"), (1, "b")]
     assert lost.produced.error_code == 6  # NOT_LEADER_OR_FOLLOWER
 
@@ -139,13 +139,13 @@ def test_truncation_lowers_the_high_watermark_with_the_log() -> None:
     world.run()
     world.produce(1, "a", "b")
     world.run()
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert world[2].partition().high_watermark == 2
     world.stop(1)
     world[1].disk.delete("data/events-0")  # Node 1 restarts with an empty disk and wins an unclean election.
     world.restart(1)
     world.elect(1, isr=(1,))
-    world.advance(50)
+    world.advance(SETTLE_MS)
     assert world[2].values() == world[1].values() == []
     assert world[2].partition().high_watermark == 0
     event = next(event for event in world[2].observed if event.kind == "log-truncated")
@@ -174,7 +174,7 @@ def test_log_without_epochs_is_truncated_to_the_high_watermark() -> None:
     assert log is not None
     log.epochs.clear()
     world.create_topic(1, 2, isr=(1,), epoch=9)
-    world.advance(20)
+    world.advance(SETTLE_MS)
     assert world[2].values() == ["a", "b"]
 
 

@@ -18,10 +18,11 @@ import attrs
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId, TopicPartition
 from raftkafka.base.rules import NO_RULES, Rules
+from raftkafka.config.definition import LONG_MAX
+from raftkafka.config.topic import NO_LIMIT, LogConfig
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.metadata.image import PartitionRegistration
 from raftkafka.metadata.records import PartitionChangeRecord
-from raftkafka.storage.config import LONG_MAX, NO_LIMIT, LogConfig
 from tests.replication.walk_clients import Clients
 from tests.replication.watched_world import DIRECTORIES, MIN_ISR, TIMEOUT_MS, Broker, WatchedWorld
 from tests.replication.world import SETTINGS, TOPIC

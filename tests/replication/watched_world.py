@@ -18,19 +18,18 @@ from raftkafka.base.errors import DiskError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.broker.coordinators.coordinator_log import ReplicaCoordinatorLog
 from raftkafka.broker.coordinators.share_log_reader import ShareLogReader
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.config.group import GroupConfig
+from raftkafka.config.topic import LogConfig
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, ResultsCallback, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.metadata.image import PartitionRegistration
 from raftkafka.protocol.fetch_codec import FetchRequestData
 from raftkafka.replication import values
 from raftkafka.replication.partition import Partition
-from raftkafka.replication.values import FetchDone, FetchReply, ReplicaSettings
+from raftkafka.replication.values import FetchDone, FetchReply
 from raftkafka.share.coordinator import ShareCoordinator
 from raftkafka.share.leader import ShareLeader
-from raftkafka.share.settings import OffsetReset, ShareSettings
-from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
-from raftkafka.storage.config import LogConfig
-from raftkafka.storage.log_manager import LogManagerSettings
 from raftkafka.storage.partition_log import PartitionLog
 from tests.replication.history import Entry, History, entries_in
 from tests.replication.pairs import IMPOSSIBLE, Change, Pair, Waiter
@@ -40,7 +39,7 @@ DIRECTORIES = ("one", "two")
 MIN_ISR = 2
 TIMEOUT_MS = 5_000
 """The longest timeout of a request."""
-SHARE_SETTINGS = ShareSettings(offset_reset=OffsetReset.EARLIEST, record_lock_duration_ms=TIMEOUT_MS)
+SHARE_SETTINGS = GroupConfig(share_auto_offset_reset="earliest", share_record_lock_duration_ms=TIMEOUT_MS)
 REWRITING_CHANGES = (Change.TRUNCATION, Change.COMPACTION, Change.DIRECTORY_MOVE, Change.RECOVERY)
 CHANGING_METHODS = (
     "append_as_leader",
@@ -53,7 +52,7 @@ CHANGING_METHODS = (
 )
 """The methods of `PartitionLog` that change its records. `History.check_log` notices if another one does."""
 REMOVING_CHANGES = (Change.TRUNCATION, Change.HIGH_WATERMARK_DECREASE, Change.LOG_RESTART)
-LOG_SETTINGS = LogManagerSettings(retention_check_interval_ms=20, cleaner=CleanerSettings(backoff_ms=1))
+LOG_SETTINGS = BrokerSettings(log_retention_check_interval_ms=20, log_cleaner_backoff_ms=1)
 
 
 @attrs.define(eq=False)
@@ -377,7 +376,7 @@ class Broker:
 class WatchedWorld(World):
     """Three brokers with two log directories each."""
 
-    def __init__(self, settings: ReplicaSettings, log_config: LogConfig) -> None:
+    def __init__(self, settings: BrokerSettings, log_config: LogConfig) -> None:
         self.brokers: dict[int, Broker] = {}
         self.histories: dict[PartitionKey, History] = defaultdict(History)
         self.state_keys: list[PartitionKey] = []

@@ -13,6 +13,8 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.scheduler import CooperativeScheduler
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.config.topic import LogConfig
 from raftkafka.metadata.control_messages import AlterPartition, AlterPartitionReply, AlterPartitionResult
 from raftkafka.metadata.image import ImageEntry, MetadataDelta, MetadataImage
 from raftkafka.metadata.records import (
@@ -36,12 +38,12 @@ from raftkafka.protocol.fetch_codec import (
 from raftkafka.protocol.framing import read_request_header, read_response_header
 from raftkafka.protocol.produce_codec import ProducePartitionResult
 from raftkafka.replication import values
+from raftkafka.replication.fetch_service import UNREAD_FOLLOWER_LINGER_MS
 from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.replica_manager import ReplicaManager
-from raftkafka.replication.values import FetchDone, FetchReply, ProduceEntry, ReplicaSettings, TopicReplicationConfig
+from raftkafka.replication.values import FetchDone, FetchReply, ProduceEntry, TopicReplicationConfig
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.storage.config import LogConfig
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import Record as LogRecord
 from raftkafka.storage.record_batch import build_batch, decode_records, patch_offset_and_epoch, read_header
 
@@ -49,7 +51,9 @@ TOPIC_ID = TopicId(b"topic-0123456789")
 KEY = PartitionKey(TOPIC_ID, 0)
 TOPIC = "events"
 START_MS = 1_000_000
-SETTINGS = ReplicaSettings(replica_lag_time_max_ms=1_000)
+SETTINGS = BrokerSettings(replica_lag_time_max_ms=1_000)
+SETTLE_MS = UNREAD_FOLLOWER_LINGER_MS + 50
+"""The time in which followers connect, fetch all records and learn the new high watermark."""
 
 
 def batch(*payloads: str, producer_id: int = -1, producer_epoch: int = -1, base_sequence: int = -1) -> bytearray:
@@ -76,11 +80,11 @@ class Node:
 
     node_id: NodeId
     disk: SimDisk
-    settings: ReplicaSettings
+    settings: BrokerSettings
     min_insync_replicas: int
     log_config: LogConfig
     log_dirs: tuple[str, ...]
-    log_settings: LogManagerSettings | None
+    log_settings: BrokerSettings | None
     broker_epoch: int = -1
     image: MetadataImage = attrs.field(factory=lambda: MetadataImage(cluster_id="test"))
     applied: int = 0
@@ -177,11 +181,11 @@ class World:
         *,
         nodes: int = 3,
         min_insync_replicas: int = 1,
-        settings: ReplicaSettings = SETTINGS,
+        settings: BrokerSettings = SETTINGS,
         racks: bool = False,
         log_config: LogConfig | None = None,
         log_dirs: tuple[str, ...] = ("data",),
-        log_settings: LogManagerSettings | None = None,
+        log_settings: BrokerSettings | None = None,
     ) -> None:
         self.now_ms = START_MS
         self.records: list[Record] = []

@@ -15,6 +15,7 @@ from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NotAPeer
 from raftkafka.broker.quota.connection_limits import Admission
 from raftkafka.cluster.waiting import async_wait_until
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.server import listeners
 
 from .harness import Client, running_server
@@ -55,7 +56,7 @@ async def test_responses_before_a_malformed_frame_are_sent(tmp_path: Path) -> No
 
 async def test_random_bytes_never_stop_the_server(tmp_path: Path) -> None:
     rng = random.Random(7)
-    async with running_server(tmp_path, max_frame_bytes=1000) as server:
+    async with running_server(tmp_path, config=BrokerSettings(socket_request_max_bytes=1000)) as server:
         for _ in range(50):
             client = await server.connect()
             payload = bytes(rng.choice((0, 0, 1, 255, rng.randrange(256))) for _ in range(rng.randrange(200)))
@@ -166,7 +167,7 @@ async def test_slow_requests_do_not_starve_other_clients(tmp_path: Path) -> None
 
 
 async def test_an_idle_connection_is_closed(tmp_path: Path) -> None:
-    async with running_server(tmp_path, idle_ms=50) as server:
+    async with running_server(tmp_path, config=BrokerSettings(connections_max_idle_ms=50)) as server:
         client = await server.connect()
         assert await client.closed_by_server()
 

@@ -75,7 +75,9 @@ async def fetching(issuer: Issuer, *, refresh_ms: int) -> AsyncIterator[TokenKey
     keys = TokenKeys()
     async with trio.open_nursery() as nursery:
         log = ServerLog(node_id=1)
-        nursery.start_soon(partial(refresh_jwks, keys, url=issuer.url, refresh_ms=refresh_ms, log=log, retry_backoff_max_ms=1))
+        nursery.start_soon(
+            partial(refresh_jwks, keys, url=issuer.url, refresh_ms=refresh_ms, log=log, retry_backoff_ms=100, retry_backoff_max_ms=1)
+        )
         yield keys
         nursery.cancel_scope.cancel()
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from raftkafka.base.ids import NO_TOPIC_ID
+from raftkafka.config.topic import LogConfig
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from raftkafka.share.log import ReadBatches
-from raftkafka.storage.config import LogConfig
 from raftkafka.storage.record_batch import ControlType
 from tests.broker.test_transactions import Client
 from tests.executed_lines import executed_lines

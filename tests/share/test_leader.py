@@ -12,12 +12,12 @@ import pytest
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, PartitionKey, TopicId
 from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.share_states import NO_START_OFFSET, ResultsCallback, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
 from raftkafka.protocol.messages.share_fetch import AcknowledgementBatch, FetchPartition, FetchTopic, ShareFetchRequest
 from raftkafka.share.leader import ShareLeader
 from raftkafka.share.log import ReadableRange
-from raftkafka.share.settings import ShareSettings
 from raftkafka.storage.record_batch import Record, build_batch
 
 KEY = PartitionKey(TopicId(b"t" * 16), 0)
@@ -43,7 +43,7 @@ class World:
         self.leader = ShareLeader(
             log=self.log,
             send_state_requests=self.send_state_requests,
-            settings=lambda group_id: ShareSettings(),
+            settings=lambda group_id: GroupConfig(),
             session_limit=lambda: 10,
             session_lost=lambda now_ms: now_ms >= self.session_ends_ms,
             session_expired=lambda now_ms: now_ms >= self.session_ends_ms + EXPIRY_MS,
@@ -121,7 +121,7 @@ def test_lock_duration_starts_with_the_response() -> None:
     world.coordinator_responds()
     assert world.acquired == [(0, 0), (1, 0)]
     (led,) = world.leader.led_partitions()
-    assert led.records.next_deadline_ms() == 3_000 + ShareSettings().record_lock_duration_ms
+    assert led.records.next_deadline_ms() == 3_000 + GroupConfig().share_record_lock_duration_ms
 
 
 def test_start_offset_is_written_before_any_record_is_delivered() -> None:

@@ -7,14 +7,14 @@ import random
 import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.share_states import DeliveryState, ShareStateRequest, StateApi, StateBatch
 from raftkafka.share.decisions import decide
-from raftkafka.share.settings import ShareSettings
 from raftkafka.share.share_partition import Acknowledgement, AcknowledgeType, FetchLimits, LogBatch, SharePartition
 from raftkafka.share.state_records import ShareState
 
-SETTINGS = ShareSettings()
-LOCK_MS = SETTINGS.record_lock_duration_ms
+SETTINGS = GroupConfig()
+LOCK_MS = SETTINGS.share_record_lock_duration_ms
 ACCEPT, RELEASE, REJECT, RENEW = AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE, AcknowledgeType.REJECT, AcknowledgeType.RENEW
 ACKNOWLEDGED, ARCHIVED, AVAILABLE = DeliveryState.ACKNOWLEDGED, DeliveryState.ARCHIVED, DeliveryState.AVAILABLE
 
@@ -79,7 +79,7 @@ def test_releases_and_lock_timeouts_count_toward_the_delivery_limit() -> None:
 
 def test_record_is_redelivered_forever_if_releases_are_not_counted() -> None:
     partition = SharePartition(0, unsafe_ignore_delivery_count=True)
-    for _ in range(2 * SETTINGS.delivery_count_limit):
+    for _ in range(2 * SETTINGS.share_delivery_count_limit):
         assert take(partition, "a", LogBatch(0, 1)) == [(0, 1, 1)]
         acknowledge(partition, "a", 0, 1, RELEASE)
 
@@ -237,7 +237,7 @@ def test_random_walk(seed: int) -> None:
                 for offset in range(first, end):
                     assert offset not in holder and offset not in accepted
                     deliveries[offset] += 1
-                    assert deliveries[offset] == count <= SETTINGS.delivery_count_limit
+                    assert deliveries[offset] == count <= SETTINGS.share_delivery_count_limit
                     holder[offset] = name, now_ms + LOCK_MS
         for offset in [offset for offset, (owner, _) in holder.items() if owner == name and rng.random() < 0.5]:
             kind = rng.choice((ACCEPT, ACCEPT, ACCEPT, RELEASE))
@@ -249,10 +249,10 @@ def test_random_walk(seed: int) -> None:
             del holder[offset]
             accepted |= {offset} if kind is ACCEPT else set()
     assert partition.start_offset == 60
-    assert all(offset in accepted or count == SETTINGS.delivery_count_limit for offset, count in deliveries.items())
+    assert all(offset in accepted or count == SETTINGS.share_delivery_count_limit for offset, count in deliveries.items())
 
 
-WINDOW = SETTINGS.partition_max_record_locks
+WINDOW = SETTINGS.share_partition_max_record_locks
 LARGE = LogBatch(0, 2 * WINDOW)
 
 

@@ -8,12 +8,12 @@ from collections.abc import Sequence
 from raftkafka.base.disk import Buffer, DiskFile, Persist
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.read_committed import read_committed
 from raftkafka.storage.batches.compression import Compression
-from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
-from raftkafka.storage.config import LogConfig
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import AppendResult, PartitionLog
 from raftkafka.storage.producers import AppendOrigin
 from raftkafka.storage.record_batch import (
@@ -112,9 +112,9 @@ class _CountedFile:
 class CompactWorld:
     """A log with its cleaner and a manual clock. `high_watermark` defaults to the log end offset."""
 
-    def __init__(self, config: LogConfig = SMALL, cleaner: CleanerSettings | None = None) -> None:
+    def __init__(self, config: LogConfig = SMALL, cleaner: BrokerSettings | None = None) -> None:
         self.config = config
-        self.cleaner_settings = cleaner or CleanerSettings(backoff_ms=10)
+        self.cleaner_settings = cleaner or BrokerSettings(log_cleaner_backoff_ms=10)
         self.disk = PowerFailingDisk()
         self.disk.make_dir("data")
         self.now_ms = 0
@@ -193,7 +193,7 @@ class CompactWorld:
         before = sum(event.kind == "log-cleaned" for event in self.observed)
         if roll:
             self.log.roll()
-        self.pass_time(self.cleaner_settings.backoff_ms)
+        self.pass_time(self.cleaner_settings.log_cleaner_backoff_ms)
         while self.manager.cleaner.cleaning is not None or self.manager.cleaner.next_deadline_ms() <= self.now_ms:
             self.pass_time(2)
         return sum(event.kind == "log-cleaned" for event in self.observed) - before
@@ -219,8 +219,13 @@ class CompactWorld:
         """Starts a new process on the existing disk."""
         self.disk.left = None
         self.disk.kill()
-        settings = LogManagerSettings(default_config=self.config, cleaner=self.cleaner_settings)
-        self.manager = LogManager(disk=self.disk, log_dirs=["data"], settings=settings, rng=random.Random(self.disk.generation))
+        self.manager = LogManager(
+            disk=self.disk,
+            log_dirs=["data"],
+            settings=self.cleaner_settings,
+            default_config=self.config,
+            rng=random.Random(self.disk.generation),
+        )
         self.manager.load(self.wall_ms)
         self.process_pending()
         self.log: PartitionLog = self.manager.create(KEY, "events", self.config, self.now_ms)

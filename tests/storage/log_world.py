@@ -8,9 +8,9 @@ from raftkafka.base.disk import Persist
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.storage.config import LogConfig
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import AppendResult, PartitionLog
 from raftkafka.storage.producers import AppendOrigin
 from raftkafka.storage.record_batch import (
@@ -132,8 +132,7 @@ class LogWorld:
         self.restart()
 
     def _new_manager(self) -> LogManager:
-        settings = LogManagerSettings(default_config=self.config)
-        self.manager = LogManager(disk=self.disk, log_dirs=["data"], settings=settings, rng=random.Random(self.disk.generation))
+        self.manager = LogManager(disk=self.disk, log_dirs=["data"], default_config=self.config, rng=random.Random(self.disk.generation))
         self.manager.load(0)
         self.process_pending()
         return self.manager

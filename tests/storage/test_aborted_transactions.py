@@ -6,8 +6,8 @@ import random
 
 import pytest
 
+from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.storage.config import LogConfig
 from raftkafka.storage.index import AbortedTransaction, TransactionIndex
 from raftkafka.storage.record_batch import ControlType
 from tests.executed_lines import executed_lines

@@ -9,7 +9,7 @@ from itertools import count, islice
 import pytest
 
 from raftkafka.base.disk import Persist
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from tests.storage.test_log_moves import CONFIG, PLACE, World, finish_move
 
 
@@ -83,8 +83,7 @@ def test_cancelling_the_start_that_resumes_a_move_after_any_step_loses_nothing(m
         world, _, target = moving()
         list(islice(steps_of_move(world, target, []), move_steps))
         world.disk.kill()
-        settings = LogManagerSettings(default_config=CONFIG)
-        world.manager = LogManager(disk=world.disk, log_dirs=["a", "b"], settings=settings, rng=random.Random(99))
+        world.manager = LogManager(disk=world.disk, log_dirs=["a", "b"], default_config=CONFIG, rng=random.Random(99))
         world.manager.identify()
         done = len(list(islice(world.manager.loading(), limit)))
         world.manager.clean_shutdown(1)

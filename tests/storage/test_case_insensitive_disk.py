@@ -12,7 +12,7 @@ from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, Topic
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import decode_records
 from tests.storage.log_world import SMALL, execute_effects, produced
@@ -60,7 +60,7 @@ class Broker:
 
     def restart(self) -> None:
         self.disk.kill()
-        self.logs = LogManager(disk=self.disk, log_dirs=self.log_dirs, settings=LogManagerSettings(default_config=CONFIG), rng=self.rng)
+        self.logs = LogManager(disk=self.disk, log_dirs=self.log_dirs, default_config=CONFIG, rng=self.rng)
         self.logs.load(0)
         self.run()
 

@@ -6,8 +6,8 @@ import attrs
 import pytest
 
 from raftkafka.base.errors import ApiError
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.storage.batches.compression import Compression
-from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
 from raftkafka.storage.record_batch import DELETE_HORIZON_FLAG, ControlType
 from tests.storage.compact_world import DELETE_RETENTION_MS, SMALL, CompactWorld, PowerFailure
 
@@ -141,12 +141,14 @@ class TestLimits:
         assert world.config.roll_ms == 300
 
     def test_full_offset_map_ends_the_round_and_the_next_continues(self) -> None:
-        world = filled(world=CompactWorld(cleaner=CleanerSettings(backoff_ms=10, dedupe_buffer_bytes=3 * 160)), keys=7, rounds=4)
+        world = filled(
+            world=CompactWorld(cleaner=BrokerSettings(log_cleaner_backoff_ms=10, log_cleaner_dedupe_buffer_size=3 * 160)), keys=7, rounds=4
+        )
         assert world.clean() > 2
         assert [record.offset for record in world.records()] == [*range(21, 28)]
 
     def test_disabled_cleaner_cleans_nothing(self) -> None:
-        world = filled(world=CompactWorld(cleaner=CleanerSettings(enabled=False)))
+        world = filled(world=CompactWorld(cleaner=BrokerSettings(log_cleaner_enable=False)))
         world.log.roll()
         world.pass_time(100_000)
         assert len(world.records()) == 24
@@ -269,9 +271,8 @@ def test_timestamp_lookups_reflect_the_surviving_records() -> None:
 
 
 def test_log_append_time_is_preserved() -> None:
-    from raftkafka.storage.config import TimestampType
 
-    world = CompactWorld(attrs.evolve(SMALL, timestamp_type=TimestampType.LOG_APPEND_TIME))
+    world = CompactWorld(attrs.evolve(SMALL, message_timestamp_type="LogAppendTime"))
     filled(world=world)
     world.append((b"k0", b"x"), (b"k1", None))
     before = {record.key: record.timestamp for record in world.records()}

@@ -6,7 +6,7 @@ import pytest
 
 from raftkafka.base.ids import DirectoryId, NodeId, TopicPartition
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from tests.storage.compact_world import DELETE_RETENTION_MS, KEY, CompactWorld
 
 
@@ -15,8 +15,7 @@ def world_with_two_directories() -> CompactWorld:
     for path in "ab":
         meta = MetaProperties(node_id=NodeId(1), directory_id=DirectoryId(path.encode() * 16), cluster_id="c")
         write_meta_properties(world.disk, path, meta)
-    settings = LogManagerSettings(default_config=world.config, cleaner=world.cleaner_settings)
-    world.manager = LogManager(disk=world.disk, log_dirs=["a", "b"], settings=settings)
+    world.manager = LogManager(disk=world.disk, log_dirs=["a", "b"], settings=world.cleaner_settings, default_config=world.config)
     world.manager.load(world.wall_ms)
     world.process_pending()
     world.log = world.manager.create(KEY, "events", world.config, world.now_ms)

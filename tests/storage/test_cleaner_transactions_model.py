@@ -13,7 +13,7 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.storage.record_batch import ControlType
 from tests.storage.compact_world import DELETE_RETENTION_MS, CompactWorld, PowerFailure
 
@@ -60,7 +60,7 @@ class Run:
     """The log and its model. The index of an entry is its offset."""
 
     def __init__(self, *, key_memory_bytes: int) -> None:
-        self.world = CompactWorld(cleaner=CleanerSettings(backoff_ms=10, dedupe_buffer_bytes=key_memory_bytes))
+        self.world = CompactWorld(cleaner=BrokerSettings(log_cleaner_backoff_ms=10, log_cleaner_dedupe_buffer_size=key_memory_bytes))
         self.world.high_watermark = self.high_watermark = 0
         self.entries: list[Write | Marker] = []
 

@@ -13,9 +13,9 @@ import pytest
 from raftkafka.base.disk import Persist, write_new_file
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.scheduler import run_to_completion
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.storage.cleaner import log_cleaner as cleaner
-from raftkafka.storage.cleaner.log_cleaner import CleanerSettings
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import ControlType
 from tests.storage.compact_world import SMALL, CompactWorld, PowerFailure
 from tests.storage.test_cleaner_transactions import PRODUCER, send
@@ -144,7 +144,7 @@ def test_a_swap_file_of_an_earlier_release_replaces_the_old_segments() -> None:
 
 def loading(world: CompactWorld) -> Generator[int, None, None]:
     world.disk.kill()
-    world.manager = LogManager(disk=world.disk, log_dirs=["data"], settings=LogManagerSettings(default_config=world.config))
+    world.manager = LogManager(disk=world.disk, log_dirs=["data"], default_config=world.config)
     world.manager.identify()
     return world.manager.loading()
 
@@ -206,7 +206,7 @@ def test_interrupted_deletion_of_segments_and_of_another_log_loses_nothing_else(
     other = PartitionKey(TopicId(b"another-topic-id"), 0)
 
     def prepare() -> CompactWorld:
-        world = durable_log(CompactWorld(attrs.evolve(SMALL, file_delete_delay_ms=10), CleanerSettings(enabled=False)))
+        world = durable_log(CompactWorld(attrs.evolve(SMALL, file_delete_delay_ms=10), BrokerSettings(log_cleaner_enable=False)))
         world.manager.create(other, "other", world.config, world.now_ms)
         world.manager.delete(other, world.now_ms)
         world.log.advance_log_start(world.log.segments[1].base_offset)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftkafka.storage.config import LogConfig
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage.record_batch import Record
 from tests.java.apache_kafka import run_tool
 from tests.tools.segments import TIME, write_log

@@ -9,9 +9,9 @@ from raftkafka.base.disk import DiskFile, Persist
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, TopicPartition
+from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.checkpoints import checkpoint_line, decode_offsets, encode_checkpoint_lines
-from raftkafka.storage.config import LogConfig
 from raftkafka.storage.directories.meta_properties import (
     MetaProperties,
     decode_meta_properties,
@@ -19,7 +19,7 @@ from raftkafka.storage.directories.meta_properties import (
     write_meta_properties,
 )
 from raftkafka.storage.lifecycle.removal import DELETIONS_PER_TICK
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from tests.storage.log_world import KEY, SMALL, LogWorld, execute_effects, produced, replicated
 
 OTHER_KEY = PartitionKey(TopicId(b"another-topic-id"), 0)
@@ -284,9 +284,7 @@ def test_retention_waits_for_the_topics_own_configuration() -> None:
     world.shut_down_cleanly()
     world.config = SMALL  # the topic keeps everything
     world.disk.kill()
-    manager = LogManager(
-        disk=world.disk, log_dirs=["data"], settings=LogManagerSettings(default_config=attrs.evolve(SMALL, retention_ms=100))
-    )
+    manager = LogManager(disk=world.disk, log_dirs=["data"], default_config=attrs.evolve(SMALL, retention_ms=100))
     manager.load(1_000_000)
     manager.tick(0, 1_000_000)
     log = manager.get(KEY)

@@ -14,7 +14,7 @@ from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, Topic
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import batches, decode_records
 from tests.storage.log_world import KEY, SMALL, produced
@@ -88,9 +88,7 @@ class World:
         return self.log.directory[0]
 
     def start(self) -> None:
-        self.manager = LogManager(
-            disk=self.disk, log_dirs=["a", "b"], settings=LogManagerSettings(default_config=CONFIG), rng=random.Random(self.disk.generation)
-        )
+        self.manager = LogManager(disk=self.disk, log_dirs=["a", "b"], default_config=CONFIG, rng=random.Random(self.disk.generation))
         self.manager.load(0)
         self.process_pending()
         self.manager.create(KEY, "events", CONFIG, self.now_ms, is_new=not self.values)

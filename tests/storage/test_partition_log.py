@@ -6,8 +6,8 @@ import attrs
 import pytest
 
 from raftkafka.base.errors import ApiError, CorruptRecord, ErrorCode
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage.batches.compression import Compression
-from raftkafka.storage.config import LogConfig, TimestampType
 from raftkafka.storage.record_batch import ControlType, Record, batches, build_batch, decode_records, read_header, validate
 from tests.storage.log_world import SMALL, LogWorld, produced, replicated
 
@@ -68,13 +68,13 @@ class TestLeaderAppend:
         assert_rejected(LogWorld(), produced(b"a", base_offset=7), ErrorCode.INVALID_RECORD)
 
     def test_timestamp_too_far_in_the_future_or_past_is_rejected(self) -> None:
-        world = LogWorld(attrs.evolve(SMALL, after_max_ms=10, before_max_ms=20))
+        world = LogWorld(attrs.evolve(SMALL, message_timestamp_after_max_ms=10, message_timestamp_before_max_ms=20))
         assert_rejected(world, produced(b"a", timestamp=1011), ErrorCode.INVALID_TIMESTAMP)
         assert_rejected(world, produced(b"a", timestamp=979), ErrorCode.INVALID_TIMESTAMP)
         world.append(b"a", timestamp=1010)
 
     def test_log_append_time_replaces_the_producers_time(self) -> None:
-        world = LogWorld(attrs.evolve(SMALL, timestamp_type=TimestampType.LOG_APPEND_TIME))
+        world = LogWorld(attrs.evolve(SMALL, message_timestamp_type="LogAppendTime"))
         assert world.append(b"a", b"b", timestamp=5, wall_ms=2000).log_append_time_ms == 2000
         data = world.log.read(0, max_bytes=1000).records[0]
         validate(data)

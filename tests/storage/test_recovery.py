@@ -9,7 +9,7 @@ import pytest
 
 from raftkafka.base.disk import FileWrite, Persist
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.storage.config import LogConfig
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage.log_manager import LogManager
 from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld, replicated
 

@@ -7,7 +7,7 @@ import random
 import msgpack
 import pytest
 
-from raftkafka.storage.config import LogConfig
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage.record_batch import ControlType
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from tests.storage.log_world import DIRECTORY, LogWorld

@@ -6,7 +6,7 @@ import attrs
 import pytest
 
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.storage.config import LogConfig
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage.lifecycle.retention import SEGMENTS_PER_STEP
 from tests.storage.log_world import DIRECTORY, SMALL, LogWorld, produced
 

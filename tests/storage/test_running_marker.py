@@ -11,8 +11,9 @@ import pytest
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import DiskError
 from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.recovery.running_marker import RUNNING_FILE
 from tests.storage.log_world import DIRECTORY, LogWorld
 
@@ -111,7 +112,7 @@ def two_directories() -> SimDisk:
 
 def epoch_after_restart(disk: SimDisk, disabled_rules: Rules = NO_RULES) -> int:
     disk.kill()
-    manager = LogManager(disk=disk, log_dirs=["a", "b"], settings=LogManagerSettings(disabled_rules=disabled_rules))
+    manager = LogManager(disk=disk, log_dirs=["a", "b"], settings=BrokerSettings(disabled_rules=disabled_rules))
     manager.load(0)
     return manager.previous_broker_epoch
 

@@ -12,7 +12,7 @@ from raftkafka.base.disk import Persist
 from raftkafka.base.ids import TopicPartition
 from raftkafka.server import disk as disk_module
 from raftkafka.server.disk import PosixDisk
-from raftkafka.storage.log_manager import LogManager, LogManagerSettings
+from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import PartitionLog
 from tests.storage.log_world import KEY, SMALL, produced
 from tests.sync_calls import before_each_sync
@@ -52,7 +52,7 @@ class Broker:
     def __init__(self, directory: Path) -> None:
         self.disk = PosixDisk(str(directory))
         self.disk.make_dir("data")
-        self.logs = LogManager(disk=self.disk, log_dirs=["data"], settings=LogManagerSettings(default_config=CONFIG))
+        self.logs = LogManager(disk=self.disk, log_dirs=["data"], default_config=CONFIG)
         self.logs.load(0)
         self.process_pending()
         self.log: PartitionLog = self.logs.create(KEY, "events", CONFIG, 0)

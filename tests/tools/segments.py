@@ -8,9 +8,9 @@ from pathlib import Path
 
 from raftkafka.base.disk import Persist
 from raftkafka.base.ids import PartitionKey, TopicId
+from raftkafka.config.topic import LogConfig
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.batches.compression import Compression
-from raftkafka.storage.config import LogConfig
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.producers import AppendOrigin
 from raftkafka.storage.record_batch import (

@@ -133,14 +133,14 @@ def test_timed_out_transaction_is_aborted() -> None:
 
 
 def test_idle_transactional_id_expires() -> None:
-    world = World(id_expiration_ms=10_000, expiry_check_interval_ms=1_000)
+    world = World(transactional_id_expiration_ms=10_000, transaction_remove_expired_transaction_cleanup_interval_ms=1_000)
     producer = world.init()
     world.advance(12_000)
     assert world.add(producer, ORDERS) == [ErrorCode.INVALID_PRODUCER_ID_MAPPING]
 
 
 def test_invalid_transaction_timeout_is_rejected() -> None:
-    world = World(max_timeout_ms=1_000)
+    world = World(transaction_max_timeout_ms=1_000)
     for timeout_ms in (0, 1_001):
         with pytest.raises(ApiError) as error:
             world.init(timeout_ms=timeout_ms)

@@ -83,7 +83,7 @@ STATES: dict[str, tuple[Callable[[World], object], bool, list[ErrorCode], list[E
 @pytest.mark.parametrize("state", STATES)
 def test_checks_run_in_the_order_of_apache_kafka(state: str) -> None:
     transition, is_committed, old_end, verified = STATES[state]
-    world = with_open_transaction(concurrent_transactions_wait_ms=0)
+    world = with_open_transaction(like_kafka=True)
     world.log.commits_at_once = is_committed
     transition(world)
     expected = dict.fromkeys(REQUESTS, [CONCURRENT] * 4) | {"commit 1": old_end, "abort 1": old_end, "verify": verified}
@@ -149,7 +149,7 @@ def test_producer_that_times_out_at_the_last_epoch_continues_with_a_new_id() -> 
 
 
 def test_request_of_a_leader_waits_as_long_as_apache_kafka_retries_it() -> None:
-    world = with_open_transaction(concurrent_transactions_wait_ms=0)
+    world = with_open_transaction(like_kafka=True)
     ((_, following),) = world.end(PRODUCERS[0])
     added = world.add(following, ORDERS)
     world.advance(99)

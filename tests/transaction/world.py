@@ -9,6 +9,7 @@ from typing import Any
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, NodeId, TopicPartition
 from raftkafka.base.scheduler import CooperativeScheduler
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from raftkafka.protocol.messages.write_txn_markers import (
     WritableTxnMarkerPartitionResult,
@@ -18,7 +19,6 @@ from raftkafka.protocol.messages.write_txn_markers import (
 )
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC, TransactionCoordinator
 from raftkafka.transaction.markers import MarkerBatch
-from raftkafka.transaction.settings import TransactionSettings
 from raftkafka.transaction.values import Producer, Transaction
 from tests.coordinator.fake_log import FakeLog
 from tests.coordinator.fake_session import FakeSession
@@ -38,7 +38,7 @@ class World:
         self.session = FakeSession()
         self.sent: list[MarkerBatch] = []
         self.epoch = 1
-        self._settings = TransactionSettings(**settings)
+        self._settings = BrokerSettings(**settings)
         self._producer_ids = count(7)
         self._begin()
 

@@ -1,19 +1,19 @@
 """Applies dynamic broker configs and quotas while the broker runs.
 
 This module reconfigures the log cleaner, log directory placement and moves, transaction verification, quotas and connection limits. Topic
-defaults (log.*, message.max.bytes, min.insync.replicas, ...) and replication throttles are resolved per topic from the metadata image
-instead (`metadata.topic_config`). `Services.config` is always the effective config.
+and group defaults (log.*, message.max.bytes, min.insync.replicas, ...) and replication throttles are resolved from the metadata image
+instead (`metadata.config_resolver`). `Services.config` is always the effective config.
 
 Source: KIP-226.
 """
 
 from __future__ import annotations
 
-from raftkafka.broker.components import Components, cleaner_settings
+from raftkafka.broker.components import Components
 from raftkafka.broker.config.broker_config import BrokerConfig
+from raftkafka.config.definition import LONG_MAX
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.image import MetadataDelta, MetadataImage
-from raftkafka.storage.config import LONG_MAX
 
 MOVE_RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
 
@@ -33,7 +33,7 @@ class DynamicSettings:
             own = image.configs.get(ResourceType.BROKER, str(services.node_id))
             overrides = {**image.configs.get(ResourceType.BROKER, CLUSTER_DEFAULT), **own}
             services.config = self._started_with.dynamic(overrides)
-            self._components.logs.cleaner.configure(cleaner_settings(services.config))
+            self._components.logs.cleaner.configure(services.config)
             self._components.logs.placement.cordon(services.config.cordoned_log_dirs)
             self._components.logs.moves.limit(int(overrides.get(MOVE_RATE, LONG_MAX)))
             services.connections.configure(services.config, image.quotas)

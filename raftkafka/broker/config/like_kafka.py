@@ -6,22 +6,22 @@ lists all of it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from raftkafka.base.rules import Rule, Rules
+from raftkafka.metadata.config_defs import BROKER_DEFS
 
 LIKE_KAFKA_KEY = "like.kafka"
 
-KAFKA_DEFAULTS: Mapping[str, str] = {
-    "broker.heartbeat.interval.ms": "2000",
-    "broker.session.timeout.ms": "9000",
-    "controller.quorum.election.timeout.ms": "1000",
-    "controller.quorum.fetch.timeout.ms": "2000",
-    "leader.imbalance.check.interval.seconds": "300",
-    "leader.rebalance.strategy": "preferred",
-    "offsets.topic.segment.bytes": "104857600",
-    "replica.fetch.backoff.ms": "1000",
-}
+_KEYS = (
+    "broker.heartbeat.interval.ms",
+    "broker.session.timeout.ms",
+    "controller.quorum.election.timeout.ms",
+    "controller.quorum.fetch.timeout.ms",
+    "leader.imbalance.check.interval.seconds",
+    "leader.rebalance.strategy",
+    "offsets.topic.segment.bytes",
+    "replica.fetch.backoff.ms",
+)
+KAFKA_DEFAULTS = {key: str(BROKER_DEFS[key].kafka_default) for key in _KEYS}
 """These replace raftkafka's defaults. A key that is set explicitly keeps its value."""
 
 RULES_THAT_KAFKA_LACKS: Rules = frozenset({Rule.SERVE_WITHIN_SESSION, Rule.RESOLVE_ACKS_AS_FOLLOWER})

@@ -4,7 +4,7 @@ Invariants
 - All problems of a configuration are reported together. Each says where the key was set and what to do.
 - An unknown key is rejected, and so is a protection that cannot be enforced. A known key without an effect gets a notice.
 
-Sources: Apache Kafka 4.3.1's keys and checks (`metadata.config_defs`); KIP-631 and KIP-595 for roles and voters.
+Sources: Apache Kafka 4.3.1's keys and checks (the `config` package); KIP-631 and KIP-595 for roles and voters.
 """
 
 from __future__ import annotations
@@ -20,9 +20,8 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.java_properties import read_properties_text
 from raftkafka.base.rules import BROKEN_RULES_KEY, NO_RULES, Rules, UnknownRule, names_of, rules_named
 from raftkafka.base.text_files import UnreadableText
-from raftkafka.broker.config.broker_config import ATTRIBUTE_OF_KEY, EFFECTIVE_KEYS, BrokerConfig
+from raftkafka.broker.config.broker_config import ATTRIBUTE_OF_KEY, BrokerConfig
 from raftkafka.broker.config.environment import read_variables, variable_of
-from raftkafka.broker.config.ignored_configs import no_effect_notices, shadowed_notices
 from raftkafka.broker.config.java_options import JAVA_OPTIONS, JavaOptionError, entries_of_java_options
 from raftkafka.broker.config.like_kafka import KAFKA_DEFAULTS, LIKE_KAFKA_KEY
 from raftkafka.broker.config.listeners import (
@@ -37,11 +36,13 @@ from raftkafka.broker.config.listeners import (
     parse_voters,
     reachable,
 )
+from raftkafka.broker.config.notices import no_effect_notices, shadowed_notices
 from raftkafka.broker.config.properties import PropertiesError, PropertyEntry, parse_override, parse_properties, split_paths
 from raftkafka.broker.config.property_checks import key_error
 from raftkafka.broker.config.providers import ProviderError, resolve_entries
 from raftkafka.broker.config.security_checks import NodeSecurity, is_security_setting, scope_error, unused_notices
-from raftkafka.broker.coordinators.group_configs import group_config_errors
+from raftkafka.config.broker import CONSUMER_ASSIGNORS
+from raftkafka.config.group import GROUP_CONFIGS, bounds_of
 from raftkafka.decisions.table import STANDARD_DECISIONS, Decisions
 from raftkafka.metadata.config_checks import broker_value_error
 from raftkafka.metadata.config_defs import BROKER_DEFS, InvalidValue, nearest_names, parse_value
@@ -158,9 +159,8 @@ class _Reader:
         controllers = tuple(each for each in listeners if each.name in controller_names)
         self._check_roles(roles, node_id, brokers, controllers, controller_names, voters, contacts)
         inter_broker = self._inter_broker_name(brokers) if "broker" in roles else ""
-        self._check_times(values)
-        for key, text in group_config_errors({key: values[attribute] for key, attribute in ATTRIBUTE_OF_KEY.items()}):
-            self._problem(key, text)
+        self._check_times()
+        self._check_groups()
         broken = self._broken_rules()
         http_listener = self._http_listener(listeners)
         security = self._security(listeners, controller_names, inter_broker, is_being_secured=values["controller_listener_tls_optional"])
@@ -172,7 +172,7 @@ class _Reader:
             return None
         log_dirs = self._log_dirs()
         static = {key: entry.value for key, entry in self._entries.items() if key in BROKER_DEFS}
-        notices += no_effect_notices((key for key in self._entries if key in BROKER_DEFS), effective=EFFECTIVE_KEYS)
+        notices += no_effect_notices(self._entries)
         notices += shadowed_notices(self._entries) + unused_notices(security)
         if broken:
             notices.append(f"SAFETY RULES ARE DISABLED, records may be lost: {names_of(broken)}")
@@ -473,7 +473,7 @@ class _Reader:
     def _log_dirs(self) -> tuple[str, ...]:
         return tuple(dict.fromkeys(split_paths(self._text("log.dirs") or self._text("log.dir"))))
 
-    def _check_times(self, values: Mapping[str, Any]) -> None:
+    def _check_times(self) -> None:
         """Checks the pairs of durations in which the first must be shorter than the second."""
         for low, high in (
             ("broker.heartbeat.interval.ms", "broker.session.timeout.ms"),
@@ -483,9 +483,25 @@ class _Reader:
             ("group.consumer.heartbeat.interval.ms", "group.consumer.session.timeout.ms"),
             ("group.share.heartbeat.interval.ms", "group.share.session.timeout.ms"),
         ):
-            low_value, high_value = values[ATTRIBUTE_OF_KEY[low]], values[ATTRIBUTE_OF_KEY[high]]
+            low_value, high_value = self._typed(low), self._typed(high)
             if low_value >= high_value:
                 self._problem(low, f"it is {low_value}, which must be less than {high} ({high_value}).")
+
+    def _check_groups(self) -> None:
+        """Checks the group defaults. A default must be in the range that is allowed for overrides."""
+        for config in GROUP_CONFIGS.values():
+            least, most = bounds_of(config.name)
+            if least in BROKER_DEFS:
+                key = config.inherits[0]
+                low, value, high = self._typed(least), self._typed(key), self._typed(most)
+                if not low <= value <= high:
+                    self._problem(key, f"it is {value}, which must be from {low} ({least}) to {high} ({most}).")
+        for name in self._typed("group.consumer.assignors"):
+            if name not in CONSUMER_ASSIGNORS:
+                known = " and ".join(CONSUMER_ASSIGNORS)
+                self._problem("group.consumer.assignors", f"there is no assignor {name}. The assignors are {known}.")
+        if "classic" not in self._typed("group.coordinator.rebalance.protocols"):
+            self._problem("group.coordinator.rebalance.protocols", "it must include classic.")
 
 
 def _decisions(disabled_rules: Rules) -> Decisions:

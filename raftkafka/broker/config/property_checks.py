@@ -61,7 +61,7 @@ def key_error(entry: PropertyEntry) -> str | None:
     if key.startswith(_PLUGIN_PREFIXES):
         return None
     if key in TOPIC_DEFS:
-        synonyms = TOPIC_DEFS[key].broker_synonyms
+        synonyms = TOPIC_DEFS[key].inherits
         hint = f" To set the default for all topics, use {synonyms[0]}." if synonyms else ""
         return f"{where}: this is a topic config, not a broker config.{hint}"
     near = nearest_names(key, [*BROKER_DEFS, *AUTHORIZER_KEYS])

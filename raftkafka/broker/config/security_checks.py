@@ -16,7 +16,7 @@ from collections.abc import Mapping
 import attrs
 
 from raftkafka.broker.config.broker_config import EFFECTIVE_KEYS
-from raftkafka.broker.config.ignored_configs import ignored_reason
+from raftkafka.config.ignored import ignored_reason
 from raftkafka.metadata.config_defs import BROKER_DEFS, InvalidValue, nearest_names, parse_value
 from raftkafka.security.authorizer import ALLOW_KEY, AUTHORIZER_KEY, STANDARD_AUTHORIZER, SUPER_USERS_KEY
 from raftkafka.security.listener_keys import (

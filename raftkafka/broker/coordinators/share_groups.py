@@ -21,10 +21,10 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.broker.coordinators.coordinator_log import ReplicaCoordinatorLog
 from raftkafka.broker.coordinators.end_offsets import EndOffsetServices, fetch_end_offsets
-from raftkafka.broker.coordinators.group_configs import EffectiveGroupSettings, share_settings
 from raftkafka.broker.effects import NodeEffect
 from raftkafka.broker.network.inter_broker_client import InterBrokerClient
 from raftkafka.broker.requests.auto_topic_creation import TopicCreationServices, create_topics
+from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, ResultsCallback, ShareKey, ShareStateRequests, ShareStateResult, StateApi
 from raftkafka.coordinator.timers import Instant
@@ -53,6 +53,7 @@ class ShareGroups:
         *,
         peers: InterBrokerClient,
         scheduler: CooperativeScheduler,
+        group_config: Callable[[str], GroupConfig],
         session_lost: Callable[[int], bool],
         session_expired: Callable[[int], bool],
         emit: Callable[[NodeEffect], None],
@@ -60,6 +61,7 @@ class ShareGroups:
         self._services = services
         self._peers = peers
         self._scheduler = scheduler
+        self._group_config = group_config
         self._session_lost = session_lost
         self._session_expired = session_expired
         self._emit = emit
@@ -80,7 +82,7 @@ class ShareGroups:
             self._leader = ShareLeader(
                 log=ShareLogReader(services.replicas),
                 send_state_requests=self.send_state_requests,
-                settings=EffectiveGroupSettings(share_settings, lambda: services.config, lambda: services.image),
+                settings=self._group_config,
                 session_limit=lambda: services.config.group_share_max_share_sessions,
                 has_topic=lambda topic_id: topic_id in services.image.topics.by_id,
                 session_lost=self._session_lost,

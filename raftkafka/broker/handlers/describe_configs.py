@@ -15,8 +15,9 @@ from raftkafka.broker.config.alter_validation import broker_layers, describe_log
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.services import Services
+from raftkafka.config.definition import ConfigType
 from raftkafka.controller.topics.creation import validate_topic_name
-from raftkafka.metadata.config_defs import ConfigType
+from raftkafka.metadata.config_defs import documentation
 from raftkafka.metadata.config_layers import (
     ConfigSource,
     DescribedConfig,
@@ -125,8 +126,6 @@ def _config(config: DescribedConfig, *, synonyms: bool) -> DescribeConfigsResour
 
 
 def _add_documentation(resource_type: int, configs: list[DescribeConfigsResourceResult]) -> None:
-    from raftkafka.metadata.config_docs import documentation  # few clients request it, so it is not loaded at startup
-
     for config in configs:
         config.documentation = documentation(resource_type, config.name)
 

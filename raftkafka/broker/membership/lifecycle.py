@@ -32,6 +32,7 @@ from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.membership.session import ControllerSession, SessionState
 from raftkafka.broker.quorum.control_frames import ControlReply
 from raftkafka.broker.quorum.controller_channel import ControllerChannel
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.metadata.control_messages import (
     BrokerHeartbeat,
     BrokerHeartbeatReply,
@@ -39,7 +40,7 @@ from raftkafka.metadata.control_messages import (
     RegisterBroker,
     RegisterBrokerReply,
 )
-from raftkafka.raft.config import RaftConfig
+from raftkafka.raft.config import HEARTBEAT_INTERVAL_MS, IDLE_HEARTBEAT_INTERVAL_MS
 from raftkafka.replication.traffic import CountedTraffic, TrafficMeter
 
 REGISTRATION_RETRY_MS = 50
@@ -53,8 +54,6 @@ MAX_RENEWALS = 8
 """The maximum number of extra heartbeats that may be in flight in addition to the regular one."""
 MISSED_ROUND_MS = 50
 """How long an idle broker waits for an overdue round of the metadata quorum before it sends its heartbeat anyway."""
-
-_QUORUM_HEARTBEAT_MS, _IDLE_ROUND_MS = RaftConfig().heartbeat_interval_ms, RaftConfig().idle_heartbeat_interval_ms
 
 _SESSION_EVENTS = {SessionState.VALID: "session-regained", SessionState.LAPSED: "session-lost", SessionState.EXPIRED: "session-expired"}
 
@@ -80,9 +79,7 @@ class LifecycleSettings:
     rack: str | None
     directories: tuple[DirectoryId, ...]
     previous_broker_epoch: int
-    heartbeat_interval_ms: int
-    registration_timeout_ms: int = 60_000
-    controlled_shutdown: bool = True
+    config: BrokerSettings
     shutdown_timeout_ms: int = 10_000
 
 
@@ -168,7 +165,7 @@ class BrokerLifecycle:
         """Starts the registration. The settings are read only now because some of them come from the disk."""
         self._settings = self._read_settings()
         self._next_action_ms = now_ms
-        self._registration_deadline_ms = now_ms + self._settings.registration_timeout_ms
+        self._registration_deadline_ms = now_ms + self._settings.config.initial_broker_registration_timeout_ms
 
     def metadata_applied(self, now_ms: int) -> None:
         """Handles newly applied metadata. A broker that is fenced or shutting down sends a heartbeat at once, because the controller may
@@ -188,11 +185,11 @@ class BrokerLifecycle:
         self._idle_until_ms = NEVER_MS if is_idle else now_ms
         if not is_idle and self._idle_delay_ms:
             self._idle_delay_ms = 0
-            self.heartbeat_now(max(now_ms, self._sent_ms + self._settings.heartbeat_interval_ms))
+            self.heartbeat_now(max(now_ms, self._sent_ms + self._settings.config.broker_heartbeat_interval_ms))
 
     def join_round(self, now_ms: int, *, delay_ms: int) -> bool:
         """Sends the next heartbeat after `delay_ms`, unless the current round has had one. Returns whether it will be sent."""
-        if self._heartbeat_in_flight or now_ms < self._sent_ms + _IDLE_ROUND_MS // 2:
+        if self._heartbeat_in_flight or now_ms < self._sent_ms + IDLE_HEARTBEAT_INTERVAL_MS // 2:
             return False
         self.heartbeat_now(now_ms + delay_ms)
         self.tick(now_ms)
@@ -215,7 +212,7 @@ class BrokerLifecycle:
         """Asks the controller to move this broker's leaderships away. `state` becomes STOPPED when the process may exit."""
         if self.shutting_down:
             return
-        if self.broker_epoch < 0 or not self._settings.controlled_shutdown:
+        if self.broker_epoch < 0 or not self._settings.config.controlled_shutdown_enable:
             self._stop("never-registered" if self.broker_epoch < 0 else "controlled shutdown is off")
             return
         self.state = BrokerState.PENDING_CONTROLLED_SHUTDOWN
@@ -242,7 +239,9 @@ class BrokerLifecycle:
             return
         self._next_action_ms = NEVER_MS
         if self.broker_epoch < 0 and now_ms >= self._registration_deadline_ms:
-            self.failure = f"no controller accepted the registration within {self._settings.registration_timeout_ms} ms"
+            self.failure = (
+                f"no controller accepted the registration within {self._settings.config.initial_broker_registration_timeout_ms} ms"
+            )
         elif self.broker_epoch < 0 or self.must_retract_clean_shutdown:
             self._register(now_ms)
         elif not self._heartbeat_in_flight:
@@ -316,8 +315,10 @@ class BrokerLifecycle:
     def _heartbeat(self, now_ms: int) -> None:
         self._heartbeat_in_flight = True
         self._sent_ms = now_ms
-        self._next_renewal_ms = now_ms + self._settings.heartbeat_interval_ms
-        self._idle_delay_ms = _IDLE_ROUND_MS - self._settings.heartbeat_interval_ms if self._idle_until_ms == NEVER_MS else 0
+        self._next_renewal_ms = now_ms + self._settings.config.broker_heartbeat_interval_ms
+        self._idle_delay_ms = (
+            IDLE_HEARTBEAT_INTERVAL_MS - self._settings.config.broker_heartbeat_interval_ms if self._idle_until_ms == NEVER_MS else 0
+        )
         counted = self._traffic.take(now_ms)
         timeout_ms = self._requested_timeout_ms = self._timeout.timeout_ms(now_ms)
         request = BrokerHeartbeat(
@@ -344,7 +345,9 @@ class BrokerLifecycle:
         if not self._heartbeat_in_flight or self.state is not BrokerState.RUNNING:
             return
         # The renewals that may be in flight together must span a whole lease.
-        self._next_renewal_ms = now_ms + max(self._settings.heartbeat_interval_ms, self.session.timeout_ms // (MAX_RENEWALS + 2))
+        self._next_renewal_ms = now_ms + max(
+            self._settings.config.broker_heartbeat_interval_ms, self.session.timeout_ms // (MAX_RENEWALS + 2)
+        )
         if self._renewals_in_flight >= MAX_RENEWALS:
             return
         self._renewals_in_flight += 1
@@ -372,8 +375,8 @@ class BrokerLifecycle:
         self._last_reply_said_fenced = reply.is_fenced
         # A quorum that is slow to confirm the controller uses up the lease just as a slow response does.
         # The quorum's rounds stay long until its leader learns that this broker is no longer idle.
-        was_idle = self._idle_until_ms and self._now_ms - 2 * _IDLE_ROUND_MS < self._idle_until_ms
-        self._timeout.observe(reply.quorum_silence_ms - (_IDLE_ROUND_MS if was_idle else _QUORUM_HEARTBEAT_MS), self._now_ms)
+        was_idle = self._idle_until_ms and self._now_ms - 2 * IDLE_HEARTBEAT_INTERVAL_MS < self._idle_until_ms
+        self._timeout.observe(reply.quorum_silence_ms - (IDLE_HEARTBEAT_INTERVAL_MS if was_idle else HEARTBEAT_INTERVAL_MS), self._now_ms)
         timeout_ms = min(reply.session_timeout_ms or self._timeout.minimum_ms, requested_ms)
         self.session.renew(sent_ms - reply.quorum_silence_ms, timeout_ms=timeout_ms, fencing_offset=reply.fencing_offset)
         if self.session.is_lost(self._now_ms):
@@ -385,7 +388,7 @@ class BrokerLifecycle:
         self._next_renewal_ms = NEVER_MS
         if self.state is BrokerState.STOPPED:
             return
-        self._next_action_ms = self._now_ms + self._settings.heartbeat_interval_ms
+        self._next_action_ms = self._now_ms + self._settings.config.broker_heartbeat_interval_ms
         if not isinstance(reply, BrokerHeartbeatReply):
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
             return
@@ -400,7 +403,7 @@ class BrokerLifecycle:
         self._renewed(reply, sent_ms=self._sent_ms, requested_ms=self._requested_timeout_ms)
         self._traffic.acknowledged()
         if self._idle_delay_ms:
-            self._next_action_ms = self._sent_ms + _IDLE_ROUND_MS + MISSED_ROUND_MS
+            self._next_action_ms = self._sent_ms + IDLE_HEARTBEAT_INTERVAL_MS + MISSED_ROUND_MS
         if self._unreported_failures():
             self._next_action_ms = self._now_ms + REGISTRATION_RETRY_MS
         self._update_fenced(reply.is_fenced)

@@ -16,7 +16,6 @@ PARTITIONS_PER_CHUNK = 25
 
 LATE_AFTER_MS = 300_000
 """As in Apache Kafka, a transaction is late when it has been open this much longer than `transaction.max.timeout.ms`."""
-MAX_TRANSACTION_MS = 900_000
 
 
 class ReplicaRow(NamedTuple):
@@ -80,7 +79,7 @@ def replica_page(components: Components, now_ms: int) -> Chunks:
     """Yields the replica metrics. Each replica is read once."""
     rows: list[ReplicaRow] = []
     hosted = iter(list(components.replicas.hosted.values()))
-    late_before_ms = now_ms + components.group_log.wall_offset_ms - _max_transaction_ms(components) - LATE_AFTER_MS
+    late_before_ms = now_ms + components.group_log.wall_offset_ms - components.services.config.transaction_max_timeout_ms - LATE_AFTER_MS
     while some := [_row(components, partition, late_before_ms) for partition in islice(hosted, PARTITIONS_PER_CHUNK)]:
         rows += some
         yield ""
@@ -96,10 +95,6 @@ def replica_page(components: Components, now_ms: int) -> Chunks:
         yield from gauges(name, text, ((row.labels, int(value(row))) for row in rows))
     yield from _fetchers(components, rows, now_ms)
     yield from _traffic(components)
-
-
-def _max_transaction_ms(components: Components) -> int:
-    return int(components.services.config.static.get("transaction.max.timeout.ms", MAX_TRANSACTION_MS))
 
 
 def _row(components: Components, partition: Partition, late_before_ms: int) -> ReplicaRow:

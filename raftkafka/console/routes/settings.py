@@ -12,7 +12,7 @@ from starlette.routing import Route
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import BadRequest, integer_field, string_field
-from raftkafka.metadata.config_docs import documentation
+from raftkafka.metadata.config_defs import documentation
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.tools.configs.entities import BROKERS, TOPICS
 from raftkafka.tools.configs.resources import alter_resource, settings_of

@@ -16,10 +16,11 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import observed
+from raftkafka.config.broker import BrokerSettings
+from raftkafka.config.definition import ConfigType
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.leader_changes import changes_of_policy, observe_changes
 from raftkafka.controller.policy import MIN_INSYNC_REPLICAS, UNCLEAN_LEADER_ELECTION
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.controller.topics.creation import validate_topic_name
 from raftkafka.metadata.config_checks import (
     check_broker_configs,
@@ -27,15 +28,7 @@ from raftkafka.metadata.config_checks import (
     check_group_configs,
     check_topic_configs,
 )
-from raftkafka.metadata.config_defs import (
-    CLIENT_METRICS_DEFS,
-    GROUP_DEFS,
-    TOPIC_DEFS,
-    ConfigDef,
-    ConfigType,
-    canonical_text,
-    dynamic_broker_def,
-)
+from raftkafka.metadata.config_defs import canonical_text, definition_of, dynamic_broker_def
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import ConfigRecord, Record
@@ -69,9 +62,7 @@ class ConfigChange:
     value: str | None
 
 
-def decide_incremental_alter_configs(
-    image: MetadataImage, request: IncrementalAlterConfigsRequest, settings: ControllerSettings
-) -> Decision:
+def decide_incremental_alter_configs(image: MetadataImage, request: IncrementalAlterConfigsRequest, settings: BrokerSettings) -> Decision:
     """Sets, deletes, appends to or subtracts from individual configs."""
     alteration = _Alteration(image)
     responses = []
@@ -89,7 +80,7 @@ def decide_incremental_alter_configs(
     return alteration.decision(IncrementalAlterConfigsResponse(responses=responses), settings, validate_only=request.validate_only)
 
 
-def decide_alter_configs(image: MetadataImage, request: AlterConfigsRequest, settings: ControllerSettings) -> Decision:
+def decide_alter_configs(image: MetadataImage, request: AlterConfigsRequest, settings: BrokerSettings) -> Decision:
     """Handles the legacy API, in which the given configs replace all dynamic configs of the resource."""
     alteration = _Alteration(image)
     responses = []
@@ -132,7 +123,7 @@ class _Alteration:
             return error
         return None
 
-    def decision(self, reply: object, settings: ControllerSettings, *, validate_only: bool) -> Decision:
+    def decision(self, reply: object, settings: BrokerSettings, *, validate_only: bool) -> Decision:
         if validate_only or not self._records:
             return Decision(reply=reply)
         records: list[Record] = list(self._records)
@@ -231,20 +222,8 @@ def check_configs(resource_type: int, resource_name: str, configs: Mapping[str, 
             check_group_configs(configs)
 
 
-def _definition(resource_type: int, name: str) -> ConfigDef | None:
-    match resource_type:
-        case ResourceType.TOPIC:
-            return TOPIC_DEFS.get(name)
-        case ResourceType.BROKER:
-            return dynamic_broker_def(name)
-        case ResourceType.CLIENT_METRICS:
-            return CLIENT_METRICS_DEFS.get(name)
-        case _:
-            return GROUP_DEFS.get(name)
-
-
 def _new_value(resource_type: int, change: ConfigChange, current: Mapping[str, str]) -> str | None:
-    definition = _definition(resource_type, change.name)
+    definition = definition_of(resource_type, change.name)
     match change.operation:
         case Operation.SET:
             if change.value is None:

@@ -19,9 +19,9 @@ import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId, id_from_text, id_to_text
 from raftkafka.base.observed import observed
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.replica_plan import ReplicaMove
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.controller.topics.reassignment import decide_alter_reassignments, is_reassigning
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.image import MetadataImage
@@ -98,15 +98,13 @@ def throttle_conflict(image: MetadataImage, move: ReplicaMove) -> str:
     return ""
 
 
-def decide_begin(
-    image: MetadataImage, move: ReplicaMove, settings: ControllerSettings, *, bytes_in: float, why: str, now_ms: int
-) -> Decision:
+def decide_begin(image: MetadataImage, move: ReplicaMove, settings: BrokerSettings, *, bytes_in: float, why: str, now_ms: int) -> Decision:
     """Starts moving one replica. The caller has checked `why_no_move` and `throttle_conflict`."""
     topic = image.topics.by_id[move.key.topic_id].name
     decision = _reassign(image, topic, move.key.partition, move.new_replicas, settings, now_ms)
     if not decision.records:
         return Decision()
-    rate = max(settings.balance.replica_throttle_bytes_per_second, round(CATCH_UP_FACTOR * bytes_in))
+    rate = max(settings.leader_rebalance_replica_throttle_bytes_per_second, round(CATCH_UP_FACTOR * bytes_in))
     auto_move = AutoMove(key=move.key, added=move.added[0], rate=rate)
     configs = [
         _config(ResourceType.BROKER, CLUSTER_DEFAULT, MARKER_CONFIG, auto_move.text),
@@ -125,7 +123,7 @@ def decide_begin(
     return attrs.evolve(decision, records=[*configs, *decision.records], observed=[event, *decision.observed], applied_by_ms=None)
 
 
-def decide_end(image: MetadataImage, settings: ControllerSettings, *, bytes_in: float = 0.0, now_ms: int) -> Decision:
+def decide_end(image: MetadataImage, settings: BrokerSettings, *, bytes_in: float = 0.0, now_ms: int) -> Decision:
     """Removes the throttle and the marker once the move has ended, or cancels the move if the target broker is down.
 
     While the move is in progress, raises the throttle if the produce rate `bytes_in` has outgrown it.
@@ -158,7 +156,7 @@ def decide_end(image: MetadataImage, settings: ControllerSettings, *, bytes_in: 
 
 
 def _reassign(
-    image: MetadataImage, topic: str, partition: int, replicas: NodeIds | None, settings: ControllerSettings, now_ms: int
+    image: MetadataImage, topic: str, partition: int, replicas: NodeIds | None, settings: BrokerSettings, now_ms: int
 ) -> Decision:
     wanted = ReassignablePartition(partition_index=partition, replicas=None if replicas is None else list(replicas))
     request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=[wanted])])

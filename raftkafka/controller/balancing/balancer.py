@@ -23,6 +23,7 @@ If leader moves do not help for several rounds, the balancer moves one replica (
 
 from __future__ import annotations
 
+import enum
 import re
 from collections import deque
 
@@ -31,6 +32,7 @@ import attrs
 from raftkafka.base.ids import INTERNAL_TOPICS, PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.auto_reassignment import current_auto_move, decide_begin, decide_end
 from raftkafka.controller.balancing.leader_moves import WantedLeader, decide_leader_moves
 from raftkafka.controller.balancing.load_balance import MORE, BalanceLimits, broker_loads, hottest, why_balanced
@@ -45,7 +47,7 @@ from raftkafka.controller.balancing.round import (
     plan_round,
 )
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.settings import BalanceStrategy, ControllerSettings
+from raftkafka.metadata.config_defs import BROKER_DEFS
 from raftkafka.metadata.image import MetadataImage
 
 MAX_RECENT = 50
@@ -67,6 +69,15 @@ AUTO_MOVE_CHECK_MS = 1_000
 """How often the balancer checks whether its replica move has finished."""
 
 
+class BalanceStrategy(enum.Enum):
+    """The goal of automatic leader balancing (`leader.rebalance.strategy`)."""
+
+    PREFERRED = "preferred"
+    """The first replica leads each partition, as in Apache Kafka."""
+    LOAD = "load"
+    """No broker has much more than the mean load. Within that limit, the first replica leads each partition."""
+
+
 @attrs.frozen(kw_only=True)
 class RecentMove:
     """An automatic move and the time at which it was decided."""
@@ -86,17 +97,16 @@ class _Moved:
 class Balancer:
     """Decides when to balance. The active controller calls `decide` at `next_deadline_ms`."""
 
-    def __init__(self, settings: ControllerSettings, loads: Loads) -> None:
+    def __init__(self, settings: BrokerSettings, loads: Loads) -> None:
         self._settings = settings
         self._loads = loads
-        balance = settings.balance
-        self.strategy = balance.strategy
-        self._by_load = balance.strategy is BalanceStrategy.LOAD
-        self._limits = BalanceLimits(
-            tolerance=balance.tolerance_percentage / 100,
-            max_moves=balance.max_moves,
-            negligible_load=float(balance.min_bytes_per_second),
-        )
+        self.strategy = BalanceStrategy(settings.leader_rebalance_strategy)
+        self._by_load = self.strategy is BalanceStrategy.LOAD
+        self._limits = BalanceLimits.of(settings)
+        self._check_interval_ms = settings.leader_imbalance_check_interval_seconds * 1_000
+        # Coordinators return to their preferred replicas with Apache Kafka's default interval, unless the interval is set.
+        interval = BROKER_DEFS["leader.imbalance.check.interval.seconds"]
+        self._coordinator_check_interval_ms = int(settings.static.get(interval.name) or interval.kafka_default or "") * 1_000
         self.preferred_elections = PreferredLeaderElections()
         self.recent: deque[RecentMove] = deque(maxlen=MAX_RECENT)
         self._moved: dict[PartitionKey, _Moved] = {}
@@ -123,10 +133,10 @@ class Balancer:
         self._logged_reasons.clear()
         self._next_auto_move_ms = now_ms if current_auto_move(image) is not None else NEVER_MS
         if self._settings.auto_leader_rebalance_enable:
-            self._next_check_ms = now_ms + self._settings.leader_imbalance_check_interval_ms
-            self._next_coordinator_check_ms = now_ms + self._settings.coordinator_check_interval_ms
+            self._next_check_ms = now_ms + self._check_interval_ms
+            self._next_coordinator_check_ms = now_ms + self._coordinator_check_interval_ms
             if self._by_load:
-                self._next_round_ms = now_ms + self._settings.balance.load_interval_ms
+                self._next_round_ms = now_ms + self._settings.leader_rebalance_load_interval_ms
 
     def next_deadline_ms(self) -> int:
         """Returns the time at which `decide` must be called next."""
@@ -147,19 +157,19 @@ class Balancer:
         if not self._settings.auto_leader_rebalance_enable:
             return Decision()
         if now_ms >= self._next_coordinator_check_ms:
-            self._next_coordinator_check_ms = now_ms + self._settings.coordinator_check_interval_ms
+            self._next_coordinator_check_ms = now_ms + self._coordinator_check_interval_ms
             view = self._view(image, now_ms)
             if coordinators := self._displaced(view, internal=True):
                 return self._to_decision(view, plan_preferred_elections(view, coordinators), now_ms, is_requested=False)
         if now_ms >= self._next_check_ms:
-            self._next_check_ms = now_ms + self._settings.leader_imbalance_check_interval_ms
+            self._next_check_ms = now_ms + self._check_interval_ms
             self._check_due = True
         has_returned = self.preferred_elections.take_due(now_ms)
         self._preferred_elections_due = self._preferred_elections_due or self._check_due or has_returned
         if self._by_load:
             if now_ms < self._next_round_ms and not has_returned:
                 return Decision()
-            self._next_round_ms = now_ms + self._settings.balance.load_interval_ms
+            self._next_round_ms = now_ms + self._settings.leader_rebalance_load_interval_ms
         view = self._view(image, now_ms)
         if self._by_load and view.has_enough_reports:
             plan = self._round(view)
@@ -182,7 +192,7 @@ class Balancer:
         if not view.has_enough_reports:
             return view, attrs.evolve(plan_preferred_elections(view, []), verdict="the brokers have not reported their loads yet")
         plan = plan_round(view, self._displaced(view), self._limits)
-        if self._settings.balance.moves_replicas and not plan.moves and self._is_hot(view):
+        if self._settings.leader_rebalance_replica_moves_enable and not plan.moves and self._is_hot(view):
             plan = plan_replica(view, plan, self._limits)
         return view, plan
 
@@ -197,7 +207,7 @@ class Balancer:
         return 0 if moved is None else max(moved.cooldown_until_ms - now_ms, 0)
 
     def _view(self, image: MetadataImage, now_ms: int) -> LoadView:
-        remembered_ms = REPEAT_MOVE_COOLDOWNS * self._settings.balance.cooldown_ms
+        remembered_ms = REPEAT_MOVE_COOLDOWNS * self._settings.leader_rebalance_load_cooldown_ms
         for key in [key for key, moved in self._moved.items() if now_ms >= moved.at_ms + remembered_ms]:
             del self._moved[key]
         in_cooldown = {key for key in self._moved if self.remaining_cooldown_ms(key, now_ms)}
@@ -205,7 +215,7 @@ class Balancer:
 
     def _displaced(self, view: LoadView, *, internal: bool = False) -> list[DisplacedLeader]:
         """Returns the displaced leaders of either the internal topics or all other topics."""
-        percentage = self._settings.balance.imbalance_percentage
+        percentage = self._settings.leader_imbalance_per_broker_percentage
         displaced = displaced_leaders(view.image, imbalance_percentage=percentage, disabled_rules=self._settings.disabled_rules)
         return [each for each in displaced if (view.topic_name(each.key) in INTERNAL_TOPICS) == internal]
 
@@ -227,7 +237,9 @@ class Balancer:
             return plan
         self._stuck_rounds += 1
         may_help = (
-            self._settings.balance.moves_replicas and self._stuck_rounds % STUCK_ROUNDS == 0 and not self._waits_for_cooldown(view, plan)
+            self._settings.leader_rebalance_replica_moves_enable
+            and self._stuck_rounds % STUCK_ROUNDS == 0
+            and not self._waits_for_cooldown(view, plan)
         )
         return plan_replica(view, plan, self._limits) if may_help else plan
 
@@ -256,7 +268,9 @@ class Balancer:
         for move in plan.moves:
             if move.key in plan.shifting:
                 cooldowns = 2 if move.key in self._moved else 1
-                self._moved[move.key] = _Moved(at_ms=now_ms, cooldown_until_ms=now_ms + cooldowns * self._settings.balance.cooldown_ms)
+                self._moved[move.key] = _Moved(
+                    at_ms=now_ms, cooldown_until_ms=now_ms + cooldowns * self._settings.leader_rebalance_load_cooldown_ms
+                )
             if not is_requested:
                 self.recent.append(RecentMove(at_ms=now_ms, move=move))
         if plan.moves:

@@ -14,11 +14,11 @@ import attrs
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.leader_changes import active_brokers, may_lead
 from raftkafka.controller.policy import TopicPolicy
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionChangeRecord
 
@@ -32,7 +32,7 @@ class WantedLeader:
     why: str
 
 
-def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], settings: ControllerSettings) -> Decision:
+def decide_leader_moves(image: MetadataImage, wanted: Sequence[WantedLeader], settings: BrokerSettings) -> Decision:
     """Returns a decision with the moves that are possible, and an event with the reason for each."""
     live = active_brokers(image)
     policy = TopicPolicy(image, settings)

@@ -32,6 +32,7 @@ from types import MappingProxyType
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
+from raftkafka.config.broker import BrokerSettings
 
 MORE = "more moves will follow in the next round"
 """The verdict of a round that reached `max_moves`."""
@@ -92,11 +93,19 @@ class LoadedPartition:
 class BalanceLimits:
     """The thresholds for moves. `tolerance` and `min_gain` are fractions of the mean broker load."""
 
-    tolerance: float = 0.10
+    tolerance: float
     min_gain: float = 0.03
-    max_moves: int = 32
-    negligible_load: float = 256 << 10
+    max_moves: int
+    negligible_load: float
     """No broker counts as overloaded below this load, in bytes per second."""
+
+    @staticmethod
+    def of(settings: BrokerSettings) -> BalanceLimits:
+        return BalanceLimits(
+            tolerance=settings.leader_rebalance_load_tolerance_percentage / 100,
+            max_moves=settings.leader_rebalance_load_moves_max,
+            negligible_load=float(settings.leader_rebalance_load_min_bytes_per_second),
+        )
 
 
 @attrs.frozen(kw_only=True)

@@ -17,9 +17,9 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, TopicId, random_id
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.repeated import repeated
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.leader_changes import is_active
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.controller.topics.placement import UsableBroker, place
 from raftkafka.metadata.config_checks import check_topic_configs
 from raftkafka.metadata.config_defs import TOPIC_DEFS, canonical_text
@@ -43,11 +43,12 @@ from raftkafka.protocol.messages.create_topics import (
     CreateTopicsResponse,
 )
 
+MAX_PARTITIONS_PER_REQUEST = 10_000
 MAX_NAME_LENGTH = 249
 
 
 def decide_create_topics(
-    image: MetadataImage, request: CreateTopicsRequest, settings: ControllerSettings, rng: random.Random, now_ms: int
+    image: MetadataImage, request: CreateTopicsRequest, settings: BrokerSettings, rng: random.Random, now_ms: int
 ) -> Decision:
     """Creates the topics. The response waits until all live brokers know them, or until the request times out."""
     creation = _Creation(image, settings, rng)
@@ -68,7 +69,7 @@ def decide_create_topics(
 class _Creation:
     """Creates the topics of one request in order, and checks that their names do not collide with each other."""
 
-    def __init__(self, image: MetadataImage, settings: ControllerSettings, rng: random.Random) -> None:
+    def __init__(self, image: MetadataImage, settings: BrokerSettings, rng: random.Random) -> None:
         self._image = image
         self._settings = settings
         self._rng = rng
@@ -91,7 +92,7 @@ class _Creation:
         configs = _checked_configs(topic.configs)
         replica_sets = self._replica_sets(topic)
         self._partition_count += len(replica_sets)
-        if self._partition_count > self._settings.max_partitions_per_request:
+        if self._partition_count > MAX_PARTITIONS_PER_REQUEST:
             raise ApiError(ErrorCode.POLICY_VIOLATION, "Excessively large number of partitions per request.")
         topic_id = TopicId(random_id(self._rng))
         records: list[Record] = [TopicRecord(name=topic.name, topic_id=topic_id)]
@@ -139,7 +140,7 @@ class _Creation:
         if topic.num_partitions < -1 or topic.num_partitions == 0:
             raise ApiError(ErrorCode.INVALID_PARTITIONS, "Number of partitions was set to an invalid non-positive value.")
         partition_count = self._settings.num_partitions if topic.num_partitions == -1 else topic.num_partitions
-        if partition_count > self._settings.max_partitions_per_request:
+        if partition_count > MAX_PARTITIONS_PER_REQUEST:
             raise ApiError(ErrorCode.POLICY_VIOLATION, "Excessively large number of partitions per request.")
         replication_factor = self._settings.default_replication_factor if topic.replication_factor == -1 else topic.replication_factor
         return _placed(self._image, partition_count, replication_factor, self._rng)
@@ -282,7 +283,7 @@ def _partition_records(
 
 
 def decide_create_partitions(
-    image: MetadataImage, request: CreatePartitionsRequest, settings: ControllerSettings, rng: random.Random, now_ms: int
+    image: MetadataImage, request: CreatePartitionsRequest, settings: BrokerSettings, rng: random.Random, now_ms: int
 ) -> Decision:
     """Adds partitions to topics. A topic that appears twice in the request gets one error and no new partitions."""
     results = []
@@ -308,7 +309,7 @@ def decide_create_partitions(
 
 
 def _added_partitions(
-    image: MetadataImage, topic: CreatePartitionsTopic, settings: ControllerSettings, rng: random.Random
+    image: MetadataImage, topic: CreatePartitionsTopic, settings: BrokerSettings, rng: random.Random
 ) -> list[PartitionRecord]:
     existing = image.topics.by_name.get(topic.name)
     if existing is None:
@@ -320,7 +321,7 @@ def _added_partitions(
         reason = f"The topic {topic.name} currently has {current} partition(s); {topic.count} would not be an increase."
         raise ApiError(ErrorCode.INVALID_PARTITIONS, reason)
     additional = topic.count - current
-    if additional > settings.max_partitions_per_request:
+    if additional > MAX_PARTITIONS_PER_REQUEST:
         raise ApiError(ErrorCode.POLICY_VIOLATION, "Excessively large number of partitions per request.")
     replication_factor = len(existing.partitions[0].staying_replicas)
     if topic.assignments is None:

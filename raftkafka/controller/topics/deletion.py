@@ -10,14 +10,14 @@ from collections import Counter
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_TOPIC_ID, TopicId
 from raftkafka.base.observed import observed
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.image import MetadataImage, TopicImage
 from raftkafka.metadata.records import RemoveTopicRecord
 from raftkafka.protocol.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest, DeleteTopicsResponse
 
 
-def decide_delete_topics(image: MetadataImage, request: DeleteTopicsRequest, settings: ControllerSettings, now_ms: int) -> Decision:
+def decide_delete_topics(image: MetadataImage, request: DeleteTopicsRequest, settings: BrokerSettings, now_ms: int) -> Decision:
     """Deletes topics with their partitions and configs. The response waits until all live brokers have applied the deletion.
 
     A topic that appears twice, even once by name and once by id, gets one error and is not deleted.
@@ -50,7 +50,7 @@ def decide_delete_topics(image: MetadataImage, request: DeleteTopicsRequest, set
     )
 
 
-def _find(image: MetadataImage, name: str | None, topic_id: bytes, settings: ControllerSettings, *, is_repeated: bool) -> TopicImage:
+def _find(image: MetadataImage, name: str | None, topic_id: bytes, settings: BrokerSettings, *, is_repeated: bool) -> TopicImage:
     if not settings.delete_topic_enable:
         raise ApiError(ErrorCode.TOPIC_DELETION_DISABLED, "Topic deletion is disabled.")
     has_id = topic_id != NO_TOPIC_ID

@@ -11,11 +11,11 @@ from __future__ import annotations
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NO_NODE, PartitionKey
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
 from raftkafka.controller.policy import TopicPolicy
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.metadata.topics import PartitionRegistration
@@ -30,7 +30,7 @@ ELECTIONS = {0: Election.PREFERRED, 1: Election.UNCLEAN}
 """The election types by their number in the protocol."""
 
 
-def decide_elect_leaders(image: MetadataImage, request: ElectLeadersRequest, settings: ControllerSettings, now_ms: int) -> Decision:
+def decide_elect_leaders(image: MetadataImage, request: ElectLeadersRequest, settings: BrokerSettings, now_ms: int) -> Decision:
     """Runs the elections. The response waits until all live brokers know the new leaders, or until the request times out."""
     if request.election_type not in ELECTIONS:
         raise ApiError(ErrorCode.INVALID_REQUEST, f"Unknown election type {request.election_type}")
@@ -57,7 +57,7 @@ def decide_elect_leaders(image: MetadataImage, request: ElectLeadersRequest, set
 class _Elections:
     """Collects the elections of one request."""
 
-    def __init__(self, image: MetadataImage, settings: ControllerSettings, election: Election) -> None:
+    def __init__(self, image: MetadataImage, settings: BrokerSettings, election: Election) -> None:
         self._image = image
         self._settings = settings
         self._election = election

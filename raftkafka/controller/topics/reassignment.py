@@ -29,11 +29,11 @@ from collections.abc import Iterable
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.base.observed import ObservedEvent, observed
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.election import Election, PartitionTarget, change_partition
 from raftkafka.controller.leader_changes import active_brokers, may_lead, observe_changes
 from raftkafka.controller.policy import TopicPolicy
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.controller.topics.creation import validate_replicas
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import NodeIds, PartitionChangeRecord
@@ -54,7 +54,7 @@ from raftkafka.protocol.messages.list_partition_reassignments import (
 
 
 def decide_alter_reassignments(
-    image: MetadataImage, request: AlterPartitionReassignmentsRequest, settings: ControllerSettings, now_ms: int
+    image: MetadataImage, request: AlterPartitionReassignmentsRequest, settings: BrokerSettings, now_ms: int
 ) -> Decision:
     """Decides each partition independently. The response waits until all live brokers know the changes, or until the timeout."""
     alteration = _Alteration(image, settings, may_change_count=request.allow_replication_factor_change)
@@ -77,7 +77,7 @@ def decide_alter_reassignments(
 class _Alteration:
     """Collects the reassignments of one request."""
 
-    def __init__(self, image: MetadataImage, settings: ControllerSettings, *, may_change_count: bool) -> None:
+    def __init__(self, image: MetadataImage, settings: BrokerSettings, *, may_change_count: bool) -> None:
         self._image = image
         self._settings = settings
         self._may_change_count = may_change_count

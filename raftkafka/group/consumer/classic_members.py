@@ -29,7 +29,6 @@ from raftkafka.group.context import RequestContext, TopicResolver
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.heartbeat import require_room
 from raftkafka.group.modern.values import Partitions
-from raftkafka.group.settings import MigrationPolicy
 from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscription
 from raftkafka.protocol.messages.heartbeat import HeartbeatRequest
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
@@ -97,10 +96,9 @@ def join(
 
 def _validate_join(table: GroupTable, group: ConsumerGroup, member_id: str, request: JoinGroupRequest) -> None:
     """Raises `ApiError` unless classic members may join, the group has room, and all classic members share one of the protocols."""
-    settings = table.consumer_settings(group.group_id)
-    if settings.migration_policy is MigrationPolicy.DISABLED:
+    if table.settings.group_consumer_migration_policy.lower() == "disabled":
         raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)
-    require_room(group, member_id, "consumer", settings.max_size)
+    require_room(group, member_id, "consumer", table.settings.group_consumer_max_size)
     supported = [{name for name, _ in member.classic.protocols} for member in group.members.values() if member.classic is not None]
     if request.protocol_type != CONSUMER_PROTOCOL_TYPE or not {protocol.name for protocol in request.protocols}.intersection(*supported):
         raise ApiError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL)

@@ -23,7 +23,7 @@ def describe(table: GroupTable, group_id: str) -> Generator[int, None, Described
     if group is None:
         reason = table.not_found(group_id, "consumer").message
         return DescribedGroup(group_id=group_id, error_code=ErrorCode.GROUP_ID_NOT_FOUND, error_message=reason)
-    assignor = preferred_assignor(group, table.consumer_settings(group_id))
+    assignor = preferred_assignor(group, table.settings)
     return (yield from describe_group(DescribedGroup, group, assignor, partial(_member, topics=table.topics)))
 
 

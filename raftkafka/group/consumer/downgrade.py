@@ -49,8 +49,8 @@ def can_downgrade(table: GroupTable, group: ConsumerGroup) -> bool:
     """Returns whether the group has only classic members, and a downgrade is allowed."""
     return (
         group.has_only_classic_members
-        and table.consumer_settings(group.group_id).migration_policy.allows_downgrade
-        and len(group.members) <= table.settings.max_size
+        and table.settings.group_consumer_migration_policy.lower() in ("downgrade", "bidirectional")
+        and len(group.members) <= table.settings.group_max_size
     )
 
 

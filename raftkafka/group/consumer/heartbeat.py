@@ -15,6 +15,7 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import id_to_text, random_id
 from raftkafka.base.rules import Rule
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.changes import CurrentAssignmentChange
 from raftkafka.group.consumer.consumer_group import ConsumerDraft, ConsumerGroup
@@ -34,7 +35,6 @@ from raftkafka.group.modern.heartbeat import (
     respond_on_commit,
 )
 from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH, Partitions
-from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.protocol.messages.consumer_group_heartbeat import (
     Assignment,
     ConsumerGroupHeartbeatRequest,
@@ -53,7 +53,7 @@ def rejected(error: ApiError) -> ConsumerGroupHeartbeatResponse:
     return error_response(ConsumerGroupHeartbeatResponse, error)
 
 
-def validate(request: ConsumerGroupHeartbeatRequest, api_version: int, settings: ConsumerGroupSettings) -> None:
+def validate(request: ConsumerGroupHeartbeatRequest, api_version: int, settings: BrokerSettings) -> None:
     """Raises `ApiError` if the request is invalid regardless of the state of the group."""
     # From version 1 on, the consumer generates its member id (KIP-1082), so a join whose response is lost leaves no extra member behind.
     if api_version >= _FIRST_VERSION_WITH_CLIENT_MEMBER_ID or request.member_epoch > JOIN_EPOCH or request.member_epoch == LEAVE_EPOCH:
@@ -72,8 +72,8 @@ def validate(request: ConsumerGroupHeartbeatRequest, api_version: int, settings:
             raise ApiError(
                 ErrorCode.INVALID_REQUEST, "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining."
             )
-    if request.server_assignor is not None and request.server_assignor not in settings.assignors:
-        supported = ", ".join(settings.assignors)
+    if request.server_assignor is not None and request.server_assignor not in settings.group_consumer_assignors:
+        supported = ", ".join(settings.group_consumer_assignors)
         raise ApiError(
             ErrorCode.UNSUPPORTED_ASSIGNOR, f"ServerAssignor {request.server_assignor} is not supported. Supported assignors: {supported}."
         )
@@ -96,8 +96,8 @@ def heartbeat(
     draft = open_for_join(table, request.group_id) if joins else ConsumerDraft(_group(table, request.group_id, "Consumer group"))
     member_id = request.member_id or id_to_text(random_id(table.rng))
     owned = None if request.topic_partitions is None else partitions_in(request.topic_partitions)
-    settings = table.consumer_settings(request.group_id)
-    require_room(draft.group, member_id, "consumer", settings.max_size)
+    intervals = table.consumer_intervals(request.group_id)
+    require_room(draft.group, member_id, "consumer", table.settings.group_consumer_max_size)
     if joins:
         admit_member(draft, member_id, request.instance_id, is_classic=False)
     else:
@@ -112,7 +112,7 @@ def heartbeat(
     response = ConsumerGroupHeartbeatResponse(member_id=member_id, member_epoch=current_assignment.epoch)
     if joins or is_full or (current_assignment is not before and current_assignment.assigned.keys() != before.assigned.keys()):
         response.assignment = _assignment(current_assignment)
-    response.heartbeat_interval_ms = next_interval_ms(table, draft.group, settings, instant)
+    response.heartbeat_interval_ms = next_interval_ms(table, draft.group, intervals, instant)
     write(table, draft, member_id, respond_on_commit(response, done), instant)
 
 

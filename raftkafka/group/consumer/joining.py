@@ -74,7 +74,7 @@ def update_member(
     `client` may describe, or all topics if `client` is None.
     """
     group = draft.group
-    settings = table.consumer_settings(group.group_id)
+    intervals = table.consumer_intervals(group.group_id)
     before = group.members.get(member_id, Member())
     if before != member or member_id not in group.members:
         draft.put(MemberChange(member_id, member))
@@ -82,9 +82,9 @@ def update_member(
     # An expression that is not resolved yet matches nothing, so it changes the group only when `resolve_regex` finds topics.
     is_resolved = not member.regex or member.regex in group.regexes
     refresh_group_epoch(draft, table.topics, changed=has_new_topics or (has_new_regex and is_resolved))
-    if group.epoch > group.target_epoch and group.pacing.may_assign(settings, members=len(group.members), now_ms=instant.now_ms):
+    if group.epoch > group.target_epoch and group.pacing.may_assign(intervals, members=len(group.members), now_ms=instant.now_ms):
         if not is_large(group, table.topics):
-            assign(draft, settings, table.topics, instant)
+            assign(draft, table.settings, table.topics, instant)
             group.pacing.assigned_ms = instant.now_ms
         elif group.target_epoch <= INITIAL_GROUP_EPOCH and not any(group.targets.values()):
             assign_nothing(draft, instant)
@@ -115,7 +115,7 @@ def write(table: GroupTable, draft: ConsumerDraft, member_id: str, committed: Co
     before = table.consumers.get(group_id)
     gone = sorted(before.members.keys() - draft.group.members.keys()) if before is not None else []
     is_assigned = before is None or before.target_epoch != draft.group.target_epoch
-    settings = table.consumer_settings(group_id)
+    intervals = table.consumer_intervals(group_id)
     write_draft(table, draft, committed, instant)
     if draft.changes:
         retire_classic_group(table, group_id)
@@ -130,6 +130,6 @@ def write(table: GroupTable, draft: ConsumerDraft, member_id: str, committed: Co
         update_revocation_timer(table, group, member_id, instant)
     if is_assigned:
         report_assigned(table, group)
-    is_due = group.epoch > group.target_epoch and group.pacing.may_assign(settings, members=len(group.members), now_ms=instant.now_ms)
+    is_due = group.epoch > group.target_epoch and group.pacing.may_assign(intervals, members=len(group.members), now_ms=instant.now_ms)
     if is_due and is_large(group, table.topics):
         start_assignment_task(table, group)

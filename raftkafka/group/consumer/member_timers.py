@@ -27,7 +27,7 @@ from raftkafka.group.modern.pacing import Pacing
 def start_session_timer(table: GroupTable, group: ConsumerGroup, member_id: str, instant: Instant) -> None:
     """Restarts the member's session timer."""
     classic = group.members[member_id].classic
-    timeout_ms = classic.session_timeout_ms if classic is not None else table.consumer_settings(group.group_id).session_timeout_ms
+    timeout_ms = classic.session_timeout_ms if classic is not None else table.group_config(group.group_id).consumer_session_timeout_ms
     _schedule(table, heartbeat_key(group.group_id, member_id), timeout_ms, "its session has expired", instant)
 
 

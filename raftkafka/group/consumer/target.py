@@ -14,6 +14,7 @@ from functools import partial
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.patterns import compiled_pattern
 from raftkafka.base.scheduler import INLINE_BUDGET_US
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.consumer.assignors import ASSIGNORS, MemberSubscription
 from raftkafka.group.consumer.changes import RegexChange
@@ -25,7 +26,6 @@ from raftkafka.group.modern.changes import EpochChange, TargetEpochChange
 from raftkafka.group.modern.pacing import Resolution
 from raftkafka.group.modern.target import US_PER_TARGET, assign_in_background, assign_now, metadata_hash, update_group_epoch
 from raftkafka.group.modern.values import Assigning
-from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.security.authorizer import Client
 
@@ -78,12 +78,12 @@ def matching_topics(regex: str, names: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted(name for name in names if compiled.fullmatch(name.encode() if in_bytes else name)))
 
 
-def assign(draft: ConsumerDraft, settings: ConsumerGroupSettings, topics: TopicResolver, instant: Instant) -> None:
+def assign(draft: ConsumerDraft, settings: BrokerSettings, topics: TopicResolver, instant: Instant) -> None:
     """Computes the target assignment for the current group epoch and adds it to the draft."""
     assign_now(draft, _targets(draft.group, settings, topics), instant)
 
 
-def _targets(group: ConsumerGroup, settings: ConsumerGroupSettings, topics: TopicResolver) -> Assigning:
+def _targets(group: ConsumerGroup, settings: BrokerSettings, topics: TopicResolver) -> Assigning:
     """Computes the new target assignment of each member from the previous one."""
     ids = {name: topic_id for name in group.topics if (topic_id := topics.id_of(name)) is not None}
     subscriptions: list[MemberSubscription] = []
@@ -115,7 +115,7 @@ def start_assignment_task(table: GroupTable, group: ConsumerGroup) -> None:
     """Starts a background task that computes the target assignment of a large group."""
 
     def assignor() -> Assigning:
-        return _targets(group, table.consumer_settings(group.group_id), table.topics)
+        return _targets(group, table.settings, table.topics)
 
     assign_in_background(table, group, assignor, partial(report_assigned, table, group))
 
@@ -126,7 +126,7 @@ def report_assigned(table: GroupTable, group: ConsumerGroup) -> None:
     table.observe("group-assigned", group=group.group_id, epoch=group.target_epoch, members=len(group.members), topics=topics)
 
 
-def preferred_assignor(group: ConsumerGroup, settings: ConsumerGroupSettings) -> str:
+def preferred_assignor(group: ConsumerGroup, settings: BrokerSettings) -> str:
     """Returns the assignor that most members request. In a tie, or if no member requests one, the order in the config decides."""
     votes = Counter(member.assignor for member in group.members.values())
-    return max(settings.assignors, key=lambda name: votes[name])
+    return max(settings.group_consumer_assignors, key=lambda name: votes[name])

@@ -67,12 +67,11 @@ def _upgraded(table: GroupTable, classic_group: ClassicGroup) -> ConsumerDraft:
 
 
 def _rejection(table: GroupTable, classic_group: ClassicGroup) -> str:
-    settings = table.consumer_settings(classic_group.group_id)
-    if not settings.migration_policy.allows_upgrade:
+    if table.settings.group_consumer_migration_policy.lower() not in ("upgrade", "bidirectional"):
         return "online upgrade is disabled"
     if classic_group.protocol_type != CONSUMER_PROTOCOL_TYPE:
         return "the group does not use the consumer embedded protocol"
-    if len(classic_group.members) > settings.max_size:
+    if len(classic_group.members) > table.settings.group_consumer_max_size:
         return "the group size exceeds the consumer group maximum size"
     return ""
 

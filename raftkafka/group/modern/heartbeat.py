@@ -59,10 +59,10 @@ def fenced_epoch(group_type: str, sent: int, current: int, detail: str = "") -> 
     )
 
 
-def next_interval_ms(table: GroupTable, group: ModernGroup, settings: Intervals, instant: Instant) -> int:
+def next_interval_ms(table: GroupTable, group: ModernGroup, intervals: Intervals, instant: Instant) -> int:
     """Reserves a slot for a member's next heartbeat, and returns the heartbeat interval for the response."""
-    wanted_ms = group.pacing.heartbeat_interval_ms(settings, members=len(group.members), now_ms=instant.now_ms)
-    return table.heartbeat_scheduler.take(instant.now_ms, soonest_ms=wanted_ms, latest_ms=settings.heartbeat_interval_ms)
+    wanted_ms = group.pacing.heartbeat_interval_ms(intervals, members=len(group.members), now_ms=instant.now_ms)
+    return table.heartbeat_scheduler.take(instant.now_ms, soonest_ms=wanted_ms, latest_ms=intervals.heartbeat_ms)
 
 
 def write_draft(table: GroupTable, draft: Draft[G, Any], committed: Committed, instant: Instant) -> None:

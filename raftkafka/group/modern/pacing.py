@@ -9,8 +9,6 @@ This state is not replicated. After a coordinator failover, a group that is not 
 
 from __future__ import annotations
 
-from typing import Protocol
-
 import attrs
 
 MIN_HEARTBEAT_INTERVAL_MS = 100
@@ -19,17 +17,14 @@ MS_PER_MEMBER = 4
 """Limits a group to 250 fast heartbeats per second, so that the coordinator has time for other groups."""
 
 
-class Intervals(Protocol):
-    """The configs that consumer groups and share groups have in common."""
+@attrs.frozen
+class Intervals:
+    """The configured intervals of a consumer group or share group."""
 
-    @property
-    def heartbeat_interval_ms(self) -> int: ...
-
-    @property
-    def assignment_interval_ms(self) -> int: ...
-
-    @property
-    def has_fixed_intervals(self) -> bool: ...
+    heartbeat_ms: int
+    assignment_ms: int
+    are_fixed: bool
+    """Whether the two intervals also apply to a group that has just changed (like.kafka)."""
 
 
 @attrs.define
@@ -58,16 +53,16 @@ class Pacing:
     resolutions: dict[str, Resolution] = attrs.field(factory=dict)
     """The cached matches of each regular expression."""
 
-    def may_assign(self, settings: Intervals, *, members: int, now_ms: int) -> bool:
+    def may_assign(self, intervals: Intervals, *, members: int, now_ms: int) -> bool:
         """Returns whether the next target assignment may be computed now."""
         if self.assigned_ms is None:
             return True
-        interval_ms = settings.assignment_interval_ms
-        return now_ms - self.assigned_ms >= (interval_ms if settings.has_fixed_intervals else min(interval_ms, MS_PER_MEMBER * members))
+        interval_ms = intervals.assignment_ms
+        return now_ms - self.assigned_ms >= (interval_ms if intervals.are_fixed else min(interval_ms, MS_PER_MEMBER * members))
 
-    def heartbeat_interval_ms(self, settings: Intervals, *, members: int, now_ms: int) -> int:
+    def heartbeat_interval_ms(self, intervals: Intervals, *, members: int, now_ms: int) -> int:
         """Returns the interval until a member's next heartbeat. It is short while members may not yet know about the last change."""
-        interval_ms = settings.heartbeat_interval_ms
-        if settings.has_fixed_intervals or self.changed_ms is None or now_ms - self.changed_ms >= 2 * interval_ms:
+        interval_ms = intervals.heartbeat_ms
+        if intervals.are_fixed or self.changed_ms is None or now_ms - self.changed_ms >= 2 * interval_ms:
             return interval_ms
         return min(interval_ms, max(MIN_HEARTBEAT_INTERVAL_MS, MS_PER_MEMBER * members))

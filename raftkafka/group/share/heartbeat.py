@@ -82,13 +82,13 @@ def heartbeat(
     if group is None and (not joins or request.group_id in table.state.groups):
         raise table.not_found(request.group_id, "share", subject="Group" if request.member_epoch == LEAVE_EPOCH else "Share group")
     group = group or ShareGroup(request.group_id)
-    settings = table.share_settings(group.group_id)
+    intervals = table.share_intervals(group.group_id)
     if request.member_epoch == LEAVE_EPOCH:
         require_member(group, member_id)
         left = ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=LEAVE_EPOCH)
         remove(table, group, member_id, "left", respond_on_commit(left, done), instant)
         return
-    require_room(group, member_id, "share", settings.max_size)
+    require_room(group, member_id, "share", table.settings.group_share_max_size)
     if not joins:
         _check_epoch(group, member_id, request.member_epoch)
     draft, target_epoch = ShareDraft(group), group.target_epoch
@@ -99,7 +99,7 @@ def heartbeat(
     resubscribes = before is None or before.topics != member.topics
     refresh_group_epoch(draft, table.topics, changed=resubscribes or has_unassigned_partitions(group))
     pacing, size = draft.group.pacing, len(draft.group.members)
-    is_due = draft.group.epoch > draft.group.target_epoch and pacing.may_assign(settings, members=size, now_ms=instant.now_ms)
+    is_due = draft.group.epoch > draft.group.target_epoch and pacing.may_assign(intervals, members=size, now_ms=instant.now_ms)
     if is_due and not is_large(draft.group):
         assign(table, draft, instant)
         pacing.assigned_ms = pacing.changed_ms = instant.now_ms
@@ -119,7 +119,7 @@ def heartbeat(
         response.assignment = Assignment(
             topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=each) for topic_id, each in topics]
         )
-    response.heartbeat_interval_ms = next_interval_ms(table, draft.group, settings, instant)
+    response.heartbeat_interval_ms = next_interval_ms(table, draft.group, intervals, instant)
     _write(table, draft, member_id, respond_on_commit(response, done), instant)
     current = table.shares[group.group_id]
     if current.target_epoch != target_epoch:
@@ -176,7 +176,7 @@ def remove(table: GroupTable, group: ShareGroup, member_id: str, reason: str, co
 
 def start_session_timer(table: GroupTable, group_id: str, member_id: str, instant: Instant) -> None:
     """Restarts the member's session timer."""
-    timeout_ms = table.share_settings(group_id).session_timeout_ms
+    timeout_ms = table.group_config(group_id).share_session_timeout_ms
     table.timers.schedule(heartbeat_key(group_id, member_id), instant.now_ms + timeout_ms, partial(_expire, table, group_id, member_id))
 
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from raftkafka.base.ids import NodeId, PartitionKey
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.policy import TopicPolicy
-from raftkafka.controller.settings import ControllerSettings
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
 from raftkafka.simulation.invariants import balance, directories, metadata, replicas
 from raftkafka.simulation.invariants.memory import ClusterMemory, is_unclean
@@ -16,7 +16,7 @@ KEPT_IMAGES = 256
 class MetadataChecker:
     """Checks the metadata of the whole cluster. All controllers must use `settings`."""
 
-    def __init__(self, memory: ClusterMemory, settings: ControllerSettings) -> None:
+    def __init__(self, memory: ClusterMemory, settings: BrokerSettings) -> None:
         self._memory = memory
         self._settings = settings
 

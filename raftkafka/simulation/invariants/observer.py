@@ -16,7 +16,7 @@ import attrs
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.services import Services
-from raftkafka.controller.settings import ControllerSettings
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.simulation.invariants.balance_checker import BalanceChecker
 from raftkafka.simulation.invariants.client_checker import ClientChecker
@@ -125,7 +125,7 @@ class Invariants:
         node_id = components.services.node_id
         if self._metadata is None:
             config = node.config
-            settings = ControllerSettings(min_insync_replicas=config.min_insync_replicas)
+            settings = BrokerSettings(min_insync_replicas=config.min_insync_replicas)
             self._metadata = MetadataChecker(memory, settings)
         memory.processes[node_id] = ProcessMemory(
             node_id,

@@ -8,6 +8,7 @@ import attrs
 
 from raftkafka.base.ids import NodeId
 from raftkafka.broker.components import Components
+from raftkafka.config.topic import LogConfig
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.replication.partition import Partition
@@ -20,7 +21,6 @@ from raftkafka.simulation.invariants.mirror import LogMirror, Producer
 from raftkafka.simulation.invariants.producer_checker import ProducerChecker
 from raftkafka.simulation.invariants.share_checker import ShareStateChecker
 from raftkafka.simulation.invariants.transaction_checker import TransactionChecker
-from raftkafka.storage.config import LogConfig
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 Quorum = tuple[object, ...]

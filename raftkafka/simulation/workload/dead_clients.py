@@ -18,6 +18,8 @@ from raftkafka.base.errors import ErrorCode
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
+from raftkafka.metadata.config_layers import BrokerLayers
+from raftkafka.metadata.config_resolver import group_config
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
@@ -176,7 +178,8 @@ class DeadClients:
             group = response.groups[0]
             return group.error_code != ErrorCode.GROUP_ID_NOT_FOUND and bool(_accepted(group).members)
 
-        timeout_ms, check = self._config.group_consumer_session_timeout_ms, failure_detection.dead_members_leave
+        timeout_ms = group_config({}, BrokerLayers(static=self._config.static)).consumer_session_timeout_ms
+        check = failure_detection.dead_members_leave
         return _DeadClient(link=link, topic=OFFSETS_TOPIC, timeout_ms=timeout_ms, is_present=is_present, check=check)
 
     async def _open_transaction(self, name: str) -> _DeadClient:

@@ -16,10 +16,11 @@ from __future__ import annotations
 
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ApiError, BatchDefect, CorruptRecord, ErrorCode, RecordError
+from raftkafka.config.definition import LONG_MAX
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage.batches.compression import COMPRESSION_BY_NAME, Compression, compress, inflate
 from raftkafka.storage.batches.keyed_records import keyed_records, with_consecutive_offsets
 from raftkafka.storage.batches.record_walk import WalkedRecords, time_deltas, walk_records
-from raftkafka.storage.config import LONG_MAX, LogConfig, TimestampType
 from raftkafka.storage.producers import AppendOrigin
 from raftkafka.storage.record_batch import (
     COMPRESSION_MASK,
@@ -191,9 +192,9 @@ def _may_be_invalid(header: BatchHeader, config: LogConfig, walked: WalkedRecord
     """Returns whether any record might violate the topic's limits. Only then are the records checked individually."""
     if header.attributes & LOG_APPEND_TIME_FLAG or (config.compact and walked.lacks_key):
         return True
-    return config.timestamp_type is TimestampType.CREATE_TIME and (
-        max_timestamp > wall_ms + config.after_max_ms
-        or config.before_max_ms != LONG_MAX
+    return not config.uses_append_time and (
+        max_timestamp > wall_ms + config.message_timestamp_after_max_ms
+        or config.message_timestamp_before_max_ms != LONG_MAX
         or walked.has_huge_delta
         or not -MAX_SAFE_TIMESTAMP < header.base_timestamp < MAX_SAFE_TIMESTAMP
     )
@@ -226,8 +227,8 @@ def _check_records(plain: bytes, header: BatchHeader, config: LogConfig, *, wall
 
 def _timestamp_error(timestamp: int, index: int, config: LogConfig, wall_ms: int, *, sets_append_time: bool) -> str | None:
     """Returns the error message for an invalid record timestamp, or None if it is valid."""
-    if config.timestamp_type is TimestampType.CREATE_TIME and timestamp != NO_TIMESTAMP:
-        earliest, latest = wall_ms - config.before_max_ms, wall_ms + config.after_max_ms
+    if not config.uses_append_time and timestamp != NO_TIMESTAMP:
+        earliest, latest = wall_ms - config.message_timestamp_before_max_ms, wall_ms + config.message_timestamp_after_max_ms
         if earliest <= timestamp <= latest:
             return None
         return (

@@ -24,6 +24,7 @@ from raftkafka.base.ids import PartitionKey
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rules
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.storage.cleaner.plan import CleaningPlan, plan_cleaning
 from raftkafka.storage.cleaner.round import CleaningRound, Step, Sync
 from raftkafka.storage.partition_log import PartitionLog
@@ -34,17 +35,6 @@ RETRY_MS = 60_000
 """The delay before the cleaner retries a log that it failed to clean."""
 
 
-@attrs.frozen(kw_only=True)
-class CleanerSettings:
-    """The supported log.cleaner configs."""
-
-    enabled: bool = True
-    backoff_ms: int = 15_000
-    dedupe_buffer_bytes: int = 128 << 20
-    """The approximate memory limit for a round's offset map. The round covers a shorter range if the map fills up."""
-    io_max_bytes_per_second: float = float("inf")
-
-
 class LogCleaner:
     """The log cleaner of one node. `persist` requests an fsync of files, and returns the token that is later passed to `persisted`."""
 
@@ -52,7 +42,7 @@ class LogCleaner:
         self,
         *,
         disk: Disk,
-        settings: CleanerSettings,
+        settings: BrokerSettings,
         disabled_rules: Rules,
         limit: Callable[[PartitionLog], int],
         hosts: Callable[[PartitionLog], bool],
@@ -88,20 +78,20 @@ class LogCleaner:
         """The log that is being cleaned."""
         return self._round.log if self._round is not None else None
 
-    def configure(self, settings: CleanerSettings) -> None:
+    def configure(self, settings: BrokerSettings) -> None:
         """Applies new settings from the next step on. A higher I/O rate also shortens the current wait."""
         self._settings = settings
         if self._round is not None:
             self._due_ms = min(self._due_ms, self._end_of_wait_ms())
         elif self._candidates:
-            self._due_ms = min(self._due_ms, self._now_ms + settings.backoff_ms)
+            self._due_ms = min(self._due_ms, self._now_ms + settings.log_cleaner_backoff_ms)
 
     def note(self, log: PartitionLog) -> None:
         """Registers a compacted log as a candidate for cleaning, after it was rolled or reconfigured."""
-        if self._settings.enabled and len(log.segments) > 1:
+        if self._settings.log_cleaner_enable and len(log.segments) > 1:
             self._candidates[log.key] = log
             if self._round is None:
-                self._due_ms = min(self._due_ms, self._now_ms + self._settings.backoff_ms)
+                self._due_ms = min(self._due_ms, self._now_ms + self._settings.log_cleaner_backoff_ms)
 
     def next_deadline_ms(self) -> int:
         """Returns when `tick` must be called next."""
@@ -146,7 +136,7 @@ class LogCleaner:
 
     def stop(self) -> None:
         """Stops the cleaner permanently."""
-        self._settings = attrs.evolve(self._settings, enabled=False)
+        self._settings = attrs.evolve(self._settings, log_cleaner_enable=False)
         self._candidates.clear()
         self._waiting_for = None
         if self._round is not None:
@@ -156,10 +146,14 @@ class LogCleaner:
     def _begin(self, wall_ms: int) -> None:
         plan = self._best_plan(wall_ms)
         if plan is None:
-            self._due_ms = self._now_ms + self._settings.backoff_ms if self._candidates else NEVER_MS
+            self._due_ms = self._now_ms + self._settings.log_cleaner_backoff_ms if self._candidates else NEVER_MS
             return
         self._round = CleaningRound(
-            plan, self._disk, wall_ms=wall_ms, map_limit_bytes=self._settings.dedupe_buffer_bytes, disabled_rules=self._disabled_rules
+            plan,
+            self._disk,
+            wall_ms=wall_ms,
+            map_limit_bytes=self._settings.log_cleaner_dedupe_buffer_size,
+            disabled_rules=self._disabled_rules,
         )
         self._steps = self._round.steps()
         self._began_ms = self._now_ms
@@ -201,7 +195,9 @@ class LogCleaner:
         self._due_ms = self._end_of_wait_ms()
 
     def _end_of_wait_ms(self) -> int:
-        return self._last_tick_ms + max(PAUSE_MS, int(1000 * self._last_tick_bytes / max(self._settings.io_max_bytes_per_second, 1.0)))
+        return self._last_tick_ms + max(
+            PAUSE_MS, int(1000 * self._last_tick_bytes / max(self._settings.log_cleaner_io_max_bytes_per_second, 1.0))
+        )
 
     def _finish(self) -> None:
         assert self._round is not None

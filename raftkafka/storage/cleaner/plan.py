@@ -14,7 +14,8 @@ from collections.abc import Sequence
 
 import attrs
 
-from raftkafka.storage.config import LONG_MAX, LogConfig
+from raftkafka.config.definition import LONG_MAX
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import NO_TIMESTAMP

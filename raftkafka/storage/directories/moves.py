@@ -23,8 +23,8 @@ from raftkafka.base.errors import ApiError, CorruptRecord, DiskError, ErrorCode
 from raftkafka.base.ids import PartitionKey, TopicPartition
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
+from raftkafka.config.definition import LONG_MAX
 from raftkafka.storage.checkpoints import PARTITION_METADATA_FILE, encode_partition_metadata
-from raftkafka.storage.config import LONG_MAX
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.lifecycle.loading import FUTURE_SUFFIX, Generation, read_generation, write_generation
 from raftkafka.storage.lifecycle.removal import unique_name

@@ -21,8 +21,8 @@ from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rules
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage.checkpoints import GENERATION_FILE, PARTITION_METADATA_FILE, decode_partition_metadata
-from raftkafka.storage.config import LogConfig
 from raftkafka.storage.directories.log_directory import LogDirectory
 from raftkafka.storage.directories.names import partition_of
 from raftkafka.storage.lifecycle.removal import DELETE_SUFFIX

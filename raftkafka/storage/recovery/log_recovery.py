@@ -26,10 +26,10 @@ from raftkafka.base.ids import TopicId
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
 from raftkafka.base.scheduler import run_to_completion
+from raftkafka.config.topic import LogConfig
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, decode_leader_epochs
 from raftkafka.storage.cleaner.swap import CLEANED_SUFFIX, REPLACED_SUFFIX, SWAP_SUFFIX, finish_swaps
-from raftkafka.storage.config import LogConfig
 from raftkafka.storage.index import MAX_RELATIVE_OFFSET
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import HEADER_SIZE, NO_EPOCH, check_header, read_header

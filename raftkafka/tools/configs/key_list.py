@@ -13,7 +13,8 @@ _WIDTH = 100
 
 def settable_keys() -> dict[str, list[str]]:
     """Returns the sorted config keys of each entity type."""
-    from raftkafka.metadata.config_defs import BROKER_DEFS, CLIENT_METRICS_DEFS, DYNAMIC_ONLY_DEFS, GROUP_DEFS, TOPIC_DEFS, DynamicMode
+    from raftkafka.config.definition import DynamicMode
+    from raftkafka.metadata.config_defs import BROKER_DEFS, CLIENT_METRICS_DEFS, DYNAMIC_ONLY_DEFS, GROUP_DEFS, TOPIC_DEFS
 
     dynamic = [name for name, key in BROKER_DEFS.items() if key.mode is not DynamicMode.READ_ONLY and not key.internal]
     return {

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.group.settings import ConsumerGroupSettings, MigrationPolicy
 from raftkafka.protocol.framing import write_versioned
 from raftkafka.protocol.messages.consumer_protocol import AssignedTopicPartition, ConsumerProtocolAssignment
 from raftkafka.protocol.messages.leave_group import MemberIdentity
@@ -111,7 +110,7 @@ def test_only_a_custom_assignor_with_user_data_prevents_an_upgrade(assignor: str
 
 
 def test_disabled_migration_rejects_members_of_the_other_protocol() -> None:
-    world = World(consumer=ConsumerGroupSettings(migration_policy=MigrationPolicy.DISABLED))
+    world = World(group_consumer_migration_policy="disabled")
     old = Classic(world)
     classic_group(world, old)
     assert Member(world, "N").join() == ErrorCode.GROUP_ID_NOT_FOUND
@@ -121,7 +120,7 @@ def test_disabled_migration_rejects_members_of_the_other_protocol() -> None:
 
 
 def test_empty_group_changes_its_type_and_keeps_its_offsets() -> None:
-    world = World(consumer=ConsumerGroupSettings(migration_policy=MigrationPolicy.DISABLED))
+    world = World(group_consumer_migration_policy="disabled")
     old = Classic(world)
     classic_group(world, old)
     world.commit_code(5, member_id=old.member_id, generation=old.generation)

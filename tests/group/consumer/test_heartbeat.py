@@ -9,7 +9,6 @@ import pytest
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.group.consumer.consumer_group import ConsumerGroup
-from raftkafka.group.settings import ConsumerGroupSettings
 from raftkafka.metadata.acls import AclResource, AclsImage, Operation, Pattern, Permission
 from raftkafka.metadata.records import Acl
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
@@ -230,7 +229,7 @@ def test_invalid_requests_get_specific_errors(world: World, fields: dict[str, An
 
 
 def test_full_group_rejects_every_unknown_member_id() -> None:
-    world = World(consumer=ConsumerGroupSettings(max_size=1))
+    world = World(group_consumer_max_size=1)
     first = Member(world, "A", instance="one")
     first.join()
     assert Member(world, "B").join() == ErrorCode.GROUP_MAX_SIZE_REACHED

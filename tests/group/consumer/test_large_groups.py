@@ -11,10 +11,10 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.scheduler import STEP_US
+from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.records import decode_batches
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.group.heartbeat_scheduler import MS_PER_SLOT
-from raftkafka.group.settings import ConsumerGroupSettings
 from tests.coordinator.fake_log import FakeLog
 from tests.group.consumer.members import Member, described
 from tests.group.harness import Topics, World
@@ -138,7 +138,7 @@ def test_new_coordinator_recomputes_a_partly_written_target() -> None:
 
 @pytest.mark.slow
 def test_heartbeats_of_a_thousand_new_groups_are_spread_over_time() -> None:
-    world = World(consumer=ConsumerGroupSettings(heartbeat_interval_ms=5_000))
+    world = World(group_config=GroupConfig(consumer_heartbeat_interval_ms=5_000))
     due = [(world.now_ms, number, Member(world, "m", group=f"g{number}")) for number in range(GROUPS)]
     heartbeats = 0
     while due[0][0] < 4_000:

@@ -1,0 +1,36 @@
+"""The notices that a node logs at startup about keys that are set but have no effect."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from itertools import combinations
+
+from raftkafka.broker.config.properties import PropertyEntry
+from raftkafka.config.ignored import ignored_reason
+
+_ALTERNATIVES = (
+    ("controller.quorum.voters", "controller.quorum.bootstrap.servers"),
+    ("log.dirs", "log.dir"),
+    ("log.retention.ms", "log.retention.minutes", "log.retention.hours"),
+    ("log.roll.ms", "log.roll.hours"),
+    ("log.roll.jitter.ms", "log.roll.jitter.hours"),
+)
+"""Keys for the same setting. As in Apache Kafka, the first one that is set wins, wherever the others are set."""
+
+
+def no_effect_notices(keys: Iterable[str]) -> list[str]:
+    """Returns one notice per reason. Each lists the keys that are set but ignored for that reason."""
+    grouped: dict[str, list[str]] = {}
+    for key in sorted(keys):
+        if reason := ignored_reason(key):
+            grouped.setdefault(reason, []).append(key)
+    return [f"accepted but ignored, because {reason}: {', '.join(names)}" for reason, names in grouped.items()]
+
+
+def shadowed_notices(entries: Mapping[str, PropertyEntry]) -> list[str]:
+    """Returns a notice for each entry that loses to another key for the same setting."""
+    return [
+        f"{loser.origin}: {loser.key} is ignored, because {winner.key} is set at {winner.origin}."
+        for keys in _ALTERNATIVES
+        for winner, loser in combinations([entries[key] for key in keys if key in entries and entries[key].value], 2)
+    ]

@@ -6,6 +6,7 @@ The processes outlive the command that started them. `.raftkafka/<name>/` holds 
 Read in this order:
 - `layout` and `node_files`: a cluster's nodes, and their files on disk.
 - `ports`, `processes` and `fork_server`: reserving ports, and starting, finding and signalling node processes.
+- `nodes`: the one class that starts, kills and stops the nodes of a cluster, and waits until they are ready.
 - `lock`, `repair` and `start_checks`: what a command does before it changes a cluster.
 - `snapshot`: the brokers, quorum and partitions as the cluster reports them. `waiting`: polling for a condition.
 - `commands`: the `raftkafka cluster` commands. `status`, `screen` and `topics_screen` format their output.

@@ -23,7 +23,6 @@ from raftkafka.cluster.console_process import start_console, stop_console
 from raftkafka.cluster.deletion import DELETION_FILE, delete_cluster
 from raftkafka.cluster.environment import environment_notices
 from raftkafka.cluster.extra_ports import with_extra_ports
-from raftkafka.cluster.fork_server import start_together
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
     CLUSTER_FILE,
@@ -40,24 +39,19 @@ from raftkafka.cluster.layout import (
 )
 from raftkafka.cluster.lock import cluster_lock, remove_empty_directory
 from raftkafka.cluster.node_files import meta_of, write_node_files
+from raftkafka.cluster.nodes import KilledInShutdown, Nodes
 from raftkafka.cluster.ports import Reservation, free_range, node_ports
 from raftkafka.cluster.process_table import owner_of
 from raftkafka.cluster.processes import (
-    KILL_TIMEOUT_S,
-    SHUTDOWN_STALL_S,
     ProcessState,
     finish_shutdowns,
     listener_addresses,
-    opening_progress,
     pid_of,
     process_state,
-    request_shutdown,
+    require_started,
     running_pid,
     send_signal,
     shut_down,
-    startup_failure,
-    wait_until_exited,
-    wait_until_stopped,
 )
 from raftkafka.cluster.registry import clusters_json, clusters_table, forget, known_clusters, remember
 from raftkafka.cluster.repair import (
@@ -171,7 +165,7 @@ def _launch(
     for notice in filter(None, (*environment_notices(), wide_listener_notice(nodes))):
         print(notice, file=sys.stderr)
     before_start(layout)
-    start_together(nodes, ports=ports)
+    Nodes(layout, ports).start(node_ids)
     ports.close()
     return layout
 
@@ -226,13 +220,10 @@ def down(*, name: str) -> None:
     """Shuts every node down gracefully, and keeps the data."""
     with locked_cluster(name) as layout:
         stop_console(layout.directory)
-        running = [node for node in layout.nodes if process_state(node) is not ProcessState.STOPPED]
-        for node in running:
-            request_shutdown(node)
-        for node in [node for node in layout.nodes if not wait_until_stopped(node)]:
-            send_signal(node, signal.SIGKILL)
-            wait_until_exited(node, timeout_s=KILL_TIMEOUT_S)
-            print(f"node {node.node_id} made no shutdown progress for {SHUTDOWN_STALL_S:.0f} s and was killed")
+        try:
+            Nodes(layout).stop([node.node_id for node in layout.nodes])
+        except KilledInShutdown as error:
+            print(error)
     again, away = advise(name, "cluster"), advise(name, "cluster-clean")
     print(f"cluster {name} is down; its data is kept. `{again}` starts it again, `{away}` deletes it.")
 
@@ -254,9 +245,9 @@ def clean(*, name: str) -> None:
 
 def kill(*, name: str, node_id: int) -> None:
     """Crashes a node with SIGKILL."""
-    node = current_layout(name).node(node_id)
-    pid = send_signal(node, signal.SIGKILL)
-    wait_until_exited(node, timeout_s=KILL_TIMEOUT_S)
+    nodes = Nodes(current_layout(name))
+    pid = running_pid(nodes.node(node_id))
+    nodes.kill([node_id])
     print(f"node {node_id} (pid {pid}) was killed. `{advise(name, 'start', NODE=node_id)}` starts it again.")
 
 
@@ -291,9 +282,8 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
     """
     from raftkafka.cluster.faults.injector import Injector
     from raftkafka.cluster.faults.network_faults import link_faults
-    from raftkafka.cluster.faults.nodes import LocalNodes
 
-    nodes = LocalNodes(current_layout(name))
+    nodes = Nodes(current_layout(name))
     injector = Injector(nodes)
     for fault in link_faults(nodes.layout, from_ids, to_ids, one_way=one_way, delay_ms=delay_ms):
         injector.inject(fault)
@@ -305,9 +295,8 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
 
 def heal(*, name: str) -> None:
     """Removes all network partitions and delays, and the other faults that the nodes inject themselves."""
-    from raftkafka.cluster.faults.nodes import LocalNodes
 
-    LocalNodes(current_layout(name)).remove_fault_files()
+    Nodes(current_layout(name)).remove_fault_files()
     print("all network partitions and delays were removed.")
 
 
@@ -347,32 +336,20 @@ def _new_cluster(name: str, node_count: int, first_port: int | None, ports: Rese
 def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> bool:
     """Waits until all running nodes are unfenced, or returns false at once if they have no majority of the controllers.
 
-    Raises `ClusterError` with the end of its log if one of `nodes` exits. The timeout restarts whenever a node logs progress, so the
-    recovery of large logs after a crash can take as long as it needs.
+    Raises `ClusterError` on timeout, and if one of `nodes` exits.
     """
-    import trio
-
-    from raftkafka.cluster.snapshot import wait_until_ready
-
-    running = [node for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
-    has_majority = sum(node.is_controller for node in running) > len(layout.controllers) // 2
+    cluster = Nodes(layout)
+    running = cluster.running()
+    if sum(node.is_controller for node in running) <= len(layout.controllers) // 2:
+        require_started(nodes)
+        return False
     has_faults = any(node.faults_path.exists() for node in layout.nodes)
     timeout_s = FAULTED_TIMEOUT_S if has_faults else START_TIMEOUT_S
-    deadline = time.monotonic() + timeout_s
-    progress: list[bytes] = []
-    while True:
-        is_ready = has_majority and trio.run(lambda: wait_until_ready(layout, running, timeout_s=0.5))
-        for node in nodes:
-            if pid_of(node) is None:
-                raise startup_failure(node)
-        if is_ready or not has_majority:
-            return is_ready
-        if progress != (progress := [opening_progress(node) for node in nodes]):
-            deadline = time.monotonic() + timeout_s
-        if time.monotonic() >= deadline:
-            shown = advise(layout.name, "cluster-status")
-            faults = f" Faults were injected, and `{advise(layout.name, 'heal')}` removes them." if has_faults else ""
-            raise ClusterError(f"the cluster is not ready after {timeout_s:.0f} s.{faults} `{shown}` shows it; logs: {layout.directory}")
+    if cluster.wait_until_ready(running, timeout_s=timeout_s, starting=nodes):
+        return True
+    shown = advise(layout.name, "cluster-status")
+    faults = f" Faults were injected, and `{advise(layout.name, 'heal')}` removes them." if has_faults else ""
+    raise ClusterError(f"the cluster is not ready after {timeout_s:.0f} s.{faults} `{shown}` shows it; logs: {layout.directory}")
 
 
 def _no_majority(layout: ClusterLayout) -> str:

@@ -11,15 +11,13 @@ import importlib
 import json
 import socket
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from types import TracebackType
 
 from raftkafka import launcher
 from raftkafka.base.program import module, program
 from raftkafka.cluster.environment import development_environment
-from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.processes import launch_program, start_process
+from raftkafka.cluster.processes import Launch, launch_program
 from raftkafka.operating_system import can_fork_brokers
 
 COMMAND_LINE_BYTES = 4096
@@ -28,7 +26,7 @@ _RESPONSE_TIMEOUT_S = 60.0
 
 
 class ForkServer:
-    """The handle of a fork server process. Pass its `launch` method to `start_process`."""
+    """The handle of a fork server process. Pass its `launch` method to `Nodes`."""
 
     def __init__(self) -> None:
         self._ours, theirs = socket.socketpair()
@@ -75,12 +73,12 @@ def preload_client() -> None:
     importlib.import_module("raftkafka.cluster.snapshot")
 
 
-def start_together(nodes: Sequence[NodeLayout], *, ports: Reservation | None = None) -> None:
-    """Starts the processes of these nodes."""
-    if len(nodes) == 1:
-        start_process(nodes[0], ports=ports)
+@contextlib.contextmanager
+def fastest_launch(node_count: int) -> Iterator[Launch]:
+    """Yields the `Launch` that starts so many nodes soonest."""
+    if node_count <= 1:
+        yield launch_program
         return
     with ForkServer() as server:
         preload_client()
-        for node in nodes:
-            start_process(node, ports=ports, launch=server.launch)
+        yield server.launch

@@ -14,7 +14,7 @@ import re
 import shutil
 import signal
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Protocol
 
@@ -22,16 +22,16 @@ from raftkafka import launcher
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.program import program
 from raftkafka.cluster.advertising import listener_settings
-from raftkafka.cluster.environment import development_environment
+from raftkafka.cluster.environment import development_environment, isolated_environment
 from raftkafka.cluster.hints import advise
-from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, ClusterError, ClusterLayout, NodeLayout
-from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of, write_node_files
+from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, ClusterError, NodeLayout
+from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settings_of
 from raftkafka.cluster.port_numbers import HIGHEST_PORT
 from raftkafka.cluster.ports import Address, Reservation
 from raftkafka.cluster.process_table import command_line_of, is_paused, output_of, own_commands, writes_output_to
 from raftkafka.operating_system import address_to_bind
 
-KILL_TIMEOUT_S = 5.0
+KILL_TIMEOUT_S = 30.0
 SHUTDOWN_STALL_S = 30.0
 """A stopping node that logs nothing for this long counts as stuck. A node that logs progress has no time limit."""
 PROGRESS_BYTES = 16_384
@@ -40,6 +40,10 @@ _POLL_S = 0.01
 _LOG_LINES_SHOWN = 15
 _FULL_BYTES = 1 << 20
 """With less free space than this, a node's disk counts as full."""
+
+
+ForeignCommand = Callable[[Path], list[str]]
+"""A function from a properties file to the command line of another program that runs a node from it. That line must name the file."""
 
 
 class ProcessState(enum.Enum):
@@ -95,15 +99,18 @@ def broker_command(node: NodeLayout) -> list[str]:
     return program("broker", str(node.properties_path), *options)
 
 
-def startup_failure(node: NodeLayout) -> ClusterError:
-    """Returns the error for a node that exited during startup. It shows the end of the log, and reports a full disk, which
-    the log cannot.
+def require_started(nodes: Iterable[NodeLayout]) -> None:
+    """Raises `ClusterError` if one of these nodes has exited during startup. The error shows the end of the log, and reports a full disk,
+    which the log cannot.
     """
+    node = next((node for node in nodes if pid_of(node) is None), None)
+    if node is None:
+        return
     lines = node.log_path.read_text(errors="replace").splitlines() if node.log_path.exists() else []
     shown = "\n".join(f"  {line}" for line in lines[-_LOG_LINES_SHOWN:]) or "  (it is empty)"
     left_bytes = shutil.disk_usage(node.directory).free
     full = f"\nIts disk is full: {left_bytes // 1024} KB are left. Free some space and start it again." if left_bytes < _FULL_BYTES else ""
-    return ClusterError(f"node {node.node_id} exited during startup. The end of {node.log_path}:\n{shown}{full}")
+    raise ClusterError(f"node {node.node_id} exited during startup. The end of {node.log_path}:\n{shown}{full}")
 
 
 class Launch(Protocol):
@@ -115,45 +122,44 @@ class Launch(Protocol):
     def __call__(self, command: Sequence[str], /, *, log: int, sockets: Sequence[tuple[str, int]]) -> int: ...
 
 
-def launch_program(command: Sequence[str], /, *, log: int, sockets: Sequence[tuple[str, int]]) -> int:
-    """Implements `Launch` by starting a new program."""
+def launch_program(command: Sequence[str], /, *, log: int, sockets: Sequence[tuple[str, int]], is_isolated: bool = False) -> int:
+    """Implements `Launch` by starting a new program. If it `is_isolated`, it takes no config from this process's environment."""
     command = [*command, *(f"{option}={descriptor}" for option, descriptor in sockets)]
     descriptors = [descriptor for _, descriptor in sockets]
-    return launcher.detach(launcher.launch(command, output=log, env=development_environment(), pass_fds=descriptors))
+    environment = isolated_environment() if is_isolated else development_environment()
+    return launcher.detach(launcher.launch(command, output=log, env=environment, pass_fds=descriptors))
 
 
-def start_node(
-    layout: ClusterLayout,
+def start_process(
     node: NodeLayout,
     *,
     ports: Reservation | None = None,
     control_socket: int | None = None,
     launch: Launch = launch_program,
-) -> int:
-    """Creates the node's missing files, starts its process and returns the pid. The options are those of `start_process`."""
-    write_node_files(layout, node)
-    return start_process(node, ports=ports, control_socket=control_socket, launch=launch)
-
-
-def start_process(
-    node: NodeLayout, *, ports: Reservation | None = None, control_socket: int | None = None, launch: Launch = launch_program
+    foreign: ForeignCommand | None = None,
 ) -> int:
     """Starts a node's process in the background, appends its output to its log file, and returns the pid.
 
     The node inherits its listening sockets, which are reserved now unless `ports` has them. A node that is given a control socket exits
     when the other end of that socket closes.
     """
+    command = broker_command(node) if foreign is None else foreign(node.properties_path)
     with contextlib.ExitStack() as stack:
         ports = ports or stack.enter_context(Reservation())
         addresses, http_addresses = listener_addresses(node), _http_addresses(node)
         ports.require(node, addresses)
         for host, port in http_addresses:
             ports.take(port, host=host)  # If it is in use, the node runs without HTTP and keeps trying.
-        sockets = [("--listen-fd", stack.enter_context(each).fileno()) for each in ports.hand_over([*addresses, *http_addresses])]
+        listeners = [stack.enter_context(each) for each in ports.hand_over([*addresses, *http_addresses])]
+        sockets = [("--listen-fd", each.fileno()) for each in listeners]
+        if foreign is not None:
+            # Another program cannot inherit sockets. If a third process takes a port before it binds, the cluster id reveals that.
+            stack.close()
+            sockets = []
         if control_socket is not None:
             sockets.append(("--leash", control_socket))
         node.shutdown_path.unlink(missing_ok=True)
-        pid = launch(broker_command(node), log=stack.enter_context(node.log_path.open("ab")).fileno(), sockets=sockets)
+        pid = launch(command, log=stack.enter_context(node.log_path.open("ab")).fileno(), sockets=sockets)
     try:
         write_atomically(node.pid_path, f"{pid}\n")
     except OSError as error:

@@ -74,7 +74,7 @@ def demonstrate(*, seconds: float, picture_path: Path | None) -> int:
             measures.start_and_wait(system)
             return _show(system.bootstrap, seconds=seconds, picture_path=picture_path)
         finally:
-            system.stop()
+            system.close()
 
 
 def _show(bootstrap: str, *, seconds: float, picture_path: Path | None) -> int:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import bisect
 import itertools
-import signal
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -31,7 +30,7 @@ from raftkafka.cluster.bench.measures import (
     ready,
     repeated,
 )
-from raftkafka.cluster.systems import Node, System
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import wait_until
 
 SETTLE_S = 1.0
@@ -69,7 +68,7 @@ class Acks:
 
 
 @contextmanager
-def steady_writes(system: System, topic: str, *, partitions: int) -> Iterator[Acks]:
+def steady_writes(system: Nodes, topic: str, *, partitions: int) -> Iterator[Acks]:
     """Produces a record to every partition 200 times a second from a thread. Flushes the producer at the end of the block."""
     producer = Producer({**system.client, **STEADY_PRODUCER})
     acks = Acks(times={partition: [] for partition in range(partitions)})
@@ -92,10 +91,10 @@ def steady_writes(system: System, topic: str, *, partitions: int) -> Iterator[Ac
     producer.flush(60)
 
 
-def leader_move_pauses_s(system: System, *, count: int) -> list[float]:
+def leader_move_pauses_s(system: Nodes, *, count: int) -> list[float]:
     """Moves a partition's leadership `count` times by preferred leader election, and returns the pause of each move."""
     client = admin(system)
-    node_ids = [node.node_id for node in system.nodes]
+    node_ids = system.node_ids
     topic = new_topic(system, partitions=len(node_ids), min_isr=2)
     pauses = []
     with steady_writes(system, topic, partitions=len(node_ids)) as acks:
@@ -112,43 +111,41 @@ def leader_move_pauses_s(system: System, *, count: int) -> list[float]:
     return pauses
 
 
-def rolling_restart_pause_s(system: System) -> tuple[float, int]:
+def rolling_restart_pause_s(system: Nodes) -> tuple[float, int]:
     """Runs a rolling restart. Returns the longest pause of any of six partitions, and the number of failed records.
 
     Each node is stopped with SIGTERM, and must rejoin every ISR before the next one is stopped. The active controller is last.
     """
     client = admin(system)
-    partitions = 2 * len(system.nodes)
+    partitions = 2 * len(system.node_ids)
     topic = new_topic(system, partitions=partitions, min_isr=2)
     last = active_controller(system)  # Looked up first, because the tool starts a JVM that would disturb the measurement.
     with steady_writes(system, topic, partitions=partitions) as acks:
         acks.wait_beyond(time.monotonic() + SETTLE_S)
         begun = time.monotonic()
-        for node in sorted(system.nodes, key=lambda node: node.node_id == last):
-            restart(system, node)
-            wait_until(lambda: in_sync(client, topic, len(system.nodes)), timeout_s=READY_TIMEOUT_S, what="full ISR")
+        for node_id in sorted(system.node_ids, key=lambda node_id: node_id == last):
+            restart(system, node_id)
+            wait_until(lambda: in_sync(client, topic, len(system.node_ids)), timeout_s=READY_TIMEOUT_S, what="full ISR")
             acks.wait_beyond(time.monotonic() + SETTLE_S)
     return acks.longest_pause_s(since=begun), acks.errors
 
 
-def restart(system: System, node: Node, *, away_s: float = 0.0) -> float:
+def restart(system: Nodes, node_id: int, *, away_s: float = 0.0) -> float:
     """Shuts a node down gracefully and starts it again after `away_s`. Returns the monotonic time of the new launch."""
-    system.signal(node, signal.SIGTERM)
-    assert node.process is not None
-    node.process.wait(60)
+    system.stop([node_id])
     time.sleep(away_s)
     launched = time.monotonic()
-    system.start([node])
-    wait_until(lambda: ready(system, len(system.nodes)), timeout_s=READY_TIMEOUT_S, what="the node's return")
+    system.start([node_id])
+    wait_until(lambda: ready(system, len(system.node_ids)), timeout_s=READY_TIMEOUT_S, what="the node's return")
     return launched
 
 
-def return_to_balance_s(system: System) -> float:
+def return_to_balance_s(system: Nodes) -> float:
     """Returns the seconds from a broker's restart until every partition of a topic is led by its preferred replica again."""
     client = admin(system)
     topic = new_topic(system, partitions=SKEWED_PARTITIONS)
     wanted = leaders_of(client, topic)  # a new topic starts with its preferred leaders
-    away = next(node for node in system.nodes if node.node_id != active_controller(system))
+    away = next(node_id for node_id in system.node_ids if node_id != active_controller(system))
     launched = restart(system, away, away_s=AWAY_S)
     wait_until(lambda: leaders_of(client, topic) == wanted, timeout_s=RETURN_TIMEOUT_S, what="the preferred leaders", interval_s=0.01)
     return time.monotonic() - launched
@@ -162,7 +159,7 @@ class SkewedRun:
     ratio: float
 
 
-def skewed_load(system: System, *, seconds: float) -> SkewedRun:
+def skewed_load(system: Nodes, *, seconds: float) -> SkewedRun:
     """Measures whether a Zipf-distributed load spreads when one broker is the leader and preferred leader of all 24 partitions.
 
     A broker's load is its network traffic, measured from the client side (`raftkafka.cluster.balance_demo.sampler`).

@@ -16,7 +16,9 @@ import psutil
 
 from raftkafka.base.data_files import CONFIGS
 from raftkafka.cluster import systems
+from raftkafka.cluster.bench.measures import cpu_s_of
 from raftkafka.cluster.environment import isolated_environment
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.ports import free_range
 
 _REPOSITORY = CONFIGS.parent
@@ -42,9 +44,9 @@ class FirstCluster:
     def idle_percent(self, seconds: float) -> float:
         """Returns the CPU usage without clients, in percent of one core."""
         time.sleep(_SETTLE_S)
-        before, begin = _cpu_s(self.processes), time.monotonic()
+        before, begin = cpu_s_of(self.processes), time.monotonic()
         time.sleep(seconds)
-        return 100 * (_cpu_s(self.processes) - before) / (time.monotonic() - begin)
+        return 100 * (cpu_s_of(self.processes) - before) / (time.monotonic() - begin)
 
 
 @attrs.frozen
@@ -64,7 +66,7 @@ class Checkout:
             cpu_before, begin = _children_cpu_s(), time.monotonic()
             self._make("cluster", f"PORT={free_range(3)}", installer=installer)
             seconds, processes = time.monotonic() - begin, self._processes()
-            yield FirstCluster(seconds, _children_cpu_s() - cpu_before + _cpu_s(processes), processes)
+            yield FirstCluster(seconds, _children_cpu_s() - cpu_before + cpu_s_of(processes), processes)
         finally:
             if (self.directory / ".venv" / ".runtime").exists():
                 self._make("cluster-clean", installer=installer)
@@ -73,9 +75,9 @@ class Checkout:
         """Returns the command that runs this checkout's `raftkafka`. `first_cluster` installs it."""
         return [str(self.directory / ".venv" / "bin" / "python"), "-P", "-m", "raftkafka.cli.main", *arguments]
 
-    def system(self, directory: Path, node_count: int, settings: systems.Settings) -> systems.System:
+    def system(self, directory: Path, node_count: int, settings: systems.Settings) -> Nodes:
         formatted = systems.raftkafka(directory, node_count, settings)
-        return attrs.evolve(formatted, name=self.name, command=lambda path: self.program("broker", str(path)))
+        return attrs.evolve(formatted, name=self.name, foreign_command=lambda path: self.program("broker", str(path)))
 
     def _make(self, *arguments: str, installer: str) -> None:
         # The variables of an outer `make`, and those that choose a cluster, must not reach this one.
@@ -89,10 +91,6 @@ class Checkout:
         nodes = [int(path.read_text()) for path in home.glob("node*/pid")]
         console = json.loads((home / "console.json").read_text())["pid"]
         return [psutil.Process(pid) for pid in (*nodes, console)]
-
-
-def _cpu_s(processes: list[psutil.Process]) -> float:
-    return sum(times.user + times.system for times in (each.cpu_times() for each in processes))
 
 
 def _children_cpu_s() -> float:

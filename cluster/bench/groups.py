@@ -19,7 +19,7 @@ import attrs
 from confluent_kafka import Consumer, Producer
 
 from raftkafka.cluster.bench.measures import STEADY_PRODUCER, new_topic, repeated
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.nodes import Nodes
 
 PARTITIONS = 6
 SESSION_MS = 6_000
@@ -43,7 +43,7 @@ class RebalanceTimes:
     taken_over_s: float
 
 
-def measure_rebalance(system: System, protocol: str) -> RebalanceTimes:
+def measure_rebalance(system: Nodes, protocol: str) -> RebalanceTimes:
     """Starts a second consumer, lets it consume, kills it, and returns both rebalance times."""
     topic = new_topic(system, partitions=PARTITIONS)
     with _written(system, topic), _consumer(system.bootstrap, topic, protocol) as first:
@@ -83,7 +83,7 @@ def _listen(process: subprocess.Popen[str], timestamps: list[float]) -> None:
 
 
 @contextmanager
-def _written(system: System, topic: str) -> Iterator[None]:
+def _written(system: Nodes, topic: str) -> Iterator[None]:
     """Produces a record to every partition every few milliseconds during the block."""
     producer = Producer({**system.client, **STEADY_PRODUCER})
 

@@ -10,7 +10,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 
 from raftkafka.client.cluster import ClusterClient, open_cluster
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -33,7 +33,7 @@ def leaders_of(client: AdminClient, topic: str) -> dict[int, int]:
         return {}
 
 
-def prefer(system: System, client: AdminClient, topic: str, orders: Mapping[int, Sequence[int]]) -> None:
+def prefer(system: Nodes, client: AdminClient, topic: str, orders: Mapping[int, Sequence[int]]) -> None:
     """Reorders the replicas of partitions to change their preferred leader. This moves neither data nor leadership."""
     partitions = [ReassignablePartition(partition_index=index, replicas=list(order)) for index, order in orders.items()]
     request = AlterPartitionReassignmentsRequest(topics=[ReassignableTopic(name=topic, partitions=partitions)])
@@ -53,7 +53,7 @@ def prefer(system: System, client: AdminClient, topic: str, orders: Mapping[int,
     wait_until(has_order, timeout_s=CHANGE_TIMEOUT_S, what=f"the order of the replicas of {topic}")
 
 
-def elect_preferred(system: System, topic: str, partitions: Sequence[int]) -> None:
+def elect_preferred(system: Nodes, topic: str, partitions: Sequence[int]) -> None:
     """Runs a preferred leader election. It is not an error if the preferred replicas already lead."""
     request = ElectLeadersRequest(election_type=PREFERRED, topic_partitions=[TopicPartitions(topic=topic, partitions=list(partitions))])
 
@@ -69,7 +69,7 @@ def replica_order(first: int, node_ids: Sequence[int]) -> list[int]:
     return [*node_ids[at:], *node_ids[:at]]
 
 
-def _with_cluster(system: System, work: Callable[[ClusterClient], Awaitable[T]]) -> T:
+def _with_cluster(system: Nodes, work: Callable[[ClusterClient], Awaitable[T]]) -> T:
     async def run() -> T:
         async with open_cluster(system.bootstrap, client_id="bench", timeout_s=CHANGE_TIMEOUT_S) as cluster:
             return await work(cluster)

@@ -14,7 +14,7 @@ from raftkafka.cluster.bench.plan import Plan
 from raftkafka.cluster.bench.table import Table
 from raftkafka.cluster.bench.tls import connections_per_second
 from raftkafka.cluster.bench.warming import warm_up
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.nodes import Nodes
 
 LONE_RATE, FAST_LONE_RATE, BATCHED_RATE = 500, 2_000, 20_000
 LONE_CPU = f"warm: broker CPU per lone record, {LONE_RATE} per second"
@@ -35,7 +35,7 @@ class Throughput:
     consume_cpu_us: float
 
 
-def cold(table: Table, plan: Plan, cluster: System) -> None:
+def cold(table: Table, plan: Plan, cluster: Nodes) -> None:
     """Measures a cluster that has just started, which is what a test suite gets."""
     table.add("cold: memory per broker", "MB", cluster.name, measures.memory_mb(cluster))
     with paced_producer(cluster, LONE) as produce:
@@ -46,7 +46,7 @@ def cold(table: Table, plan: Plan, cluster: System) -> None:
     table.add("cold: CreateTopics, 1 partition", "ms", cluster.name, measures.create_topic_ms(cluster, count=20))
 
 
-def lone_records(table: Table, plan: Plan, cluster: System) -> None:
+def lone_records(table: Table, plan: Plan, cluster: Nodes) -> None:
     with paced_producer(cluster, LONE) as produce:
         # A JVM compiles a method after a number of calls, so the faster rate comes first.
         fast = _warm(table, plan, cluster, "lone records", lambda: produce(FAST_LONE_RATE, plan.sample_s), lambda each: each.cpu_us)
@@ -64,7 +64,7 @@ def lone_records(table: Table, plan: Plan, cluster: System) -> None:
         table.add("warm: highest sustained rate of lone records", "per second", cluster.name, highest)
 
 
-def batches(table: Table, plan: Plan, cluster: System) -> None:
+def batches(table: Table, plan: Plan, cluster: Nodes) -> None:
     with paced_producer(cluster, BATCHED) as produce:
         for sample in _warm(table, plan, cluster, BATCHED_CPU, lambda: produce(BATCHED_RATE, plan.sample_s), lambda each: each.cpu_us):
             table.add(BATCHED_CPU, "µs", cluster.name, sample.cpu_us)
@@ -75,14 +75,14 @@ def batches(table: Table, plan: Plan, cluster: System) -> None:
     table.add("warm: memory per broker", "MB", cluster.name, measures.memory_mb(cluster))
 
 
-def java_producer(table: Table, plan: Plan, cluster: System) -> None:
+def java_producer(table: Table, plan: Plan, cluster: Nodes) -> None:
     topic = measures.new_topic(cluster, partitions=PARTITIONS)
     rate = measures.java_produce_throughput(cluster, topic, count=plan.records_java)
     table.add("warm: produce 1 KiB with kafka-producer-perf-test", "MB/s", cluster.name, rate)
     measures.delete_topic(cluster, topic)
 
 
-def librdkafka_transactions(table: Table, plan: Plan, cluster: System) -> None:
+def librdkafka_transactions(table: Table, plan: Plan, cluster: Nodes) -> None:
     def sample() -> float:
         return transactions.transactions_per_second(cluster, seconds=plan.sample_s)
 
@@ -91,26 +91,26 @@ def librdkafka_transactions(table: Table, plan: Plan, cluster: System) -> None:
     table.add(f"{_COMMIT}, librdkafka", "ms", cluster.name, transactions.commit_to_reader_ms(cluster, count=plan.commits))
 
 
-def warm_up_java_transactions(_table: Table, plan: Plan, cluster: System) -> None:
+def warm_up_java_transactions(_table: Table, plan: Plan, cluster: Nodes) -> None:
     """The Java client uses a newer transaction protocol than librdkafka, so a JVM has more code to compile."""
-    if cluster.runs_on_jvm:
+    if cluster.is_apache_kafka:
         transactions.with_java(cluster, seconds=plan.jvm_warm_up_s, count=plan.commits)
 
 
-def warm_up_replication(_table: Table, plan: Plan, cluster: System) -> None:
+def warm_up_replication(_table: Table, plan: Plan, cluster: Nodes) -> None:
     """Prepares a new cluster for a measurement that has no warm-up of its own."""
-    if cluster.runs_on_jvm:
+    if cluster.is_apache_kafka:
         with paced_producer(cluster, LONE) as produce:
             produce(FAST_LONE_RATE, plan.jvm_warm_up_s)
 
 
-def java_transactions(table: Table, plan: Plan, cluster: System) -> None:
+def java_transactions(table: Table, plan: Plan, cluster: Nodes) -> None:
     rate, to_reader_ms = transactions.with_java(cluster, seconds=2 * plan.sample_s, count=plan.commits)
     table.add(f"{_TRANSACTIONS}, Java", "per second", cluster.name, rate)
     table.add(f"{_COMMIT}, Java", "ms", cluster.name, to_reader_ms)
 
 
-def over_tls(table: Table, plan: Plan, cluster: System) -> None:
+def over_tls(table: Table, plan: Plan, cluster: Nodes) -> None:
     _add_throughput(table, "warm, TLS", cluster, _warm_throughput(table, plan, cluster, "TLS", size_bytes=1024, count=plan.records_1k))
 
     def sample() -> float:
@@ -120,8 +120,8 @@ def over_tls(table: Table, plan: Plan, cluster: System) -> None:
         table.add("warm, TLS: new connections", "per second", cluster.name, rate)
 
 
-def _warm(table: Table, plan: Plan, cluster: System, load: str, sample: Callable[[], T], cost: Callable[[T], float]) -> list[T]:
-    warm = warm_up(sample, cost, limit_s=plan.warm_up_limit_s, at_least_s=plan.jvm_warm_up_s if cluster.runs_on_jvm else plan.warm_up_s)
+def _warm(table: Table, plan: Plan, cluster: Nodes, load: str, sample: Callable[[], T], cost: Callable[[T], float]) -> list[T]:
+    warm = warm_up(sample, cost, limit_s=plan.warm_up_limit_s, at_least_s=plan.jvm_warm_up_s if cluster.is_apache_kafka else plan.warm_up_s)
     title = f"warm-up time, {load.removeprefix('warm: broker CPU per ')}"
     table.add(title, "s", cluster.name, warm.seconds)
     if not warm.is_level:
@@ -129,20 +129,20 @@ def _warm(table: Table, plan: Plan, cluster: System, load: str, sample: Callable
     return warm.samples
 
 
-def _warm_throughput(table: Table, plan: Plan, cluster: System, load: str, *, size_bytes: int, count: int) -> list[Throughput]:
+def _warm_throughput(table: Table, plan: Plan, cluster: Nodes, load: str, *, size_bytes: int, count: int) -> list[Throughput]:
     def sample() -> Throughput:
         return _throughput(cluster, size_bytes=size_bytes, count=count)
 
     return _warm(table, plan, cluster, f"{load} at full speed", sample, lambda each: each.produce_cpu_us + each.consume_cpu_us)
 
 
-def _throughput(cluster: System, *, size_bytes: int, count: int) -> Throughput:
+def _throughput(cluster: Nodes, *, size_bytes: int, count: int) -> Throughput:
     topic = measures.new_topic(cluster, partitions=PARTITIONS)
-    at_start = cluster.cpu_s()
+    at_start = measures.total_cpu_s(cluster)
     produce_rate = measures.produce_throughput(cluster, topic, size_bytes=size_bytes, count=count)
-    between = cluster.cpu_s()
+    between = measures.total_cpu_s(cluster)
     consume_rate = measures.consume_throughput(cluster, topic, partitions=PARTITIONS, count=count)
-    at_end = cluster.cpu_s()
+    at_end = measures.total_cpu_s(cluster)
     measures.delete_topic(cluster, topic)
     return Throughput(
         produce_rate=produce_rate,
@@ -152,7 +152,7 @@ def _throughput(cluster: System, *, size_bytes: int, count: int) -> Throughput:
     )
 
 
-def _add_throughput(table: Table, state: str, cluster: System, samples: Sequence[Throughput]) -> None:
+def _add_throughput(table: Table, state: str, cluster: Nodes, samples: Sequence[Throughput]) -> None:
     for each in samples:
         for action, rate, cpu_us in (
             ("produce", each.produce_rate, each.produce_cpu_us),
@@ -162,7 +162,7 @@ def _add_throughput(table: Table, state: str, cluster: System, samples: Sequence
             table.add(f"{state}: {action} 1 KiB at full speed, broker CPU per record", "µs", cluster.name, cpu_us)
 
 
-def _add_latency(table: Table, title: str, cluster: System, samples: Sequence[Sample]) -> None:
+def _add_latency(table: Table, title: str, cluster: Nodes, samples: Sequence[Sample]) -> None:
     for name, values in (("p50", [each.p50_ms for each in samples]), ("p99", [each.p99_ms for each in samples])):
         for value in values:
             table.add(f"{title}, {name}", "ms", cluster.name, value)

@@ -17,12 +17,14 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
+import psutil
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from raftkafka.cluster.apache_kafka import run_tool
-from raftkafka.cluster.systems import Node, System
+from raftkafka.cluster.nodes import Nodes
+from raftkafka.cluster.processes import running_pid
 from raftkafka.cluster.waiting import wait_until
 
 READY_TIMEOUT_S = 120
@@ -36,16 +38,16 @@ time, so a slow JVM would build up a queue of many seconds, and the result would
 _numbers = itertools.count(int(time.time()))
 
 
-def admin(system: System) -> AdminClient:
+def admin(system: Nodes) -> AdminClient:
     return AdminClient({**system.client, "log_level": 0})
 
 
-def delete_topic(system: System, topic: str) -> None:
+def delete_topic(system: Nodes, topic: str) -> None:
     client = admin(system)
     client.delete_topics([topic])[topic].result(60)
 
 
-def ready(system: System, count: int) -> bool:
+def ready(system: Nodes, count: int) -> bool:
     """Whether a client sees at least `count` brokers, and they report the id of this cluster.
 
     The client reconnects quickly. Its backoff would otherwise count against a program that refuses connections while it starts.
@@ -58,19 +60,19 @@ def ready(system: System, count: int) -> bool:
     return metadata.cluster_id == system.layout.cluster_id and len(metadata.brokers) >= count
 
 
-def start_and_wait(system: System) -> tuple[float, float]:
+def start_and_wait(system: Nodes) -> tuple[float, float]:
     """Starts the cluster. Returns the seconds until a client sees all brokers, and the CPU seconds that the brokers used."""
     begin = time.monotonic()
-    system.start()
-    wait_until(lambda: ready(system, len(system.nodes)), timeout_s=READY_TIMEOUT_S, what=f"{system.name} to start", interval_s=0.01)
-    return time.monotonic() - begin, system.cpu_s()
+    system.start(system.node_ids)
+    wait_until(lambda: ready(system, len(system.node_ids)), timeout_s=READY_TIMEOUT_S, what=f"{system.name} to start", interval_s=0.01)
+    return time.monotonic() - begin, total_cpu_s(system)
 
 
-def new_topic(system: System, *, partitions: int, min_isr: int = 1, replicas: int | None = None) -> str:
+def new_topic(system: Nodes, *, partitions: int, min_isr: int = 1, replicas: int | None = None) -> str:
     """Creates a topic and waits until it has leaders."""
     name = f"bench-{next(_numbers)}"
     config = {"min.insync.replicas": str(min_isr)}
-    factor = replicas if replicas is not None else min(3, len(system.nodes))
+    factor = replicas if replicas is not None else min(3, len(system.node_ids))
     client = admin(system)
     client.create_topics([NewTopic(name, partitions, factor, config=config)])[name].result(60)
     wait_until(lambda: all_led(client, name, partitions), timeout_s=60, what=f"leaders of {name}")
@@ -82,7 +84,7 @@ def all_led(client: AdminClient, topic: str, partitions: int) -> bool:
     return len(found) == partitions and all(partition.leader >= 0 for partition in found.values())
 
 
-def produce_throughput(system: System, topic: str, *, size_bytes: int, count: int) -> float:
+def produce_throughput(system: Nodes, topic: str, *, size_bytes: int, count: int) -> float:
     """Returns the records per second with acks=all. librdkafka uses its defaults, except for a longer queue."""
     producer = Producer(
         {
@@ -108,7 +110,7 @@ def produce_throughput(system: System, topic: str, *, size_bytes: int, count: in
     return count / (time.monotonic() - begin)
 
 
-def consume_throughput(system: System, topic: str, *, partitions: int, count: int) -> float:
+def consume_throughput(system: Nodes, topic: str, *, partitions: int, count: int) -> float:
     """Returns the records per second, timed from the end of the first `consume` call that returns records."""
     consumer = Consumer(
         {
@@ -135,7 +137,7 @@ def consume_throughput(system: System, topic: str, *, partitions: int, count: in
     return (count - untimed) / elapsed
 
 
-def java_produce_throughput(system: System, topic: str, *, count: int) -> float:
+def java_produce_throughput(system: Nodes, topic: str, *, count: int) -> float:
     """Returns the MB/s that Apache Kafka's kafka-producer-perf-test reports for 1 KiB records and acks=all."""
     result = run_tool(
         "kafka-producer-perf-test",
@@ -170,7 +172,7 @@ def polled(producer: Producer) -> AbstractContextManager[None]:
     return repeated(lambda: producer.poll(0.1))
 
 
-def latency_ms(system: System, topic: str, *, rate: int, seconds: float) -> tuple[float, float]:
+def latency_ms(system: Nodes, topic: str, *, rate: int, seconds: float) -> tuple[float, float]:
     """Returns the p50 and p99 latency from `produce` to acknowledgement at a steady rate, with acks=all and linger.ms=0."""
     producer = Producer({**system.client, **STEADY_PRODUCER})
     producer.produce(topic, value=b"first")
@@ -194,14 +196,14 @@ def _timer(taken: list[float], sent_at: float) -> Callable[[Any, Any], None]:
     return delivered
 
 
-def fault_gap_s(system: System, *, number: signal.Signals, controller_too: bool) -> float:
+def fault_gap_s(system: Nodes, *, number: signal.Signals, controller_too: bool) -> float:
     """Sends a signal to a partition's leader, and returns the longest gap between that partition's acknowledgements. Restarts the node.
 
     The producer writes to a partition on every broker. If it knew only one broker, it would need up to a second to connect to another.
     It limits its backoff and refreshes its metadata often, so that it does not add seconds to a long outage.
     """
     client = admin(system)
-    node, topic, watched = partition_led_by(system, client, the_controller=controller_too)
+    node_id, topic, watched = partition_led_by(system, client, the_controller=controller_too)
     backoff = {"retry.backoff.max.ms": 200, "reconnect.backoff.max.ms": 200, "topic.metadata.refresh.interval.ms": 250}
     producer = Producer({**system.client, **STEADY_PRODUCER, **backoff})
     acknowledged: list[float] = []
@@ -213,23 +215,22 @@ def fault_gap_s(system: System, *, number: signal.Signals, controller_too: bool)
     def produce_for(seconds: float) -> None:
         end = time.monotonic() + seconds
         while time.monotonic() < end:
-            for partition in range(len(system.nodes)):
+            for partition in range(len(system.node_ids)):
                 producer.produce(topic, value=b"x", partition=partition, on_delivery=delivered)
             producer.poll(0)
             time.sleep(0.005)
 
     produce_for(2.0)
     fault_at = time.monotonic()
-    system.signal(node, number)
+    system.signal([node_id], number)
     produce_for(1.0)
     while not (acknowledged and acknowledged[-1] > fault_at + 0.9) and time.monotonic() < fault_at + 30:
         produce_for(0.2)
     producer.flush(30)
-    assert node.process is not None
-    node.process.wait(60)
-    system.start([node])
-    wait_until(lambda: ready(system, len(system.nodes)), timeout_s=READY_TIMEOUT_S, what="the node's return")
-    wait_until(lambda: in_sync(client, topic, len(system.nodes)), timeout_s=60, what="full ISR")
+    wait_until(lambda: not system.is_running(node_id), timeout_s=60, what="the node's exit")
+    system.start([node_id])
+    wait_until(lambda: ready(system, len(system.node_ids)), timeout_s=READY_TIMEOUT_S, what="the node's return")
+    wait_until(lambda: in_sync(client, topic, len(system.node_ids)), timeout_s=60, what="full ISR")
     around = [when for when in acknowledged if when > fault_at - 0.5]
     return max(later - earlier for earlier, later in itertools.pairwise(around))
 
@@ -239,44 +240,44 @@ def in_sync(client: AdminClient, topic: str, count: int) -> bool:
     return all(len(partition.isrs) == count for partition in found.values())
 
 
-def partition_led_by(system: System, client: AdminClient, *, the_controller: bool) -> tuple[Node, str, int]:
+def partition_led_by(system: Nodes, client: AdminClient, *, the_controller: bool) -> tuple[int, str, int]:
     """Creates a topic with one partition per broker. Returns the leader, topic and index of a partition that the active controller's node
     leads, or does not lead if `the_controller` is false.
     """
     for _ in range(30):
-        topic = new_topic(system, partitions=len(system.nodes), min_isr=2)
+        topic = new_topic(system, partitions=len(system.node_ids), min_isr=2)
         controller = active_controller(system)
         for partition in client.list_topics(topic, timeout=10).topics[topic].partitions.values():
             if (partition.leader == controller) == the_controller:
-                return system.node(partition.leader), topic, partition.id
+                return partition.leader, topic, partition.id
     raise TimeoutError("no topic got the leader that was wanted")
 
 
-def active_controller(system: System) -> int:
+def active_controller(system: Nodes) -> int:
     """Returns the leader of the metadata quorum. This uses Apache Kafka's tool, because a Metadata response names a random broker."""
     result = run_tool("kafka-metadata-quorum", "--bootstrap-server", system.bootstrap, "describe", "--status")
     return next(int(line.split(":")[1]) for line in result.lines if line.startswith("LeaderId:"))
 
 
-def create_topic_ms(system: System, *, count: int) -> float:
+def create_topic_ms(system: Nodes, *, count: int) -> float:
     """The median time of CreateTopics for one partition with three replicas."""
     client = admin(system)
     taken = []
     for _ in range(count):
         name = f"bench-{next(_numbers)}"
         begin = time.perf_counter()
-        client.create_topics([NewTopic(name, 1, min(3, len(system.nodes)))])[name].result(60)
+        client.create_topics([NewTopic(name, 1, min(3, len(system.node_ids)))])[name].result(60)
         taken.append(1000 * (time.perf_counter() - begin))
     return statistics.median(taken)
 
 
-def create_many_partitions_s(system: System, *, partitions: int) -> float:
+def create_many_partitions_s(system: Nodes, *, partitions: int) -> float:
     """Returns the seconds until a large topic is usable: CreateTopics has completed, and every partition has acknowledged a record."""
     name = f"bench-{next(_numbers)}"
     client = admin(system)
     producer = Producer({**system.client, "acks": "all", "log_level": 0})
     begin = time.monotonic()
-    client.create_topics([NewTopic(name, partitions, min(3, len(system.nodes)))])[name].result(120)
+    client.create_topics([NewTopic(name, partitions, min(3, len(system.node_ids)))])[name].result(120)
     for partition in range(partitions):
         producer.produce(name, value=b"x", partition=partition)
     if producer.flush(120):
@@ -286,9 +287,23 @@ def create_many_partitions_s(system: System, *, partitions: int) -> float:
     return taken
 
 
-def memory_mb(system: System) -> float:
+def memory_mb(system: Nodes) -> float:
     """The mean resident memory of a broker."""
-    return statistics.mean(node.memory_mb() for node in system.nodes)
+    return statistics.mean(process.memory_info().rss for process in _processes(system)) / 2**20
+
+
+def total_cpu_s(system: Nodes) -> float:
+    """Returns the user and system CPU time of all brokers so far."""
+    return cpu_s_of(_processes(system))
+
+
+def cpu_s_of(processes: list[psutil.Process]) -> float:
+    return sum(times.user + times.system for times in (each.cpu_times() for each in processes))
+
+
+def _processes(system: Nodes) -> list[psutil.Process]:
+    """Raises `ClusterError` if a broker has exited, because a measurement without it would look better."""
+    return [psutil.Process(running_pid(node)) for node in system.layout.nodes]
 
 
 def simulator_speeds(command: list[str]) -> list[float]:

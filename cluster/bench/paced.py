@@ -13,8 +13,8 @@ from functools import partial
 import attrs
 from confluent_kafka import Producer
 
-from raftkafka.cluster.bench.measures import delete_topic, new_topic, polled
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.bench.measures import delete_topic, new_topic, polled, total_cpu_s
+from raftkafka.cluster.nodes import Nodes
 
 PARTITIONS = 6
 SUSTAINED_MS = 50.0
@@ -46,7 +46,7 @@ class Sample:
 
 
 @contextmanager
-def paced_producer(system: System, load: Load) -> Iterator[Callable[[int, float], Sample]]:
+def paced_producer(system: Nodes, load: Load) -> Iterator[Callable[[int, float], Sample]]:
     """Creates a topic, and yields a function that produces to it at a given rate for a given number of seconds, with acks=all."""
     topic = new_topic(system, partitions=PARTITIONS)
     producer = Producer({**system.client, "acks": "all", "log_level": 0, **load.config})
@@ -58,7 +58,7 @@ def paced_producer(system: System, load: Load) -> Iterator[Callable[[int, float]
     delete_topic(system, topic)
 
 
-def _sample(system: System, producer: Producer, topic: str, load: Load, rate: int, seconds: float) -> Sample:
+def _sample(system: Nodes, producer: Producer, topic: str, load: Load, rate: int, seconds: float) -> Sample:
     latencies: list[float] = []
 
     def delivered(sent_at: float, error: object, _message: object) -> None:
@@ -68,7 +68,7 @@ def _sample(system: System, producer: Producer, topic: str, load: Load, rate: in
     value, count = b"x" * load.size_bytes, int(rate * seconds)
     # Lone records go to each partition in turn. For batches, librdkafka stays with one partition for a while.
     partitions = itertools.cycle(range(PARTITIONS) if load is LONE else (-1,))
-    cpu_before, begin = system.cpu_s(), time.perf_counter()
+    cpu_before, begin = total_cpu_s(system), time.perf_counter()
     for number in range(count):
         due = begin + number / rate
         if (early := due - time.perf_counter()) > 0:
@@ -80,7 +80,7 @@ def _sample(system: System, producer: Producer, topic: str, load: Load, rate: in
         raise TimeoutError(f"{system.name} did not acknowledge the records within {_DRAIN_TIMEOUT_S} s")
     ordered = sorted(latencies)
     return Sample(
-        cpu_us=1e6 * (system.cpu_s() - cpu_before) / len(latencies),
+        cpu_us=1e6 * (total_cpu_s(system) - cpu_before) / len(latencies),
         p50_ms=statistics.median(ordered),
         p99_ms=ordered[int(len(ordered) * 0.99)],
         is_sustained=len(latencies) == count and statistics.median(latencies[-max(1, count // 10) :]) < SUSTAINED_MS,

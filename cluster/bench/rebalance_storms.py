@@ -19,7 +19,7 @@ import attrs
 from confluent_kafka import Consumer, ShareConsumer, TopicPartition
 
 from raftkafka.cluster.bench.measures import latency_ms, new_topic
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.nodes import Nodes
 
 PROCESSES = 10
 RATE, SECONDS = 200, 30.0
@@ -61,7 +61,7 @@ class StormLatency:
     settled_s: float | None
 
 
-def measure_storm(system: System, name: str) -> StormLatency:
+def measure_storm(system: Nodes, name: str) -> StormLatency:
     """Starts the members of a scenario, and measures produce latency while they join."""
     storm = STORMS[name]
     topic, written = new_topic(system, partitions=storm.partitions), new_topic(system, partitions=3)
@@ -77,7 +77,7 @@ def measure_storm(system: System, name: str) -> StormLatency:
 
 
 @contextmanager
-def _members(system: System, topic: str, name: str, settled: list[float]) -> Iterator[None]:
+def _members(system: Nodes, topic: str, name: str, settled: list[float]) -> Iterator[None]:
     """Runs the members until the block ends. Appends to `settled` the time at which each process has all its assignments."""
     command = [sys.executable, "-P", "-m", "raftkafka.cluster.bench.rebalance_storms", system.bootstrap, topic, name]
     processes = [subprocess.Popen([*command, str(number)], stdout=subprocess.PIPE, text=True) for number in range(PROCESSES)]

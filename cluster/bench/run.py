@@ -30,7 +30,7 @@ from raftkafka.cluster.bench.plan import QUICK, Plan
 from raftkafka.cluster.bench.table import Table, log
 from raftkafka.cluster.bench.tls import encrypted
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.operating_system import cpu_model, raise_open_file_limit
 
 IDLE_CPU = "CPU of an idle `make cluster`, with its console"
@@ -38,7 +38,7 @@ FIRST_CLUSTER = "first `make cluster` in a fresh clone"
 SIMULATED_LOADS = (10, 50)
 """The simulated loads, in batches per virtual second."""
 
-Maker = Callable[[Path, int, systems.Settings], System]
+Maker = Callable[[Path, int, systems.Settings], Nodes]
 
 
 @attrs.frozen
@@ -52,7 +52,7 @@ class Subject:
 
 @attrs.frozen
 class Step:
-    measure: Callable[[Table, Plan, System], None]
+    measure: Callable[[Table, Plan, Nodes], None]
     parts: Collection[str] = ()
     """The options, such as `tls` for `--tls`, that select this step."""
     is_repeated: bool = attrs.field(default=True, kw_only=True)
@@ -144,7 +144,7 @@ def _measure(table: Table, plan: Plan, subjects: Sequence[Subject], directory: P
     has_java = any(subject.program is None for subject in subjects)
     defaults = {**groups.SETTINGS, **rebalance_storms.SETTINGS}
 
-    def run(steps: Sequence[Step], make: Callable[[Maker], System]) -> None:
+    def run(steps: Sequence[Step], make: Callable[[Maker], Nodes]) -> None:
         chosen = [step for step in steps if (not only or set(step.parts) & set(only)) and (has_java or not step.needs_java)]
         for subject, repetitions in _turns(subjects, plan.rounds) if chosen else ():
             with table.attempt(subject.name, "start"), _stopped_afterwards(make(subject.make), directory) as cluster:
@@ -179,15 +179,12 @@ def _turns(subjects: Sequence[Subject], rounds: int) -> Iterator[tuple[Subject, 
 
 
 @contextmanager
-def _stopped_afterwards(cluster: System, directory: Path) -> Iterator[System]:
-    """Kills the nodes and deletes their data. The last nodes of a quorum would wait in vain for a graceful shutdown."""
+def _stopped_afterwards(cluster: Nodes, directory: Path) -> Iterator[Nodes]:
+    """Kills the nodes and deletes their data."""
     try:
         yield cluster
     finally:
-        for node in cluster.nodes:
-            if node.process is not None:
-                node.process.kill()
-                node.process.wait()
+        cluster.close()
         shutil.rmtree(directory)
 
 

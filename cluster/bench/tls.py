@@ -15,7 +15,8 @@ import attrs
 
 from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.layout import NodeLayout
-from raftkafka.cluster.systems import System, second_address
+from raftkafka.cluster.nodes import Nodes
+from raftkafka.cluster.systems import second_address
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.api_versions import ApiVersionsRequest
@@ -25,7 +26,7 @@ _API_VERSIONS = encode_request(
 )
 
 
-def encrypted(make: Callable[..., System], directory: Path, node_count: int) -> System:
+def encrypted(make: Callable[..., Nodes], directory: Path, node_count: int) -> Nodes:
     """Returns a cluster whose client listener uses TLS with a P-256 key."""
     directory.mkdir(parents=True)
     authority = CertificateAuthority.make("bench")
@@ -47,10 +48,10 @@ def encrypted(make: Callable[..., System], directory: Path, node_count: int) -> 
     return attrs.evolve(system, security={"security.protocol": "SSL", "ssl.ca.location": str(directory / "ca.pem")})
 
 
-def connections_per_second(system: System, *, seconds: float) -> float:
+def connections_per_second(system: Nodes, *, seconds: float) -> float:
     """Returns the rate of sequential connections, each of which completes a TLS handshake and an ApiVersions request."""
     context = ssl.create_default_context(cafile=system.security["ssl.ca.location"])
-    port, count, begin = system.nodes[0].port, 0, time.monotonic()
+    port, count, begin = system.node(1).port, 0, time.monotonic()
     while time.monotonic() < begin + seconds:
         with (
             socket.create_connection(("127.0.0.1", port), timeout=10) as plain,

@@ -19,7 +19,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from raftkafka.cluster.apache_kafka import source_command
 from raftkafka.cluster.bench.measures import new_topic
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.nodes import Nodes
 
 PARTITIONS = 3
 RECORDS = 10
@@ -27,7 +27,7 @@ WARM_UP = 50
 _TIMEOUT_S = 30
 
 
-def transactions_per_second(system: System, *, seconds: float) -> float:
+def transactions_per_second(system: Nodes, *, seconds: float) -> float:
     """Returns the rate of sequential transactions of one producer."""
     topic = new_topic(system, partitions=PARTITIONS)
     producer = _producer(system, topic)
@@ -42,7 +42,7 @@ def transactions_per_second(system: System, *, seconds: float) -> float:
     return count / (time.monotonic() - begin)
 
 
-def commit_to_reader_ms(system: System, *, count: int) -> float:
+def commit_to_reader_ms(system: Nodes, *, count: int) -> float:
     """Returns the median time from a commit request until a waiting read_committed consumer gets the first record."""
     topic = new_topic(system, partitions=PARTITIONS)
     producer = _producer(system, topic)
@@ -77,7 +77,7 @@ def commit_to_reader_ms(system: System, *, count: int) -> float:
     return 1000 * statistics.median(arrived[number] - requested[number] for number in range(WARM_UP, WARM_UP + count))
 
 
-def with_java(system: System, *, seconds: float, count: int) -> tuple[float, float]:
+def with_java(system: Nodes, *, seconds: float, count: int) -> tuple[float, float]:
     """Returns both measurements for the Java client: transactions per second, and the median latency of `count` commits."""
     topic = new_topic(system, partitions=PARTITIONS)
     program = Path(__file__).with_name("Transactions.java")
@@ -89,7 +89,7 @@ def with_java(system: System, *, seconds: float, count: int) -> tuple[float, flo
     return a_second, to_reader_ms
 
 
-def _producer(system: System, transactional_id: str) -> Producer:
+def _producer(system: Nodes, transactional_id: str) -> Producer:
     producer = Producer({**system.client, "transactional.id": transactional_id, "linger.ms": 0, "log_level": 0})
     producer.init_transactions(_TIMEOUT_S)
     return producer

@@ -9,9 +9,10 @@ import trio
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.elastic.describe import describe_cluster
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.process_table import end_process
-from raftkafka.cluster.processes import ProcessState, pid_of, process_state, shut_down, start_node, startup_failure
+from raftkafka.cluster.processes import ProcessState, pid_of, process_state, require_started, shut_down
 from raftkafka.cluster.repair import mark_deleted_logs
 from raftkafka.cluster.snapshot import ClusterView
 from raftkafka.cluster.start_checks import require_usable_files
@@ -28,7 +29,7 @@ def start(layout: ClusterLayout, node: NodeLayout, ports: Reservation) -> None:
     if process_state(node) is ProcessState.STOPPED:
         require_usable_files(layout, [node])
         mark_deleted_logs(node)
-        start_node(layout, node, ports=ports)
+        Nodes(layout, ports).start([node.node_id])
 
 
 async def wait_until_unfenced(client: ClusterClient, node: NodeLayout) -> None:
@@ -36,8 +37,8 @@ async def wait_until_unfenced(client: ClusterClient, node: NodeLayout) -> None:
 
     async def is_unfenced() -> bool:
         is_live = node.node_id in (await describe_cluster(client)).live
-        if not is_live and pid_of(node) is None:
-            raise startup_failure(node)
+        if not is_live:
+            require_started([node])
         return is_live
 
     what = f"node {node.node_id} to be unfenced; its log is {node.log_path}"

@@ -1,12 +1,12 @@
 """Fault injection on real processes. Chaos runs, fault plans, the command line, the console and the test API all use this package.
 
-    injector = Injector(LocalNodes(layout))
+    injector = Injector(Nodes(layout))
     fault = injector.begin(parse_fault("kill leader:orders:0"))
     injector.end(fault)                     restarts the node, and waits until it serves again
 
 Read in this order:
 - `raftkafka.faults`: the kinds of fault, and how a fault is written. `targets` finds the nodes and partitions that it names.
-- `conditions`: what faults hold in force. `nodes` is the interface that applies it, and `fault_files` passes it to the nodes.
+- `conditions`: what faults hold in force. `raftkafka.cluster.nodes` applies it, and `fault_files` passes it to the nodes.
 - `injector`: starts and ends faults, combines those that overlap, and waits for recovery. `active_fault` is one running fault.
 - `process_faults`, `network_faults` and `leadership_faults`: what each kind does.
 - `plans`, `scenarios` and `runner`: faults over time. `command` is `raftkafka cluster inject`.

@@ -20,9 +20,9 @@ import attrs
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.cluster.faults.conditions import Conditions
-from raftkafka.cluster.faults.nodes import Nodes
 from raftkafka.cluster.faults.targets import Target, find_target
 from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.faults.kinds import Actions
 from raftkafka.faults.parser import Fault
 

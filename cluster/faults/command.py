@@ -12,12 +12,12 @@ from collections.abc import Callable, Sequence
 
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.injector import Injector
-from raftkafka.cluster.faults.nodes import LocalNodes
 from raftkafka.cluster.faults.plans import KAFKA_FAILOVER_S, Step
 from raftkafka.cluster.faults.runner import PlanRunner
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError, ClusterLayout
 from raftkafka.cluster.node_files import settings_of
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.settings import is_like_kafka
 from raftkafka.launcher import fault_signal_ignored
 
@@ -26,7 +26,7 @@ def inject(layout: ClusterLayout, steps: Sequence[Step], *, say: Callable[[str],
     """Executes the steps. Raises `ClusterError` if one failed or has not recovered, or if none could be injected."""
     stop = threading.Event()
     printer = _Printer(say, stop)
-    injector = Injector(LocalNodes(layout), on_begin=printer.began)
+    injector = Injector(Nodes(layout), on_begin=printer.began)
     if not injector.responsive_nodes():
         raise ClusterError(f"no node of cluster {layout.name} is running. Start it with `{advise(layout.name, 'cluster')}`.")
     injector.excuse_unhealthy_nodes()

@@ -21,8 +21,8 @@ import attrs
 from raftkafka.cluster.faults import leadership_faults, network_faults, process_faults  # noqa: F401  (they register the actions)
 from raftkafka.cluster.faults.active_fault import ACTIONS, POLL_S, ActiveFault, FaultRecord
 from raftkafka.cluster.faults.conditions import Conditions, combined
-from raftkafka.cluster.faults.nodes import Nodes
 from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.faults.kinds import KINDS, InvalidFault, Needs
 from raftkafka.faults.parser import Fault
 

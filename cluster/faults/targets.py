@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import attrs
 
-from raftkafka.cluster.faults.nodes import Nodes
 from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.faults.parser import node_ids_in
 
 if TYPE_CHECKING:

@@ -34,7 +34,6 @@ from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.reporting.progress import ProgressLine
 from jepsen_like.chaos.run import (
     HEALTHY_TIMEOUT_S,
-    READY_TIMEOUT_S,
     ChaosError,
     InvalidOptions,
     Options,
@@ -42,12 +41,15 @@ from jepsen_like.chaos.run import (
     interrupts,
     keep_logs,
     report_directory,
+    start_nodes,
 )
-from jepsen_like.chaos.systems import Cluster, make_cluster
+from jepsen_like.chaos.systems import make_cluster, version_of
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.capture_file import CAPTURE_DIR_KEY
-from raftkafka.cluster.faults.plans import KAFKA_FAILOVER_S, Step
+from raftkafka.cluster.faults.command import failover_s
+from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import poll_until
 from raftkafka.operating_system import raise_open_file_limit
 
@@ -83,27 +85,26 @@ def run_application(application: Application, options: Options) -> tuple[Report,
     with Reaper(scratch) as reaper, ProgressLine() as line, interrupts():
         captures = scratch / "captures"
         cluster = _make_cluster(options, scratch, captures)
-        cluster.system.on_launch = reaper.watch
+        cluster.on_launch = reaper.watch
         run = _Run(application, options, cluster=cluster, reaper=reaper, captures=captures, directory=report_directory(options), line=line)
         line.say(f"Report: {run.directory}")
         try:
             run.execute(plan if application.has_own_faults else None)
         finally:
-            cluster.kill(cluster.node_ids)
             cluster.close()
             keep_logs(cluster, run.directory, {})
         line.say("Analyzing what the brokers observed.\n")
         criteria = Criteria(max_outage_s=options.max_outage_s, fail_on=application.fail_on, needs_faults=bool(plan))
         verdict = analyze(run.observations(), run.ending, criteria)
     files = [*sorted(path.name for path in run.directory.iterdir()), "report.txt", "report.json", "junit.xml"]
-    report = Report(verdict=verdict, version=cluster.version, facts=run.facts(), command=options.command, files=files)
+    report = Report(verdict=verdict, version=version_of(cluster), facts=run.facts(), command=options.command, files=files)
     renderers = {"report.txt": report_text, "report.html": report_page, "report.json": report_json, "junit.xml": report_junit}
     for name, render in renderers.items():
         write_atomically(run.directory / name, render(report))
     return report, run.directory
 
 
-def _make_cluster(options: Options, scratch: Path, captures: Path) -> Cluster:
+def _make_cluster(options: Options, scratch: Path, captures: Path) -> Nodes:
     """An application's topics are created on first use, and survive the loss of one node."""
     if CAPTURE_DIR_KEY in options.settings:
         raise InvalidOptions(f"--run sets {CAPTURE_DIR_KEY} itself.")
@@ -152,7 +153,7 @@ class _Run:
         application: Application,
         options: Options,
         *,
-        cluster: Cluster,
+        cluster: Nodes,
         reaper: Reaper,
         captures: Path,
         directory: Path,
@@ -173,10 +174,8 @@ class _Run:
 
     def execute(self, plan: Sequence[Step] | None) -> None:
         """Runs the application under the plan, or under the default faults, and then the check."""
-        self._line.say(f"Starting {self._options.node_count} nodes of {self._cluster.version}.")
-        self._cluster.start(self._cluster.node_ids)
-        if not poll_until(self._cluster.is_healthy, timeout_s=READY_TIMEOUT_S, interval_s=0.1):
-            raise ChaosError(f"the cluster was not healthy within {READY_TIMEOUT_S:.0f} s; the logs are in {self.directory}.")
+        self._line.say(f"Starting {self._options.node_count} nodes of {version_of(self._cluster)}.")
+        start_nodes(self._cluster, self.directory)
         self._line.say(f"Starting the application with {BOOTSTRAP_VARIABLE}={self._cluster.bootstrap}.")
         self._start_s = time.time()
         command = self._start(self._application.command, "application.log")
@@ -250,15 +249,15 @@ class _Run:
                 return
         clock, stop = _FaultClock(self._start_s), threading.Event()
         seed, until_s = self._options.seed, clock.elapsed_s() + self._options.time_s
-        failover_s = KAFKA_FAILOVER_S if self._cluster.like_kafka else 0.0
+        longer_s = failover_s(self._cluster.layout)
         try:
             if plan is None:
                 # The first faults are completed however long they take, so that a slow machine does not weaken the test.
-                first = first_faults(read_captures(self._captures), seed=seed, failover_s=failover_s)
+                first = first_faults(read_captures(self._captures), seed=seed, failover_s=longer_s)
                 if not self._run_plan(command, first, clock, stop, until_s=None):
                     return
                 seen = read_captures(self._captures)
-                plan = further_faults(seen, seed=seed, time_s=until_s - clock.elapsed_s(), failover_s=failover_s)
+                plan = further_faults(seen, seed=seed, time_s=until_s - clock.elapsed_s(), failover_s=longer_s)
             self._run_plan(command, plan, clock, stop, until_s=until_s)
         finally:
             stop.set()

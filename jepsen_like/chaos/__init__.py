@@ -2,7 +2,7 @@
 
 Read in this order:
 - `run`: one run, from starting the cluster to writing the report.
-- `nemesis` executes and records a fault plan. `faults` connects it to `raftkafka.cluster.faults`, which has the faults themselves.
+- `nemesis` executes and records a fault plan. `raftkafka.cluster.faults` has the faults themselves.
 - `clients/`: the load. `reaper` cleans up if the run is killed.
 - `systems`: the clusters under test. `proxy` injects network faults between Apache Kafka's nodes.
 - `reporting/`: the verdicts and the reports.

@@ -11,13 +11,12 @@ import threading
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
-from jepsen_like.chaos.faults import ChaosNodes
-from jepsen_like.chaos.systems import Cluster
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.faults.runner import PlanRunner
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.nodes import Nodes
 
 
 class FaultHistory(Protocol):
@@ -35,13 +34,13 @@ class Nemesis(threading.Thread):
     unexpectedly, which the history does not show.
     """
 
-    def __init__(self, *, cluster: Cluster, plan: Sequence[Step], recording: FaultHistory, stop: threading.Event) -> None:
+    def __init__(self, *, cluster: Nodes, plan: Sequence[Step], recording: FaultHistory, stop: threading.Event) -> None:
         super().__init__(name="nemesis", daemon=True)
         self.records: list[FaultRecord] = []
         self.log: list[str] = []
         self.crashes: list[str] = []
         self.error: BaseException | None = None
-        self._injector = Injector(ChaosNodes(cluster), on_begin=self._began)
+        self._injector = Injector(cluster, on_begin=self._began)
         self._plan = plan
         self._recording = recording
         self._stop_event = stop

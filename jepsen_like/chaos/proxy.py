@@ -22,12 +22,10 @@ from collections.abc import Callable, Iterable, Mapping
 import attrs
 import trio
 
+from raftkafka.cluster.faults.conditions import Link
 from raftkafka.cluster.layout import HOST
 from raftkafka.cluster.ports import listen
 from raftkafka.cluster.process_table import has_connection
-
-Pair = tuple[int, int]
-"""A directed link: the ids of the sending and the receiving node."""
 
 _CHUNK_BYTES = 64 * 1024
 _MAX_BUFFERED_CHUNKS = 256
@@ -37,8 +35,8 @@ _MAX_BUFFERED_CHUNKS = 256
 class NetworkFaults:
     """The current network faults: the blocked links, and the delay of each slow link."""
 
-    cuts: frozenset[Pair] = frozenset()
-    delays_ms: Mapping[Pair, int] = attrs.field(factory=dict)
+    cuts: frozenset[Link] = frozenset()
+    delays_ms: Mapping[Link, int] = attrs.field(factory=dict)
 
 
 def node_of_connection(*, peer_port: int, local_port: int, pids: Mapping[int, int]) -> int | None:
@@ -62,7 +60,7 @@ class Proxies:
         """Starts a proxy in front of a port of this node, and returns the port of the proxy."""
         return trio.from_thread.run(self._add, node_id, target_port, trio_token=self._token)
 
-    def shape(self, *, cuts: Iterable[Pair], delays_ms: Mapping[Pair, int]) -> None:
+    def shape(self, *, cuts: Iterable[Link], delays_ms: Mapping[Link, int]) -> None:
         """Replaces the network faults. `cuts` are the blocked (from, to) links, and `delays_ms` the added latencies."""
         shape = NetworkFaults(cuts=frozenset(cuts), delays_ms=dict(delays_ms))
         trio.from_thread.run_sync(self._set, shape, trio_token=self._token)
@@ -107,7 +105,7 @@ class Proxies:
         self._nursery.start_soon(trio.serve_listeners, connected, [listener])
         return port
 
-    async def _carry(self, client: trio.SocketStream, target_port: int, *, there: Pair) -> None:
+    async def _carry(self, client: trio.SocketStream, target_port: int, *, there: Link) -> None:
         """Forwards one connection in both directions until either side closes it."""
         back = (there[1], there[0])
         async with client:
@@ -118,14 +116,14 @@ class Proxies:
                 return
             async with server, trio.open_nursery() as nursery:
 
-                async def pump(source: trio.SocketStream, target: trio.SocketStream, pair: Pair) -> None:
+                async def pump(source: trio.SocketStream, target: trio.SocketStream, pair: Link) -> None:
                     await self._pump(source, target, pair)
                     nursery.cancel_scope.cancel()
 
                 nursery.start_soon(pump, client, server, there)
                 nursery.start_soon(pump, server, client, back)
 
-    async def _pump(self, source: trio.SocketStream, target: trio.SocketStream, pair: Pair) -> None:
+    async def _pump(self, source: trio.SocketStream, target: trio.SocketStream, pair: Link) -> None:
         """Forwards bytes in one direction. Returns when the stream has ended and all its bytes are forwarded."""
         put, take = trio.open_memory_channel[tuple[float, bytes]](_MAX_BUFFERED_CHUNKS)
 
@@ -151,7 +149,7 @@ class Proxies:
                     nursery.cancel_scope.cancel()
                     return
 
-    async def _open(self, pair: Pair) -> None:
+    async def _open(self, pair: Link) -> None:
         """Waits until this link is not blocked."""
         while pair in self._shape.cuts:
             await self._changed.wait()

@@ -32,7 +32,6 @@ from jepsen_like.chaos.clients.session import TOPIC
 from jepsen_like.chaos.clients.share_worker import RECORD_LOCK_MS
 from jepsen_like.chaos.clients.steady import history_options, record_counts
 from jepsen_like.chaos.clients.worker import Consumers, Target, WorkloadSettings
-from jepsen_like.chaos.faults import require_supported
 from jepsen_like.chaos.nemesis import Nemesis
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
@@ -41,15 +40,18 @@ from jepsen_like.chaos.reporting.node_events import event_counts, late_fencings,
 from jepsen_like.chaos.reporting.progress import ProgressLine
 from jepsen_like.chaos.reporting.report import write_report
 from jepsen_like.chaos.reporting.verdicts import Report, Verdicts, verdicts_of
-from jepsen_like.chaos.systems import SYSTEMS, Cluster, KafkaUnavailable, make_cluster
+from jepsen_like.chaos.systems import SYSTEMS, adopt, hand_back, make_cluster, version_of
 from jepsen_like.checker import check
 from jepsen_like.checker.availability import fault_spans
 from jepsen_like.checker.operations import index_history
 from jepsen_like.checker.outages import outages
 from jepsen_like.history import read_history
 from raftkafka.base.atomic_files import write_atomically
+from raftkafka.cluster.apache_kafka import KafkaUnavailable
+from raftkafka.cluster.faults.injector import require_supported
 from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, KAFKA_FAILOVER_S, Step, faults_named, random_plan
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.nodes import Nodes, supported_needs
 from raftkafka.cluster.settings import node_settings
 from raftkafka.cluster.waiting import poll_until
 from raftkafka.faults.kinds import InvalidFault
@@ -130,12 +132,12 @@ def run_chaos(options: Options) -> RunResult:
             line.say(f"Report: {directory}")
             cluster = running or _make(options, scratch)
             if running is None:
-                cluster.system.on_launch = reaper.watch
-            log_starts = {node_id: path.stat().st_size for node_id, path in cluster.log_paths().items() if path.exists()}
+                cluster.on_launch = reaper.watch
+            log_starts = {node.node_id: node.log_path.stat().st_size for node in cluster.layout.nodes if node.log_path.exists()}
             report = Report(
                 options=_options_as_text(options, len(cluster.node_ids)),
-                version=cluster.version,
-                settings=dict(cluster.settings),
+                version=version_of(cluster),
+                settings={} if options.cluster else dict(cluster.layout.settings),
                 notes=[],
                 fault_log=[],
                 crashes=[],
@@ -153,12 +155,12 @@ def run_chaos(options: Options) -> RunResult:
                 raise ChaosError(f"the run could not be completed, because {error}") from None
             finally:
                 load.close()
-                _close(cluster, directory, log_starts, line)
+                _close(options, cluster, directory, log_starts, line)
         line.say("Checking the history.")
     return _check_and_report(options, directory, report)
 
 
-def _running(options: Options) -> Cluster | None:
+def _running(options: Options) -> Nodes | None:
     """Returns the existing cluster that the options name, if any."""
     if not options.cluster:
         return None
@@ -166,10 +168,8 @@ def _running(options: Options) -> Cluster | None:
         raise InvalidOptions("--name uses a running raftkafka cluster, so it cannot be combined with --system or --break.")
     if options.like_kafka or options.settings:
         raise InvalidOptions("--name changes no config of the running cluster. Give --like-kafka and --set to `raftkafka cluster up`.")
-    from jepsen_like.chaos.adopted import adopted
-
     try:
-        return adopted(options.cluster)
+        return adopt(options.cluster)
     except ClusterError as error:
         raise InvalidOptions(str(error)) from None
 
@@ -181,7 +181,7 @@ def _check_settings(options: Options) -> None:
         raise InvalidOptions(str(error)) from None
 
 
-MakeNemesis = Callable[[Cluster, Recording, threading.Event], Nemesis]
+MakeNemesis = Callable[[Nodes, Recording, threading.Event], Nemesis]
 
 
 def _nemesis(options: Options, node_ids: Sequence[int]) -> MakeNemesis:
@@ -194,7 +194,9 @@ def checked_plan(options: Options, node_ids: Sequence[int]) -> tuple[Step, ...]:
     """Returns the faults of a run. Raises `InvalidOptions` if the cluster cannot execute them."""
     try:
         plan = _plan(options)
-        require_supported(plan, system=options.system, node_ids=node_ids, is_adopted=bool(options.cluster))
+        supports = supported_needs(is_raftkafka=options.system == "raftkafka", has_control_sockets=not options.cluster)
+        for step in plan:
+            require_supported(step.fault, node_ids=node_ids, supports=supports)
     except InvalidFault as error:
         raise InvalidOptions(str(error)) from None
     return plan
@@ -227,7 +229,7 @@ def report_directory(options: Options) -> Path:
     raise ChaosError(f"too many reports with the same timestamp in {options.directory}. Try again.")
 
 
-def _make(options: Options, scratch: Path) -> Cluster:
+def _make(options: Options, scratch: Path) -> Nodes:
     try:
         return make_cluster(
             options.system,
@@ -242,23 +244,23 @@ def _make(options: Options, scratch: Path) -> Cluster:
         raise InvalidOptions(str(error)) from None
 
 
-def _target(options: Options, cluster: Cluster, directory: Path) -> Target:
+def _target(options: Options, cluster: Nodes, directory: Path) -> Target:
     return Target(
         client=cluster.client,
-        ports={node.node_id: node.port for node in cluster.system.nodes},
-        directory=str(cluster.system.nodes[0].directory.parent),
-        topic=f"chaos-{directory.name}" if cluster.is_adopted else TOPIC,
+        ports={node.node_id: node.port for node in cluster.layout.nodes},
+        directory=str(cluster.layout.directory),
+        topic=f"chaos-{directory.name}" if options.cluster else TOPIC,
         min_insync_replicas=options.settings.get("min.insync.replicas", ""),
     )
 
 
-def _prepare(options: Options, cluster: Cluster, load: Load, directory: Path, line: ProgressLine) -> None:
+def _prepare(options: Options, cluster: Nodes, load: Load, directory: Path, line: ProgressLine) -> None:
     """Starts the nodes and the client processes, and creates the topics. The run's clock does not run yet."""
-    if cluster.is_adopted:
-        line.say(f"Injecting faults into cluster {options.cluster} of {cluster.version}: {cluster.bootstrap}")
+    if options.cluster:
+        line.say(f"Injecting faults into cluster {options.cluster} of {version_of(cluster)}: {cluster.bootstrap}")
     else:
-        line.say(f"Starting {options.node_count} nodes of {cluster.version}.")
-        cluster.start(cluster.node_ids)
+        line.say(f"Starting {options.node_count} nodes of {version_of(cluster)}.")
+        start_nodes(cluster, directory)
     if not poll_until(cluster.is_healthy, timeout_s=READY_TIMEOUT_S, interval_s=0.1):
         raise ChaosError(f"the cluster was not healthy within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
     _require_network_control(cluster)
@@ -267,8 +269,19 @@ def _prepare(options: Options, cluster: Cluster, load: Load, directory: Path, li
         raise ChaosError(f"the new topics were not healthy within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
 
 
+def start_nodes(cluster: Nodes, directory: Path) -> None:
+    """Starts a new cluster, and waits until it is ready. Raises `ChaosError`."""
+    try:
+        cluster.start(cluster.node_ids)
+        is_ready = cluster.wait_until_ready(cluster.layout.nodes, timeout_s=READY_TIMEOUT_S)
+    except ClusterError as error:
+        raise ChaosError(str(error)) from None
+    if not is_ready:
+        raise ChaosError(f"the cluster was not ready within {READY_TIMEOUT_S:.0f} s; the logs are in {directory}.")
+
+
 def _run_workload(
-    options: Options, make_nemesis: MakeNemesis, cluster: Cluster, load: Load, directory: Path, report: Report, line: ProgressLine
+    options: Options, make_nemesis: MakeNemesis, cluster: Nodes, load: Load, directory: Path, report: Report, line: ProgressLine
 ) -> None:
     """Runs the workload and the faults, heals, and reads everything back. Ctrl-C skips ahead, so that the report is still written."""
     shares = options.workload.consumers is Consumers.SHARE
@@ -278,7 +291,7 @@ def _run_workload(
         **({"shared": options.workload.keys, "held_ms": RECORD_LOCK_MS} if shares else {}),
         **(history_options(options.workload) if options.workload.is_steady else {}),
         "transactions": False,
-        "system": cluster.version,
+        "system": version_of(cluster),
         "nodes": len(cluster.node_ids),
         "faults": options.faults,
         "broken_rules": options.broken_rules,
@@ -293,7 +306,7 @@ def _run_workload(
         # The loops end with the load, so that a slow recovery or a slow final read is not mistaken for a loss.
         with busy_loops(options.busy_loops) as loops:
             load.start(recording)
-            for thread in (nemesis, *([monitor] if cluster.is_adopted else [])):
+            for thread in (nemesis, *([monitor] if options.cluster else [])):
                 thread.start()
             try:
                 _watch(options, nemesis, load, recording, line)
@@ -308,7 +321,7 @@ def _run_workload(
         if report.has_own_clients:
             line.say("Reading everything back.")
             report.unread_reason = load.finish(reads_back=report.is_healthy) or (None if report.is_healthy else _NOT_RECOVERED)
-        if cluster.is_adopted:
+        if options.cluster:
             load.delete_topics()
     except KeyboardInterrupt:
         report.notes.append("Interrupted again before everything was read back.")
@@ -324,9 +337,9 @@ def _run_workload(
         recording.close()
 
 
-def _require_network_control(cluster: Cluster) -> None:
+def _require_network_control(cluster: Nodes) -> None:
     """Raises `ChaosError` if network faults would have no effect, because the report would then describe faults that never happened."""
-    if unidentified := cluster.network.unidentified():
+    if cluster.network is not None and (unidentified := cluster.network.unidentified()):
         raise ChaosError(
             f"cannot inject network faults: the connections of node {', '.join(map(str, unidentified))} were not found in the process "
             "table. Check that `java` is not a wrapper that starts the JVM as a child process, and that no sandbox hides other processes."
@@ -366,9 +379,9 @@ def _watch(
             end_s = max(end_s, now_s + options.min_after_plan_s)
 
 
-def _note_events(options: Options, cluster: Cluster, directory: Path, recording: Recording, report: Report) -> None:
-    """Collects the events before the nodes are stopped, because a graceful shutdown fences them too."""
-    logs = [path.read_text(errors="replace") for path in cluster.log_paths().values() if path.exists()]
+def _note_events(options: Options, cluster: Nodes, directory: Path, recording: Recording, report: Report) -> None:
+    """Collects the fencings, elections and session lapses from the nodes' logs."""
+    logs = [node.log_path.read_text(errors="replace") for node in cluster.layout.nodes if node.log_path.exists()]
     events = node_events((line for log in logs for line in log.splitlines()), start_epoch_s=recording.start_epoch_s)
     write_atomically(directory / "events.txt", "".join(f"{event}\n" for event in events))
     report.notes.append(event_counts(events))
@@ -376,7 +389,7 @@ def _note_events(options: Options, cluster: Cluster, directory: Path, recording:
         report.unprovoked_fencings.extend(late_fencings(events))
 
 
-def _heal(cluster: Cluster, nemesis: Nemesis, report: Report, line: ProgressLine) -> None:
+def _heal(cluster: Nodes, nemesis: Nemesis, report: Report, line: ProgressLine) -> None:
     """Ends every fault, and waits until the cluster is healthy."""
     nemesis.join(HEALTHY_TIMEOUT_S)
     nemesis.heal()
@@ -389,24 +402,27 @@ def _heal(cluster: Cluster, nemesis: Nemesis, report: Report, line: ProgressLine
         report.notes.append(f"Not recovered {HEALTHY_TIMEOUT_S:.0f} s after the last fault ended: {cluster.view()}")
 
 
-def _close(cluster: Cluster, directory: Path, log_starts: Mapping[int, int], line: ProgressLine) -> None:
-    """Stops the nodes and saves their logs. Ctrl-C skips the graceful shutdown of a temporary cluster, which the reaper then kills."""
-    line.say("Leaving the cluster running." if cluster.is_adopted else "Stopping the nodes.")
+def _close(options: Options, cluster: Nodes, directory: Path, log_starts: Mapping[int, int], line: ProgressLine) -> None:
+    """Kills the nodes of a temporary cluster, or hands an adopted one back, and saves the logs."""
+    line.say("Leaving the cluster running." if options.cluster else "Stopping the nodes.")
     try:
-        cluster.close()
+        if options.cluster:
+            hand_back(cluster)
+        else:
+            cluster.close()
     except KeyboardInterrupt:
-        if cluster.is_adopted:
+        if options.cluster:
             line.say("Interrupted. Faults may still be active; check the cluster with `raftkafka cluster status`.")
     finally:
         keep_logs(cluster, directory, log_starts)
 
 
-def keep_logs(cluster: Cluster, directory: Path, log_starts: Mapping[int, int]) -> None:
+def keep_logs(cluster: Nodes, directory: Path, log_starts: Mapping[int, int]) -> None:
     """Copies what the nodes have logged since the start of the run into the report directory."""
-    for node_id, path in cluster.log_paths().items():
-        if path.exists():
-            with path.open("rb") as log, (directory / f"node{node_id}.log").open("wb") as kept:
-                log.seek(log_starts.get(node_id, 0))
+    for node in cluster.layout.nodes:
+        if node.log_path.exists():
+            with node.log_path.open("rb") as log, (directory / f"node{node.node_id}.log").open("wb") as kept:
+                log.seek(log_starts.get(node.node_id, 0))
                 shutil.copyfileobj(log, kept)
 
 

@@ -8,7 +8,7 @@
         cluster.kill(cluster.leader_of("orders", 0))
 
 docs/testing/testing.md is the manual. Read `cluster` first, which is the public API. It calls a supervisor process (`supervisor_client`,
-`supervisor`), where `managed_cluster` and `nodes` do the work. `plugin` has the pytest fixtures, and `recording` keeps the trace for
+`supervisor`), where `managed_cluster` does the work. `plugin` has the pytest fixtures, and `recording` keeps the trace for
 failure reports. `http_api` offers the same methods to other languages.
 
 Every pytest run imports this package on its way to the plugin, so each name is imported on first use.

@@ -9,24 +9,28 @@ Invariants
 
 from __future__ import annotations
 
+import contextlib
 import threading
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from raftkafka.cluster.control_sockets import ControlSockets
 from raftkafka.cluster.faults.command import failover_s
 from raftkafka.cluster.faults.network_faults import link_faults
 from raftkafka.cluster.faults.plans import parse_plan, scenario_plan
-from raftkafka.cluster.fork_server import preload_client
-from raftkafka.cluster.layout import ClusterError, NodeLayout
-from raftkafka.cluster.processes import ProcessState, process_state, startup_failure
+from raftkafka.cluster.fork_server import ForkServer, preload_client
+from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.nodes import Nodes
+from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.securing import allow_user, is_secured
+from raftkafka.cluster.systems import temporary_layout
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.faults.parser import Fault, Requests, api_key_of, error_code_of, parse_fault, target_of
 from raftkafka.testing.managed_faults import ManagedFaults
-from raftkafka.testing.nodes import Nodes
-from raftkafka.testing.scratch import sweep
+from raftkafka.testing.node_settings import with_http_ports, write_cluster_files
+from raftkafka.testing.scratch import Scratch, sweep
 
 if TYPE_CHECKING:  # These are imported while the brokers start.
     from raftkafka.cluster.snapshot import ClusterView, PartitionView
@@ -45,6 +49,7 @@ class ManagedCluster:
         self._nodes: Nodes | None = None
         self._recording: Recording | None = None
         self._open_faults: ManagedFaults | None = None
+        self._resources = contextlib.ExitStack()
         self._lock = threading.Lock()
         """Held while the cluster is created, so that `close` misses no process or file."""
 
@@ -54,7 +59,13 @@ class ManagedCluster:
         """Starts the cluster, and returns the paths of its logs and the settings of its clients."""
         sweep()
         with self._lock:
-            nodes = self._nodes = Nodes(node_count=node_count, settings=settings, secure=secure)
+            server = self._resources.enter_context(ForkServer())  # first, so that it imports the broker while the files are written
+            scratch = self._resources.enter_context(contextlib.closing(Scratch()))
+            ports = self._resources.enter_context(Reservation())
+            layout = with_http_ports(temporary_layout(scratch.path, node_count, ports))
+            clients = write_cluster_files(layout, settings=settings, secure=secure)
+            nodes = self._nodes = Nodes(layout, ports, launch=server.launch, control_sockets=ControlSockets())
+            self._resources.callback(nodes.close)
             preload_client()
             nodes.start(nodes.node_ids)
         self._wait_until_ready()
@@ -69,13 +80,12 @@ class ManagedCluster:
             self._recording = Recording(nodes.layout, faults.records)
             nodes.on_state = self._recording.node_states
             threading.Thread(target=_run, args=(self._recording.follow,), daemon=True).start()
-        return {"log_paths": [str(node.log_path) for node in nodes.layout.nodes], "clients": nodes.clients}
+        return {"log_paths": [str(node.log_path) for node in nodes.layout.nodes], "clients": clients}
 
     def close(self) -> None:
         """Kills the brokers and deletes their files. The lock is never released, so no call in progress can create more."""
         self._lock.acquire()
-        if self._nodes is not None:
-            self._nodes.close()
+        self._resources.close()
 
     # --- topics and state
 
@@ -105,11 +115,7 @@ class ManagedCluster:
         )
 
     def wait_until_healthy(self, *, timeout_s: float) -> None:
-        def is_healthy() -> bool:
-            view = self._view()
-            return view is not None and view.all_unfenced(self._open_nodes.node_ids) and all(each.healthy for each in view.partitions)
-
-        wait_until(is_healthy, what="every replica to be in sync", timeout_s=timeout_s)
+        wait_until(lambda: self._open_nodes.is_healthy(except_for=self._silent), what="every replica to be in sync", timeout_s=timeout_s)
 
     # --- faults
 
@@ -200,15 +206,13 @@ class ManagedCluster:
         assert self._open_faults is not None
         return self._open_faults
 
-    def _reachable(self) -> list[NodeLayout]:
-        """Returns the nodes that are running, are not paused, and are not isolated from clients."""
-        silent = () if self._open_faults is None else self._faults.injector.conditions.silent
-        return [node for node in self._open_nodes.running() if node.node_id not in silent]
+    @property
+    def _silent(self) -> Collection[int]:
+        """The nodes that a fault keeps from responding to clients."""
+        return () if self._open_faults is None else self._faults.injector.conditions.silent
 
     def _view(self) -> ClusterView | None:
-        from raftkafka.cluster.snapshot import all_views, best_view
-
-        return best_view(_run(all_views, self._reachable()))
+        return self._open_nodes.view(except_for=self._silent)
 
     def _partition(self, topic: str, partition: int) -> PartitionView:
         view = self._view()
@@ -219,19 +223,12 @@ class ManagedCluster:
 
     def _wait_until_ready(self) -> None:
         """Waits until the running nodes see each other unfenced. If one of them exits, the error shows the end of its log."""
-        from raftkafka.cluster.snapshot import wait_until_ready
-
-        layout, nodes = self._open_nodes.layout, self._reachable()
+        layout, nodes = self._open_nodes.layout, [node for node in self._open_nodes.running() if node.node_id not in self._silent]
         if not layout.formed:
             nodes = list(layout.nodes)  # At the first start, a node that has exited already is a failure too.
-        if len(nodes) <= len(layout.nodes) // 2:
-            return
-        deadline = time.monotonic() + READY_TIMEOUT_S
-        while not _run(lambda: wait_until_ready(layout, nodes, timeout_s=0.5)):
-            _require_alive(nodes)
-            if time.monotonic() > deadline:
-                end_of_log = nodes[0].log_path.read_text(errors="replace")[-2000:]
-                raise ClusterError(f"the cluster is not ready after {READY_TIMEOUT_S:.0f} s. Node {nodes[0].node_id} logged:\n{end_of_log}")
+        if len(nodes) > len(layout.nodes) // 2 and not self._open_nodes.wait_until_ready(nodes, timeout_s=READY_TIMEOUT_S):
+            end_of_log = nodes[0].log_path.read_text(errors="replace")[-2000:]
+            raise ClusterError(f"the cluster is not ready after {READY_TIMEOUT_S:.0f} s. Node {nodes[0].node_id} logged:\n{end_of_log}")
 
     def _target(self, node_ids: Sequence[int], *, running: bool = False) -> str:
         """Returns the target that names these nodes. Rejects an unknown id, and with `running` a node that is down."""
@@ -245,9 +242,3 @@ def _run(work: Callable[..., Awaitable[T]], *arguments: object) -> T:
     import trio
 
     return trio.run(work, *arguments)
-
-
-def _require_alive(nodes: Sequence[NodeLayout]) -> None:
-    for node in nodes:
-        if process_state(node) is ProcessState.STOPPED:
-            raise startup_failure(node)

@@ -14,9 +14,9 @@ from raftkafka.cluster.faults.network_faults import counter_file
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.faults.runner import PlanRunner
 from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.faults.kinds import KINDS, NETWORK_PARTITIONS, Needs
 from raftkafka.faults.parser import Fault
-from raftkafka.testing.nodes import Nodes
 
 
 class ManagedFaults:

@@ -14,15 +14,24 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 
+import attrs
+
 from raftkafka.cluster import securing
-from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, save_layout
 from raftkafka.cluster.node_files import settings_of, write_node_files
-from raftkafka.cluster.systems import second_address
+from raftkafka.cluster.systems import SECOND_PORT_OFFSET, second_address
 
 TEST_DEFAULTS: Mapping[str, str] = {"offsets.topic.num.partitions": "5", "group.initial.rebalance.delay.ms": "0"}
 """These make a new consumer group usable at once."""
 
 _SUPER_USERS, _MECHANISMS, _PROTOCOLS = "super.users", "sasl.enabled.mechanisms", "listener.security.protocol.map"
+
+
+def with_http_ports(layout: ClusterLayout) -> ClusterLayout:
+    """Gives each node the second port beside its broker port for its HTTP endpoint, and saves the layout."""
+    layout = attrs.evolve(layout, nodes=tuple(attrs.evolve(node, http_port=node.port + SECOND_PORT_OFFSET) for node in layout.nodes))
+    save_layout(layout)
+    return layout
 
 
 def write_cluster_files(layout: ClusterLayout, *, settings: Mapping[str, str], secure: bool) -> dict[str, dict[str, str]]:

@@ -9,12 +9,11 @@ import contextlib
 import fcntl
 import os
 import shutil
-import signal
 import tempfile
 from pathlib import Path
 
 from raftkafka.cluster.layout import ClusterError, load_layout
-from raftkafka.cluster.processes import ProcessState, process_state, send_signal, wait_until_exited
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.systems import NAME
 
 PREFIX = "raftkafka-test-"
@@ -57,7 +56,5 @@ def sweep() -> None:
 
 def _end_nodes(home: Path) -> None:
     layout = load_layout(NAME, home=home)
-    for node in layout.nodes if layout is not None else ():
-        if process_state(node) is not ProcessState.STOPPED:
-            send_signal(node, signal.SIGKILL)
-            wait_until_exited(node, timeout_s=5)
+    if layout is not None:
+        Nodes(layout).close()

@@ -2,7 +2,6 @@
 
 import itertools
 import random
-import signal
 from types import SimpleNamespace
 
 import pytest
@@ -36,7 +35,7 @@ def test_a_pause_in_the_compilation_does_not_end_the_warm_up_of_a_jvm(monkeypatc
     clock = itertools.count(step=3)
     monkeypatch.setattr(warming, "time", SimpleNamespace(monotonic=lambda: next(clock)))
     costs = itertools.chain([50] * 10, itertools.repeat(30))
-    cluster = systems.System("cluster", [], runs_on_jvm=runs_on_jvm)
+    cluster = SimpleNamespace(name="cluster", is_apache_kafka=runs_on_jvm)
     assert set(loads._warm(Table(), Plan(), cluster, "load", lambda: next(costs), lambda cost: cost)) == {expected}
 
 
@@ -53,7 +52,7 @@ def test_no_latency_is_quoted_at_a_rate_that_one_system_does_not_sustain():
     table = Table()
     for name, latency, is_sustained in (("ours", 2.0, True), ("theirs", 7000.0, False)):
         sample = Sample(cpu_us=1, p50_ms=latency, p99_ms=latency, is_sustained=is_sustained)
-        loads._add_latency(table, "latency", systems.System(name, []), [sample])
+        loads._add_latency(table, "latency", SimpleNamespace(name=name), [sample])
     assert table.markdown(["ours", "theirs"]).splitlines()[2] == "| latency, p50 | not compared | rate not sustained | – |"
 
 
@@ -87,7 +86,6 @@ def test_a_paced_load_notices_a_cluster_that_does_not_keep_up(tmp_path):
         with paced_producer(cluster, LONE) as produce:
             sample = produce(200_000, 0.05)
     finally:
-        cluster.signal(cluster.nodes[0], signal.SIGKILL)
-        cluster.stop()
+        cluster.close()
     assert not sample.is_sustained
     assert sample.cpu_us > 0

@@ -9,31 +9,28 @@ from pathlib import Path
 import pytest
 
 from jepsen_like.chaos.nemesis import Nemesis
-from jepsen_like.chaos.proxy import Proxies
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.systems import Cluster
 from jepsen_like.history import read_history
+from raftkafka.cluster import systems
 from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.plans import parse_plan
-from raftkafka.cluster.systems import Node, System
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
 
 @pytest.fixture
-def cluster(tmp_path: Path) -> Iterator[Cluster]:
-    """Three processes that only sleep."""
-    nodes = [Node(number, 1, tmp_path / f"node{number}") for number in (1, 2, 3)]
-    for node in nodes:
-        node.directory.mkdir()
-    cluster = Cluster("fake", "fake 1", System("fake", nodes, lambda _path: ["sleep", "60"]), Proxies(pids=dict), {})
+def cluster(tmp_path: Path) -> Iterator[Nodes]:
+    """Three processes that only wait."""
+    cluster = systems.raftkafka(tmp_path, 3)
+    cluster.foreign_command = lambda path: ["tail", "-f", str(path)]
     cluster.start([1, 2, 3])
     yield cluster
     cluster.close()
 
 
-def test_fault_ends_in_the_history_when_its_nodes_serve_again(cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_fault_ends_in_the_history_when_its_nodes_serve_again(cluster: Nodes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     recording = Recording(tmp_path / "history.jsonl", {})
     polls: list[float] = []
 
@@ -59,7 +56,7 @@ def test_fault_ends_in_the_history_when_its_nodes_serve_again(cluster: Cluster, 
     assert record.began_s < record.ended_s < record.recovered_s
 
 
-def test_node_that_exits_unexpectedly_is_reported_and_restarted(cluster: Cluster, tmp_path: Path) -> None:
+def test_node_that_exits_unexpectedly_is_reported_and_restarted(cluster: Nodes, tmp_path: Path) -> None:
     cluster.kill([2])
     recording = Recording(tmp_path / "history.jsonl", {})
     nemesis = Nemesis(cluster=cluster, plan=(), recording=recording, stop=threading.Event())
@@ -69,13 +66,13 @@ def test_node_that_exits_unexpectedly_is_reported_and_restarted(cluster: Cluster
     assert set(cluster.pids()) == {1, 2, 3}
 
 
-def test_end_of_the_run_removes_the_active_faults(cluster: Cluster, tmp_path: Path) -> None:
+def test_end_of_the_run_removes_the_active_faults(cluster: Nodes, tmp_path: Path) -> None:
     recording, stop = Recording(tmp_path / "history.jsonl", {}), threading.Event()
     nemesis = Nemesis(cluster=cluster, plan=parse_plan("0 ms +600000 kill n1\n0 ms +600000 cut n2 n3"), recording=recording, stop=stop)
     nemesis.start()
-    wait_until(lambda: bool(cluster.cuts), what="the network partition")
+    wait_until(cluster.node(2).faults_path.exists, what="the network partition")
     assert nemesis.active_fault.startswith("kill node 1; ")
     stop.set()
     nemesis.join()
     recording.close()
-    assert (cluster.cuts, set(cluster.pids())) == (frozenset(), {1, 2, 3})
+    assert (cluster.node(2).faults_path.exists(), set(cluster.pids())) == (False, {1, 2, 3})

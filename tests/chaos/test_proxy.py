@@ -12,12 +12,12 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import attrs
 import pytest
 
 from jepsen_like.chaos import run
 from jepsen_like.chaos.proxy import Proxies, node_of_connection
-from jepsen_like.chaos.systems import Cluster
-from raftkafka.cluster.systems import Node, System
+from raftkafka.cluster import systems
 from raftkafka.cluster.waiting import TIMEOUT_S
 
 SHORT_S = 0.15
@@ -144,12 +144,12 @@ def test_the_node_behind_a_connection_is_found_by_its_process() -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.cluster
 def test_run_fails_when_the_proxies_cannot_identify_a_node(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """Node 1 has connected through a proxy. The process of node 2 has no connection, like a wrapper whose child is the JVM."""
     proxies = Proxies(pids=lambda: {1: os.getpid(), 2: os.getppid()})
-    cluster = Cluster("Apache Kafka", "", System("Apache Kafka", [Node(1, 1, tmp_path)], lambda _: ["sleep", "60"]), proxies, {})
+    cluster = attrs.evolve(systems.raftkafka(tmp_path / "nodes", 1), network=proxies)
     monkeypatch.setattr(run, "make_cluster", lambda *_, **__: cluster)
-    monkeypatch.setattr(Cluster, "is_healthy", lambda _: True)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = proxies.add(node_id=2, target_port=listener.getsockname()[1])
         with (

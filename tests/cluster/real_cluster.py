@@ -1,9 +1,4 @@
-"""A test cluster of real broker processes, in a temporary directory and on its own ports.
-
-Invariants
-- This object signals only the processes that it started, and `close` leaves none of them running.
-- Every broker has reported this cluster's id before a test may write, so a test never touches another cluster on the same ports.
-"""
+"""A cluster as `make cluster` configures it, with the queries and commands that tests need. `Nodes` runs its processes."""
 
 from __future__ import annotations
 
@@ -12,36 +7,31 @@ import gc
 import os
 import random
 import signal
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-import attrs
-import trio
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.cluster import commands
 from raftkafka.cluster.elastic import commands as elastic
-from raftkafka.cluster.fork_server import start_together
-from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout, save_layout
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout, load_layout
 from raftkafka.cluster.node_files import write_node_files
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.ports import Reservation, node_ports
-from raftkafka.cluster.processes import ProcessState, process_state, send_signal, start_process, wait_until_exited
+from raftkafka.cluster.processes import running_pid
 from raftkafka.cluster.securing import secure
-from raftkafka.cluster.snapshot import ClusterView, PartitionView, all_views, best_view, wait_until_ready
-from raftkafka.cluster.systems import temporary_layout
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.snapshot import ClusterView, PartitionView
+from raftkafka.cluster.systems import NAME, temporary_layout
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.balancing import NO_BALANCING
-
-READY_TIMEOUT_S = 30.0
 
 
 class RealCluster:
     """A cluster of `node_count` combined broker-controller nodes. `settings` are added to the configs that `make cluster` writes."""
 
     def __init__(self, directory: Path, *, node_count: int = 3, settings: Mapping[str, str] | None = None, secured: bool = False) -> None:
-        self._home = directory
-        self.ports = Reservation()
-        self.layout: ClusterLayout = temporary_layout(directory, node_count, self.ports)
+        ports = Reservation()
+        self.nodes = Nodes(temporary_layout(directory, node_count, ports), ports)
         if secured:
             secure(self.layout)
         for node in self.layout.nodes:
@@ -53,10 +43,14 @@ class RealCluster:
     def of_folder(cls, home: Path) -> RealCluster:
         """Returns the existing cluster named `test` in the clusters directory `home`."""
         cluster = cls.__new__(cls)
-        cluster._home, cluster.ports = home, Reservation()
-        with cluster._as_home():
-            cluster.layout = existing_layout("test")
+        layout = load_layout(NAME, home=home)
+        assert layout is not None
+        cluster.nodes = Nodes(layout)
         return cluster
+
+    @property
+    def layout(self) -> ClusterLayout:
+        return self.nodes.layout
 
     @property
     def bootstrap(self) -> str:
@@ -64,37 +58,29 @@ class RealCluster:
 
     @property
     def node_ids(self) -> list[int]:
-        return [node.node_id for node in self.layout.nodes]
+        return self.nodes.node_ids
 
     def node(self, node_id: int) -> NodeLayout:
         return self.layout.node(node_id)
 
     # --- starting, stopping and fault injection
 
-    def up(self, start_node: Callable[[NodeLayout], object] | None = None) -> None:
+    def up(self) -> None:
         """Starts all nodes, and returns when every broker is unfenced and reports this cluster's id."""
-        if start_node is None:
-            start_together(self.layout.nodes, ports=self.ports)
-        self.ports.close()
-        if start_node is not None:
-            for node in self.layout.nodes:
-                start_node(node)
-        self.wait_ready()
-        self.layout = attrs.evolve(self.layout, formed=True)
-        with self._as_home():
-            save_layout(self.layout)
+        self.nodes.start(self.node_ids)
+        self.nodes.ports.close()
+        self.wait_ready(self.layout.nodes)
+        self.nodes.mark_formed()
 
     def start(self, *node_ids: int) -> None:
         """Restarts nodes. With a majority running, returns when they are unfenced and the nodes that are still down are fenced.
 
         A node that was killed while there was no quorum keeps its session, and its leaderships, until the new controller times it out.
         """
-        for node_id in node_ids:
-            write_node_files(self.layout, self.node(node_id))
-            start_process(self.node(node_id))
-        if len(self.running()) > self.layout.node_count // 2:
-            self.wait_ready()
-            down = [node.node_id for node in self.layout.nodes if process_state(node) is ProcessState.STOPPED]
+        self.nodes.start(node_ids)
+        if len(self.nodes.running()) > self.layout.node_count // 2:
+            self.wait_ready(starting=[self.node(node_id) for node_id in node_ids])
+            down = [node_id for node_id in self.node_ids if not self.nodes.is_running(node_id)]
             if down:
                 wait_until(
                     lambda: (view := self.view()) and all(view.fenced.get(node_id, True) for node_id in down),
@@ -102,24 +88,22 @@ class RealCluster:
                 )
 
     def kill(self, *node_ids: int) -> None:
-        """Sends SIGKILL to all of these nodes, then waits for them to exit."""
-        for node_id in node_ids:
-            send_signal(self.node(node_id), signal.SIGKILL)
-        for node_id in node_ids:
-            assert wait_until_exited(self.node(node_id), timeout_s=5)
+        self.nodes.kill(self._alive(node_ids))
 
     def stop(self, *node_ids: int) -> None:
-        """Sends SIGTERM to all of these nodes, then waits for them to exit."""
-        for node_id in node_ids:
-            send_signal(self.node(node_id), signal.SIGTERM)
-        for node_id in node_ids:
-            assert wait_until_exited(self.node(node_id), timeout_s=20), f"node {node_id} did not stop:\n{self.log_of(node_id)[-2000:]}"
+        self.nodes.stop(self._alive(node_ids))
 
     def pause(self, node_id: int) -> None:
-        send_signal(self.node(node_id), signal.SIGSTOP)
+        self.nodes.signal(self._alive([node_id]), signal.SIGSTOP)
 
     def resume(self, node_id: int) -> None:
-        send_signal(self.node(node_id), signal.SIGCONT)
+        self.nodes.signal(self._alive([node_id]), signal.SIGCONT)
+
+    def _alive(self, node_ids: Sequence[int]) -> Sequence[int]:
+        """Fails the test if a node has exited by itself, which `Nodes` would skip."""
+        for node_id in node_ids:
+            running_pid(self.node(node_id))
+        return node_ids
 
     def partition(self, *node_ids: int, one_way: bool = False) -> None:
         """Isolates these nodes from the others with a network partition."""
@@ -160,24 +144,16 @@ class RealCluster:
         try:
             yield
         finally:
-            self.layout = existing_layout("test")
+            self.nodes.layout = existing_layout("test")
 
     def heal(self) -> None:
         with self._as_home():
             commands.heal(name="test")
 
-    def running(self) -> list[NodeLayout]:
-        return [node for node in self.layout.nodes if process_state(node) is ProcessState.RUNNING]
-
     def close(self) -> None:
         """Kills all nodes that have not exited."""
         gc.collect()  # A client in a reference cycle would keep reconnecting to these ports, which another test may use next.
-        self.ports.close()
-        left = [node for node in self.layout.nodes if process_state(node) is not ProcessState.STOPPED]
-        for node in left:
-            send_signal(node, signal.SIGKILL)
-        for node in left:
-            wait_until_exited(node, timeout_s=5)
+        self.nodes.close()
 
     def create_topic(self, name: str, *, partitions: int = 1, replicas: int = 1, config: Mapping[str, str] | None = None) -> None:
         """Creates a topic, which is usable as soon as this returns."""
@@ -187,18 +163,12 @@ class RealCluster:
 
     # --- cluster state
 
-    def wait_ready(self) -> None:
-        """Waits until every running broker sees every running broker as unfenced."""
-        running = self.running()
-        ready = trio.run(lambda: wait_until_ready(self.layout, running, timeout_s=READY_TIMEOUT_S))
-        assert ready, f"not ready in {READY_TIMEOUT_S:.0f} s:\n" + "\n".join(
-            self.log_of(node.node_id)[-1500:] for node in self.layout.nodes
-        )
+    def wait_ready(self, nodes: Sequence[NodeLayout] | None = None, *, starting: Sequence[NodeLayout] | None = None) -> None:
+        """Waits until these nodes, by default the running ones, see each other as unfenced."""
+        assert self.nodes.wait_until_ready(nodes or self.nodes.running(), timeout_s=TIMEOUT_S, starting=starting), "not ready"
 
     def view(self) -> ClusterView | None:
-        """Returns the cluster state from the most up-to-date node, or None if no node responds."""
-        running = self.running()
-        return best_view(trio.run(lambda: all_views(running)))
+        return self.nodes.view()
 
     def controller_id(self) -> int:
         """Waits for an active controller and returns its node id."""
@@ -218,13 +188,8 @@ class RealCluster:
 
     def wait_healed(self, *, timeout_s: float = 120.0) -> None:
         """Waits until every node is unfenced, and every partition has a leader and a full ISR."""
-
-        def healed() -> bool:
-            view = self.view()
-            return view is not None and view.all_unfenced(self.node_ids) and all(each.healthy for each in view.partitions)
-
         try:
-            wait_until(healed, timeout_s=timeout_s, what="the cluster is healthy again")
+            wait_until(self.nodes.is_healthy, timeout_s=timeout_s, what="the cluster is healthy again")
         except ClusterError as error:
             raise AssertionError(f"{error}\n{self.view()}") from None
 
@@ -236,7 +201,7 @@ class RealCluster:
     def _as_home(self) -> Iterator[None]:
         """Points $RAFTKAFKA_HOME, where the cluster commands look for clusters, at this cluster's home directory."""
         before = os.environ.get("RAFTKAFKA_HOME")
-        os.environ["RAFTKAFKA_HOME"] = str(self._home)
+        os.environ["RAFTKAFKA_HOME"] = str(self.layout.directory.parent)
         try:
             yield
         finally:

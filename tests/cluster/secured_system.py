@@ -16,6 +16,7 @@ from raftkafka.client.connection import RequestFailed
 from raftkafka.client.security import ClientSecurity
 from raftkafka.cluster import systems
 from raftkafka.cluster.layout import NodeLayout
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.metadata.acls import AclResource, Permission
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
@@ -58,7 +59,7 @@ def settings(node: NodeLayout) -> Mapping[str, object]:
 
 
 @contextlib.contextmanager
-def secured_system(kind: str, directory: Path, **more: object) -> Iterator[systems.System]:
+def secured_system(kind: str, directory: Path, **more: object) -> Iterator[Nodes]:
     """Starts a broker and yields it once it responds to the admin user.
 
     `kind` is "ours" or "apache". `more` holds extra configs, with underscores in place of dots.
@@ -71,18 +72,15 @@ def secured_system(kind: str, directory: Path, **more: object) -> Iterator[syste
         system = systems.raftkafka(directory, 1, all_settings)
     else:
         system = systems.apache_kafka(directory, 1, all_settings, jvm_flags=SMALL_HEAP)
-    system.start()
+    system.start(system.node_ids)
     try:
         wait_until(lambda: is_responding(system), what="a response to the admin user")
         yield system
     finally:
-        for node in system.nodes:
-            if node.process is not None:
-                node.process.kill()
-                node.process.wait()
+        system.close()
 
 
-def is_responding(system: systems.System) -> bool:
+def is_responding(system: Nodes) -> bool:
     async def ask(client: ClusterClient) -> bool:
         return bool(await client.brokers())
 
@@ -92,7 +90,7 @@ def is_responding(system: systems.System) -> bool:
         return False
 
 
-def as_user(system: systems.System, user: str, work: Any, *, timeout_s: float = 15) -> Any:
+def as_user(system: Nodes, user: str, work: Any, *, timeout_s: float = 15) -> Any:
     """Calls `work` with a client that is authenticated as `user`, and returns the result."""
 
     async def run() -> Any:

@@ -11,7 +11,7 @@ import pytest
 from raftkafka.broker.handlers import SUPPORTED_APIS
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import api_of
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.metadata.acls import CLUSTER_NAME, AclResource, Operation
 from raftkafka.protocol import messages
 from raftkafka.protocol.registry import APIS
@@ -430,7 +430,7 @@ def test_every_api_has_a_case() -> None:
 
 
 @pytest.fixture(scope="module", params=["ours", pytest.param("apache", marks=[pytest.mark.java])])
-def system(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[System]:
+def system(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
     with secured_system(request.param, tmp_path_factory.mktemp(request.param)) as running:
 
         async def prepare(client: ClusterClient) -> None:
@@ -445,7 +445,7 @@ def system(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
-def test_api_requires_its_permissions(system: System, case: Case) -> None:
+def test_api_requires_its_permissions(system: Nodes, case: Case) -> None:
     if case.needs_group and system.name != "raftkafka":
         pytest.skip("there is no such share group")
 
@@ -474,7 +474,7 @@ def _renamed(value: Any) -> Any:
 
 
 @pytest.mark.parametrize("case", [case for case in CASES if _renamed(case.request) != case.request], ids=lambda case: case.name)
-def test_unauthorized_client_cannot_tell_whether_a_topic_exists(system: System, case: Case) -> None:
+def test_unauthorized_client_cannot_tell_whether_a_topic_exists(system: Nodes, case: Case) -> None:
     if case.name in ("AlterShareGroupOffsets", "ElectLeaders") and system.name != "raftkafka":
         pytest.skip("the error response of Apache Kafka contains the topic id or a dump of the request")
 

@@ -253,7 +253,7 @@ BAD_SETTINGS = {
 @pytest.fixture
 def unstarted(tmp_path: Path) -> RealCluster:
     cluster = RealCluster(tmp_path, node_count=1)
-    cluster.ports.close()  # The tests start the broker as a user would.
+    cluster.nodes.ports.close()  # The tests start the broker as a user would.
     return cluster
 
 

@@ -274,4 +274,4 @@ def test_network_partition_injected_during_startup_is_applied(own_cluster: Start
         wait_until(
             lambda before=before: cluster.log_of(1).count("network-faults-changed") > before, what="the node applies the network partition"
         )
-        assert [node.node_id for node in cluster.running()] == [1]
+        assert [node.node_id for node in cluster.nodes.running()] == [1]

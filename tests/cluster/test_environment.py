@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import subprocess
 from pathlib import Path
@@ -42,11 +43,6 @@ def test_development_cluster_takes_configs_but_not_topology_from_the_environment
 
 
 def test_chaos_and_benchmark_brokers_inherit_no_kafka_variables(tmp_path: Path) -> None:
-    system = systems.raftkafka(tmp_path, 1)
-    system.command = lambda _: ["env"]
-    with mock.patch.dict(os.environ, VARIABLES):
-        system.start()
-    (node,) = system.nodes
-    assert node.process is not None and node.process.wait() == 0
-    names = {line.partition("=")[0] for line in (node.directory / "log").read_text(errors="replace").splitlines()}
-    assert "PATH" in names and not names & set(VARIABLES)
+    with contextlib.closing(systems.raftkafka(tmp_path, 1)) as system, mock.patch.dict(os.environ, VARIABLES):
+        system.start([1])
+        assert "PATH" in psutil.Process(system.pids()[1]).environ() and not kafka_variables_of(system.pids()[1])

@@ -49,7 +49,7 @@ def apache_kafka(tmp_path: Path) -> Iterator[str]:
         start_and_wait(system)
         yield system.bootstrap
     finally:
-        system.stop()
+        system.close()
 
 
 @pytest.fixture

@@ -19,6 +19,7 @@ from kafka import KafkaProducer
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster import systems
 from raftkafka.cluster.layout import NodeLayout
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.metadata.acls import AclResource, Operation
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
@@ -40,7 +41,7 @@ KEY = ec.generate_private_key(ec.SECP256R1())
 
 
 @pytest.fixture(scope="module")
-def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]:
+def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
     directory = tmp_path_factory.mktemp("sessions")
     public = json.loads(jwt.algorithms.ECAlgorithm.to_jwk(KEY.public_key()))
     (directory / "keys.json").write_text(json.dumps({"keys": [{**public, "kid": "one", "alg": "ES256"}]}))
@@ -55,7 +56,7 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]
         }
 
     running = systems.raftkafka(directory / "node", 1, settings)
-    running.start()
+    running.start(running.node_ids)
     try:
         wait_until(lambda: secured_system.is_responding(running), what="a response to the admin user")
 
@@ -68,10 +69,7 @@ def system(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]
         as_user(running, ADMIN, prepare)
         yield running
     finally:
-        for node in running.nodes:
-            assert node.process is not None
-            node.process.kill()
-            node.process.wait()
+        running.close()
 
 
 def _write_for(producer: Producer, seconds: float) -> tuple[int, list[KafkaError]]:
@@ -89,17 +87,17 @@ def _write_for(producer: Producer, seconds: float) -> tuple[int, list[KafkaError
     return len(acknowledged), [error for error in rejected if error]
 
 
-def _settings(system: systems.System, **other: Any) -> dict[str, Any]:
+def _settings(system: Nodes, **other: Any) -> dict[str, Any]:
     return {"bootstrap.servers": system.bootstrap, "security.protocol": "SASL_PLAINTEXT", "log_level": 0, **other}
 
 
-def test_confluent_kafka_reauthenticates_while_producing(system: systems.System) -> None:
+def test_confluent_kafka_reauthenticates_while_producing(system: Nodes) -> None:
     login = {"sasl.mechanism": "PLAIN", "sasl.username": BOB, "sasl.password": PASSWORDS[BOB]}
     acknowledged, rejected = _write_for(Producer(_settings(system, **login)), 3 * SESSION_MS / 1000)
     assert acknowledged > 50 and not rejected
 
 
-def test_kafka_python_reauthenticates_while_producing(system: systems.System) -> None:
+def test_kafka_python_reauthenticates_while_producing(system: Nodes) -> None:
     producer = KafkaProducer(bootstrap_servers=system.bootstrap, retries=0, enable_idempotence=False, **_PLAIN)
     end, sent = time.monotonic() + 3 * SESSION_MS / 1000, []
     while time.monotonic() < end:
@@ -109,7 +107,7 @@ def test_kafka_python_reauthenticates_while_producing(system: systems.System) ->
     producer.close()
 
 
-def test_aiokafka_reconnects_instead_of_reauthenticating_and_loses_nothing(system: systems.System) -> None:
+def test_aiokafka_reconnects_instead_of_reauthenticating_and_loses_nothing(system: Nodes) -> None:
     async def write_and_read() -> tuple[list[bytes], list[bytes]]:
         producer = aiokafka.AIOKafkaProducer(bootstrap_servers=system.bootstrap, enable_idempotence=True, **_PLAIN)
         consumer = aiokafka.AIOKafkaConsumer(bootstrap_servers=system.bootstrap, auto_offset_reset="earliest", **_PLAIN)
@@ -134,7 +132,7 @@ def test_aiokafka_reconnects_instead_of_reauthenticating_and_loses_nothing(syste
 
 
 @pytest.mark.java
-def test_java_client_reauthenticates_while_producing(system: systems.System, tmp_path: Path) -> None:
+def test_java_client_reauthenticates_while_producing(system: Nodes, tmp_path: Path) -> None:
     login = tmp_path / "bob.properties"
     login.write_text("".join(f"{key}={value}\n" for key, value in secured_system.client_keys(BOB).items()))
     amount = ("--num-records", str(3 * SESSION_MS // 10), "--throughput", "100", "--record-size", "10")
@@ -150,19 +148,19 @@ def _token(**claims: Any) -> str:
     return jwt.encode({"sub": BOB, "aud": "kafka", "iat": now, "exp": now + 60} | claims, KEY, algorithm="ES256", headers={"kid": "one"})
 
 
-def _bearer(system: systems.System, token: str) -> Producer:
+def _bearer(system: Nodes, token: str) -> Producer:
     def fresh(_: str) -> tuple[str, float]:
         return token, time.time() + 60
 
     return Producer(_settings(system, **{"sasl.mechanism": "OAUTHBEARER", "oauth_cb": fresh}))
 
 
-def test_valid_jwt_authenticates_a_producer(system: systems.System) -> None:
+def test_valid_jwt_authenticates_a_producer(system: Nodes) -> None:
     acknowledged, rejected = _write_for(_bearer(system, _token()), 0.3)
     assert acknowledged and not rejected
 
 
-def test_jwt_with_wrong_audience_or_no_signature_is_rejected(system: systems.System, tmp_path: Path) -> None:
+def test_jwt_with_wrong_audience_or_no_signature_is_rejected(system: Nodes, tmp_path: Path) -> None:
     for token in (
         _token(aud="others"),
         jwt.encode({"sub": ADMIN, "aud": "kafka", "iat": 1, "exp": int(time.time()) + 60}, None, algorithm="none"),

@@ -82,7 +82,7 @@ def listeners(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str,
         }
 
     running = systems.raftkafka(folder / "node", 1, settings)
-    running.start()
+    running.start(running.node_ids)
     try:
         wait_until(lambda: secured_system.is_responding(running), what="a response to the admin user")
         plaintext_listener = Listener("SASL_PLAINTEXT", running.bootstrap, folder)
@@ -94,10 +94,7 @@ def listeners(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Mapping[str,
         tls_listener = Listener("SASL_SSL", systems.second_address(running.layout.node(1)), folder)
         yield {listener.protocol: listener for listener in (plaintext_listener, tls_listener)}
     finally:
-        for node in running.nodes:
-            assert node.process is not None
-            node.process.kill()
-            node.process.wait()
+        running.close()
 
 
 def _rdkafka(listener: Listener, mechanism: str) -> dict[str, Any]:

@@ -70,7 +70,7 @@ def secured_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCl
     """Three secured brokers with one topic. The user bob authenticates with SCRAM, and may produce to it and consume it in group `bobs`."""
     cluster = RealCluster(tmp_path_factory.mktemp("secured"), secured=True)
     try:
-        cluster.layout = with_extra_ports(cluster.layout, cluster.ports)
+        cluster.nodes.layout = with_extra_ports(cluster.layout, cluster.nodes.ports)
         cluster.up()
         trio.run(_prepare, cluster)
         yield cluster
@@ -313,8 +313,8 @@ def test_raftkafka_commands_authenticate(secured_cluster: RealCluster, tmp_path:
 def test_nodes_authenticate_to_each_other_after_a_full_restart(own_cluster: Callable[..., RealCluster], tmp_path: Path) -> None:
     cluster = own_cluster(secured=True)
     cluster.kill(cluster.controller_id())
-    assert len(cluster.running()) == 2
-    cluster.kill(*(node.node_id for node in cluster.running()))
+    assert len(cluster.nodes.running()) == 2
+    cluster.kill(*(node.node_id for node in cluster.nodes.running()))
     cluster.start(*cluster.node_ids)
     view = cluster.view()
     assert view is not None and view.all_unfenced(cluster.node_ids)

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.cluster.bench.measures import memory_mb
 from raftkafka.cluster.waiting import TIMEOUT_S
 from tests.cluster.secured_system import ADMIN, as_user, secured_system
 
@@ -50,13 +51,12 @@ def closed_by_broker(connections: list[socket.socket], timeout_s: float) -> int:
 @pytest.mark.parametrize("first_bytes", [b"", struct.pack(">i", 500_000_000) + b"x"], ids=["silent", "announcing 500 MB"])
 def test_thousand_unauthenticated_connections_cost_little_and_are_closed(tmp_path: Path, first_bytes: bytes) -> None:
     with secured_system("ours", tmp_path, connections_max_idle_ms=IDLE_MS, socket_listen_backlog_size=CONNECTIONS) as system:
-        (node,) = system.nodes
-        before_mb = node.memory_mb()
-        with connected(node.port, first_bytes) as connections:
+        before_mb = memory_mb(system)
+        with connected(system.node(1).port, first_bytes) as connections:
 
             async def ask(client: ClusterClient) -> int:
                 return len(await client.brokers())
 
             assert as_user(system, ADMIN, ask) == 1
-            assert node.memory_mb() - before_mb < MAX_MB
+            assert memory_mb(system) - before_mb < MAX_MB
             assert closed_by_broker(connections, 3 * IDLE_MS / 1_000) == CONNECTIONS

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from raftkafka.cluster import systems
 from raftkafka.cluster.bench.measures import start_and_wait
+from raftkafka.cluster.nodes import Nodes
 
 RUNNING_KAFKA_PORT = "DIFFERENTIAL_KAFKA_PORT"
 """The environment variable with the local port of an Apache Kafka broker that this module has already started."""
@@ -63,15 +64,10 @@ def raftkafka(directory: Path) -> contextlib.AbstractContextManager[int]:
 
 
 @contextlib.contextmanager
-def _running(system: systems.System) -> Iterator[int]:
-    (node,) = system.nodes
-    try:
+def _running(system: Nodes) -> Iterator[int]:
+    with contextlib.closing(system):
         start_and_wait(system)
-        yield node.port
-    finally:
-        if node.process is not None:
-            node.process.kill()
-            node.process.wait()
+        yield system.node(1).port
 
 
 if __name__ == "__main__":

@@ -253,11 +253,12 @@ def test_pytest_plugin_gives_an_application_a_cluster(tmp_path: Path) -> None:
 
 def test_benchmark_reads_memory_and_cpu_time_without_proc(tmp_path: Path) -> None:
     script = """
-import os, pathlib, types
+import contextlib, pathlib, sys
 from raftkafka.cluster import systems
-from raftkafka.cluster.bench import run
-node = systems.Node(1, 0, pathlib.Path(), types.SimpleNamespace(pid=os.getpid()))
-assert node.memory_mb() > 1 and node.cpu_s() > 0
+from raftkafka.cluster.bench import measures, run
+with contextlib.closing(systems.raftkafka(pathlib.Path(sys.argv[1]), 1)) as nodes:
+    _, cpu_s = measures.start_and_wait(nodes)
+    assert measures.memory_mb(nodes) > 1 and cpu_s > 0
 print(run._machine())
 """
-    assert "(Emulated Mac)" in Mac(tmp_path).run([sys.executable, "-c", script])
+    assert "(Emulated Mac)" in Mac(tmp_path).run([sys.executable, "-c", script, str(tmp_path / "cluster")])

@@ -40,6 +40,7 @@ from raftkafka.cluster.layout import (
 )
 from raftkafka.cluster.lock import cluster_lock
 from raftkafka.cluster.node_files import http_address, server_properties, write_node_files
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.ports import Reservation, free_range, listen
 from raftkafka.cluster.process_table import command_line_of, end_process
 from raftkafka.cluster.processes import ProcessState, process_state, running_pid, start_process
@@ -244,7 +245,7 @@ def test_new_cluster_picks_other_ports_when_an_unknown_process_has_the_default(
     default = free_range(3)
     monkeypatch.setattr(commands, "DEFAULT_PORT", default)
     monkeypatch.setattr(commands, "owner_of", lambda port: "")
-    monkeypatch.setattr(commands, "start_together", lambda nodes, ports: pytest.fail(f"{nodes[0].port}"))
+    monkeypatch.setattr(Nodes, "start", lambda nodes, node_ids: pytest.fail(f"{nodes.node(1).port}"))
     with listen("127.0.0.1", default + 1), pytest.raises(pytest.fail.Exception, match=rf"^(?!{default})1\d\d92$"):
         commands.up(name="dev", node_count=None, first_port=None)
     assert f"port {default + 1} is in use by an unknown process" in capsys.readouterr().out
@@ -478,7 +479,8 @@ def test_startup_failure_shows_the_log_tail(layout: ClusterLayout, monkeypatch: 
 def test_startup_failure_reports_a_full_disk(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     node = layout.nodes[0]
     monkeypatch.setattr(processes.shutil, "disk_usage", lambda path: SimpleNamespace(free=4096))
-    assert "Its disk is full: 4 KB are left" in str(processes.startup_failure(node))
+    with pytest.raises(ClusterError, match="Its disk is full: 4 KB are left"):
+        processes.require_started([node])
 
 
 def test_kill_stops_the_node_and_prints_the_restart_command(running: ClusterLayout, capsys: pytest.CaptureFixture[str]) -> None:

@@ -20,9 +20,7 @@ from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.checker import Outcome, check
 from jepsen_like.history import read_history
-from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.waiting import wait_until
-from raftkafka.launcher import fault_signal_ignored
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import Load
 
@@ -47,16 +45,13 @@ def checkout(commit: str, target: Path) -> Path:
     return target
 
 
-def starter(source: Path) -> Callable[[NodeLayout], None]:
-    """Returns a function that starts a node with the code in `source` instead of this checkout."""
-
-    def start(node: NodeLayout) -> None:
-        command = [sys.executable, "-m", "raftkafka.cli.main", "broker", str(node.properties_path)]
-        with node.log_path.open("ab") as log, fault_signal_ignored():
-            process = subprocess.Popen(command, cwd=source, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
-        node.pid_path.write_text(f"{process.pid}\n")
-
-    return start
+def start_release(cluster: RealCluster, release: str, directory: Path) -> None:
+    """Starts the cluster with the code of a release. A node that restarts afterwards runs this checkout."""
+    source = checkout(RELEASES[release], directory)
+    in_source = ["sh", "-c", 'cd "$0" && exec "$@"', str(source)]
+    cluster.nodes.foreign_command = lambda path: [*in_source, sys.executable, "-m", "raftkafka.cli.main", "broker", str(path)]
+    cluster.up()
+    cluster.nodes.foreign_command = None
 
 
 def upgrade(cluster: RealCluster, wait_for_progress: Callable[[], None]) -> None:
@@ -85,11 +80,10 @@ def wait_for_every_client(load: ChaosLoad, recording: Recording) -> None:
 
 @pytest.mark.long
 def test_an_upgrade_from_version_1_under_a_producer_and_a_group_loses_nothing(tmp_path: Path) -> None:
-    start_old = starter(checkout(RELEASES["0.1.0"], tmp_path / "old"))
     cluster = RealCluster(tmp_path / "home")
     load = None
     try:
-        cluster.up(start_old)
+        start_release(cluster, "0.1.0", tmp_path / "old")
         load = Load(cluster)
         upgrade(cluster, load.wait_for_acks)
         load.finish_and_verify()
@@ -101,11 +95,10 @@ def test_an_upgrade_from_version_1_under_a_producer_and_a_group_loses_nothing(tm
 
 @pytest.mark.parametrize("release", [pytest.param("0.2.0", marks=pytest.mark.long), "0.3.0"])
 def test_an_upgrade_from_version_2_under_transactions_and_all_kinds_of_group_loses_nothing(release: str, tmp_path: Path) -> None:
-    start_old = starter(checkout(RELEASES[release], tmp_path / "old"))
     cluster = RealCluster(tmp_path / "home")
     with contextlib.ExitStack() as cleanup:
         cleanup.callback(cluster.close)
-        cluster.up(start_old)
+        start_release(cluster, release, tmp_path / "old")
         ports = {node.node_id: node.port for node in cluster.layout.nodes}
         target = Target(client={"bootstrap.servers": cluster.bootstrap}, ports=ports, directory=str(cluster.layout.directory), topic=TOPIC)
         load = ChaosLoad(target, STEADY, seed=1, reaper=cleanup.enter_context(Reaper(tmp_path / "scratch")), log=tmp_path / "clients.log")

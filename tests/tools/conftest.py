@@ -8,6 +8,7 @@ import pytest
 
 from raftkafka.cluster import systems
 from raftkafka.cluster.bench.measures import start_and_wait
+from raftkafka.cluster.nodes import Nodes
 from tests.cluster.conftest import balancing_cluster as balancing_cluster
 from tests.cluster.conftest import fresh_name as fresh_name
 from tests.cluster.conftest import own_cluster as own_cluster
@@ -27,7 +28,7 @@ def our_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluste
 
 
 @pytest.fixture(scope="session")
-def apache_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems.System]:
+def apache_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Nodes]:
     """One Apache Kafka 4.3.1 broker that allows everything for resources without ACLs. Tests are skipped if it is unavailable."""
     kafka_home()
     authorizer = {
@@ -40,7 +41,4 @@ def apache_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[systems
         start_and_wait(system)
         yield system
     finally:
-        for node in system.nodes:
-            if node.process is not None:
-                node.process.kill()
-                node.process.wait()
+        system.close()

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, AdminClient, ResourcePatternType, ResourceType
 
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.java.apache_kafka import run_tool as run_as_process
 from tests.java.tool_server import run_tool
@@ -25,7 +25,7 @@ Arguments = str
 
 
 @pytest.fixture(scope="module")
-def apache(apache_cluster: System) -> System:
+def apache(apache_cluster: Nodes) -> Nodes:
     """The broker with two topics that contain records, and a group that has consumed one of them."""
     for topic in ("read.ours", "read.java"):
         assert ours_only(apache_cluster, "kafka-topics", "--create", "--topic", topic, "--partitions", "3").exit_code == 0
@@ -79,14 +79,14 @@ def apache(apache_cluster: System) -> System:
         ("kafka-metadata-quorum", "describe --replication"),
     ],
 )
-def test_output_matches_apache_kafka(apache: System, tool: str, arguments: Arguments) -> None:
+def test_output_matches_apache_kafka(apache: Nodes, tool: str, arguments: Arguments) -> None:
     changing = re.compile(r"Epoch: \d+|\b\d{13}\b")
     if tool == "kafka-metadata-quorum":
         changing = re.compile(r"\b\d{2,}\b")
     assert_same(*both(apache, tool, *shlex.split(arguments)), normalise=lambda text: changing.sub("N", text))
 
 
-def test_producers_use_the_same_partitioner(apache: System) -> None:
+def test_producers_use_the_same_partitioner(apache: Nodes) -> None:
     """Both producers map keys to the same partitions. Apache Kafka's runs as a process, because it flushes only on exit."""
     lines = "".join(f"key{number}\tvalue{number}\n" for number in range(20))
     ours_only(apache, "kafka-topics", "--create", "--topic", "hashed", "--partitions", "3")
@@ -103,7 +103,7 @@ def test_producers_use_the_same_partitioner(apache: System) -> None:
     assert counts[0] == counts[1]
 
 
-def test_modifying_commands_match_apache_kafka(apache: System, tmp_path: Path) -> None:
+def test_modifying_commands_match_apache_kafka(apache: Nodes, tmp_path: Path) -> None:
     """Each implementation creates a topic, changes its configs, produces and deletes records, adds partitions and deletes it."""
     same = replacing("life.ours", "life.java")
 
@@ -132,7 +132,7 @@ def test_modifying_commands_match_apache_kafka(apache: System, tmp_path: Path) -
 
 
 @pytest.fixture(scope="module")
-def denied(apache: System) -> System:
+def denied(apache: Nodes) -> Nodes:
     """The broker with ACLs that deny all access to the topic `secret` and the group `secrets`."""
     ours_only(apache, "kafka-topics", "--create", "--topic", "secret")
     everything = ResourcePatternType.LITERAL, "User:*", "*", AclOperation.ALL, AclPermissionType.DENY
@@ -162,11 +162,11 @@ def denied(apache: System) -> System:
         ("kafka-console-consumer", "--topic read.ours --group secrets --timeout-ms 3000"),
     ],
 )
-def test_authorization_errors_match_apache_kafka(denied: System, tool: str, arguments: Arguments) -> None:
+def test_authorization_errors_match_apache_kafka(denied: Nodes, tool: str, arguments: Arguments) -> None:
     assert_same(*both(denied, tool, *shlex.split(arguments)))
 
 
-def test_delete_records_reports_authorization_failure(denied: System, tmp_path: Path) -> None:
+def test_delete_records_reports_authorization_failure(denied: Nodes, tmp_path: Path) -> None:
     """Our tool reports the error. Apache Kafka's waits a minute for the leader of a topic that it may not describe."""
     path = tmp_path / "offsets.json"
     path.write_text('{"partitions": [{"topic": "secret", "partition": 0, "offset": 1}]}')
@@ -174,7 +174,7 @@ def test_delete_records_reports_authorization_failure(denied: System, tmp_path: 
     assert "secret-0\terror: org.apache.kafka.common.errors.TopicAuthorizationException: " in done.stdout, done
 
 
-def test_removing_an_unknown_voter_fails(apache: System) -> None:
+def test_removing_an_unknown_voter_fails(apache: Nodes) -> None:
     voter = "remove-controller --controller-id 9 --controller-directory-id 3kFHlYBASI2ehLdkxqIQRA"
     ours, apaches = both(apache, "kafka-metadata-quorum", *shlex.split(voter))
     assert ours.exit_code == apaches.exit_code == 1

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 from confluent_kafka import Producer
 
-from raftkafka.cluster import systems
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 
@@ -84,7 +84,7 @@ def test_balance_shows_load_and_plans_no_moves_when_balanced(balancing_cluster: 
 
 
 @pytest.mark.java
-def test_apache_kafka_gets_the_metadata_only_report(apache_cluster: systems.System) -> None:
+def test_apache_kafka_gets_the_metadata_only_report(apache_cluster: Nodes) -> None:
     shown = balance(apache_cluster.bootstrap)
     assert shown.returncode == 0, shown
     assert shown.stdout.startswith("The brokers do not support BalanceCluster, which only raftkafka has, so their load is unknown.")

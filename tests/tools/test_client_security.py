@@ -261,15 +261,12 @@ def address(folder: Path) -> Iterator[str]:
         }
 
     running = systems.raftkafka(folder / "node", 1, settings)
-    running.start()
+    running.start(running.node_ids)
     try:
         wait_until(lambda: secured_system.is_responding(running), what="a response to the administrator")
         yield systems.second_address(running.layout.node(1))
     finally:
-        for node in running.nodes:
-            assert node.process is not None
-            node.process.kill()
-            node.process.wait()
+        running.close()
 
 
 def key_store(form: str, folder: Path) -> dict[str, str]:

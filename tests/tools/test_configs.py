@@ -14,7 +14,7 @@ from typing import Any
 import attrs
 import pytest
 
-from raftkafka.cluster.systems import System
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.tools.configs.key_list import settable_keys
 from raftkafka.tools.configs.settings_text import parse_pairs
 from raftkafka.tools.errors import ToolError
@@ -249,7 +249,7 @@ def test_invalid_quotas_are_rejected(configured: RealCluster) -> None:
 
 
 @on_a_cluster
-def test_credentials_on_apache_kafka(apache_cluster: System) -> None:
+def test_credentials_on_apache_kafka(apache_cluster: Nodes) -> None:
     matrix(
         apache_cluster,
         "--alter --user alice --add-config SCRAM-SHA-256=[iterations=5000,password=x]",

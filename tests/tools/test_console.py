@@ -15,8 +15,8 @@ import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import ToolResult
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.testing import Cluster
 from raftkafka.tools.run import run_tool
@@ -352,7 +352,7 @@ def test_offsets_formatter_matches_apache_kafka(cluster: RealCluster, topic: str
 
 
 @pytest.mark.java
-def test_console_tools_work_with_an_apache_kafka_broker(apache_cluster: systems.System, fresh_name: Callable[[str], str]) -> None:
+def test_console_tools_work_with_an_apache_kafka_broker(apache_cluster: Nodes, fresh_name: Callable[[str], str]) -> None:
     topic, group = fresh_name("foreign"), fresh_name("group")
     produced = ours_only(apache_cluster, PRODUCER, "--topic", topic, *KEYS, stdin="k1:one\nk2:two\n")
     assert (produced.exit_code, produced.stderr) == (0, "")

@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 from raftkafka.base.ids import DirectoryId, NodeId, TopicId
-from raftkafka.cluster import systems
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.group.records import CommittedOffset, GroupMetadata, MemberMetadata, group_record, offset_record
 from raftkafka.metadata.image import MetadataImage, to_snapshot
@@ -205,9 +205,9 @@ def test_output_matches_apache_kafka(
 
 
 @pytest.mark.java
-def test_kraft_metadata_log_shows_record_types(apache_cluster: systems.System, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_kraft_metadata_log_shows_record_types(apache_cluster: Nodes, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Our tool prints the batches, control records, record types and versions, but does not decode the records' fields."""
-    growing = next(apache_cluster.nodes[0].directory.rglob(f"__cluster_metadata-0/{NAME}.log"))
+    growing = next(apache_cluster.node(1).directory.rglob(f"__cluster_metadata-0/{NAME}.log"))
     (tmp_path / f"{NAME}.log").write_bytes(growing.read_bytes())
     arguments = ("--cluster-metadata-decoder", "--files", str(tmp_path / f"{NAME}.log"))
     _, out, _ = dump(capsys, *arguments)
@@ -218,9 +218,7 @@ def test_kraft_metadata_log_shows_record_types(apache_cluster: systems.System, t
 
 
 @pytest.mark.java
-def test_offsets_log_written_by_apache_kafka_is_decoded(
-    apache_cluster: systems.System, tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_offsets_log_written_by_apache_kafka_is_decoded(apache_cluster: Nodes, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """The log contains groups of both protocols."""
     bootstrap = {"bootstrap.servers": apache_cluster.bootstrap}
     producer = Producer(bootstrap)
@@ -232,7 +230,7 @@ def test_offsets_log_written_by_apache_kafka_is_decoded(
         assert consumer.consume(1, timeout=TIMEOUT_S)
         consumer.commit(asynchronous=False)
         consumer.close()
-    logs = [path for path in apache_cluster.nodes[0].directory.rglob(f"__consumer_offsets-*/{NAME}.log") if path.stat().st_size]
+    logs = [path for path in apache_cluster.node(1).directory.rglob(f"__consumer_offsets-*/{NAME}.log") if path.stat().st_size]
     assert logs
     for number, growing in enumerate(logs):
         (tmp_path / str(number)).mkdir()

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from raftkafka.cluster import systems
+from raftkafka.cluster.nodes import Nodes
 from tests.cluster.real_cluster import RealCluster
 from tests.java.tool_server import run_tool as run_apaches
 from tests.tools.compare import assert_same, both, ours_only, run_ours
@@ -88,7 +88,7 @@ def test_records_are_sent_in_transactions_of_a_given_length(cluster: RealCluster
     assert "\tCompleteCommit" in state.stdout
 
 
-def test_perf_tools_work_with_an_apache_kafka_broker(apache_cluster: systems.System, fresh_name: Callable[[str], str]) -> None:
+def test_perf_tools_work_with_an_apache_kafka_broker(apache_cluster: Nodes, fresh_name: Callable[[str], str]) -> None:
     topic = fresh_name("foreign")
     produced = ours_only(apache_cluster, PRODUCE, "--topic", topic, *load())
     assert produced.stdout.startswith(f"{RECORDS} records sent, "), produced

@@ -8,10 +8,10 @@ from collections.abc import Iterable, Iterator, Sequence
 import attrs
 
 from jepsen_like.chaos.recording import Recording
-from jepsen_like.chaos.systems import Cluster
 from jepsen_like.checker.availability import FaultSpan
 from jepsen_like.checker.outages import faults_during
 from jepsen_like.checker.values import Outage
+from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.snapshot import best_view
 
 SAMPLE_INTERVAL_S = 0.1
@@ -43,7 +43,7 @@ class FaultImpact:
 class AvailabilityMonitor(threading.Thread):
     """Samples the partition states until the run ends."""
 
-    def __init__(self, *, cluster: Cluster, recording: Recording, stop: threading.Event) -> None:
+    def __init__(self, *, cluster: Nodes, recording: Recording, stop: threading.Event) -> None:
         super().__init__(name="availability-monitor", daemon=True)
         self.samples: list[Sample] = []
         self.error: BaseException | None = None

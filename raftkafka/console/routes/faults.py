@@ -17,11 +17,11 @@ from starlette.routing import Route
 from raftkafka.base.ids import TopicPartition
 from raftkafka.base.program import program
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.cluster.faults.nodes import LocalNodes
 from raftkafka.cluster.faults.plans import scenario_plan
 from raftkafka.cluster.faults.scenarios import SCENARIOS, catalogue
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.leadership import make_leader
+from raftkafka.cluster.nodes import supported_needs
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import BadRequest, integer_field, json_handler, read_json_body, string_field
 from raftkafka.faults.kinds import KINDS, InvalidFault
@@ -105,7 +105,7 @@ def _inject(body: dict[str, Any]) -> Sequence[str]:
 
 
 def _is_available(kind: str) -> bool:
-    return KINDS[kind].needs in (None, *LocalNodes.supports)
+    return KINDS[kind].needs in (None, *supported_needs())
 
 
 def _ids(body: Body, key: str) -> str:

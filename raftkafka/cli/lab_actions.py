@@ -11,6 +11,7 @@ import attrs
 import click
 
 from raftkafka.base.advice import own_name
+from raftkafka.base.texts import say
 from raftkafka.cluster import commands as local_cluster
 from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, load_layout
 from raftkafka.cluster.processes import pid_of
@@ -18,10 +19,10 @@ from raftkafka.operating_system import usable_cpu_count
 from raftkafka.teaching.fault_plans import exercise_file
 from raftkafka.teaching.labs.catalog import LabError, has_lab_line, lab_named, lab_of, load_labs
 from raftkafka.teaching.labs.isolation import Job, grade_in_processes
+from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.real_nodes import SavedSolution, save_solutions
 from raftkafka.teaching.labs.report import Report
 from raftkafka.teaching.labs.submissions import FAULT_PLAN, Submission, find_submissions, is_fault_plan, read_submission, write_grades
-from raftkafka.teaching.labs.texts import printable, say
 from raftkafka.trace.page import page
 
 BASE_TIME_LIMIT_S = 30
@@ -185,4 +186,4 @@ class LabActions:
         return f"{own_name()} lab {shlex.join((*words, *(() if self._folder is None else ('--labs', str(self._folder)))))}"
 
     def _say(self, key: str, **values: object) -> str:
-        return say(key, self._language, **values)
+        return say(f"labs.{key}", self._language, **values)

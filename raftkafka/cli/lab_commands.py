@@ -42,7 +42,7 @@ def lab_command(name: str) -> Callable[[Callable[..., bool | None]], click.Comma
         def run(folder: Path | None, language: str, **options: Any) -> None:
             from raftkafka.cli.lab_actions import LabActions
             from raftkafka.teaching.labs.catalog import LabError
-            from raftkafka.teaching.labs.texts import printable
+            from raftkafka.teaching.labs.printing import printable
 
             try:
                 succeeded = function(LabActions(folder, language), **options)

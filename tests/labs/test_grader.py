@@ -10,6 +10,7 @@ import attrs
 import pytest
 
 from raftkafka.base.rules import Rule
+from raftkafka.base.texts import LANGUAGES, templates_of
 from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.teaching.labs import cluster_runs
 from raftkafka.teaching.labs.calls import Call, parameters_of
@@ -18,7 +19,6 @@ from raftkafka.teaching.labs.event_lines import fault_name
 from raftkafka.teaching.labs.grader import DEFAULT_SEEDS, check
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
-from raftkafka.teaching.labs.texts import LANGUAGES, all_texts
 from raftkafka.unsafe_decisions import VARIANTS, decisions_without
 from tests.labs.solutions import CORRECT, LABS, WRONG, reference, source
 
@@ -33,7 +33,7 @@ EXPLAINING_LINES = {
 
 
 def longest_phrase(key: str, language: str) -> str:
-    return max((literal for literal, *_ in string.Formatter().parse(all_texts()[key][language])), key=len).strip()
+    return max((literal for literal, *_ in string.Formatter().parse(templates_of(f"labs.{key}")[language])), key=len).strip()
 
 
 def unwrapped(text: str) -> str:
@@ -84,7 +84,7 @@ def test_report_counts_skipped_runs_apart_from_failed_ones(monkeypatch: pytest.M
 def test_every_fault_of_a_built_in_lab_has_a_name(lab: str) -> None:
     faults = [fault for scenario in LABS[lab].scenarios if scenario.plan for fault in scenario.plan.faults]
     faults += [Fault(at_ms=0, duration_ms=1, kind=kind, node="n1") for kind in LABS[lab].random_profile.faults.kinds]
-    assert [fault for fault in faults if fault_name(fault).key == "name-other"] == []
+    assert [fault for fault in faults if fault_name(fault).templates == templates_of("labs.name-other")] == []
 
 
 def test_failing_run_is_shrunk_and_shows_the_damage() -> None:
@@ -163,12 +163,6 @@ def test_solution_cannot_change_the_state_of_a_node() -> None:
 def test_bool_is_not_accepted_as_a_number() -> None:
     with pytest.raises(SolutionError, match="returned False"):
         Solution(source("elect-leader", "return False"), ["elect_leader"]).answer(LABS["elect-leader"].examples[0].call)
-
-
-def test_every_message_has_both_languages_with_the_same_placeholders() -> None:
-    for key, texts in all_texts().items():
-        english, korean = ({name for _, name, *_ in string.Formatter().parse(texts[each]) if name} for each in LANGUAGES)
-        assert korean == english, key
 
 
 @pytest.mark.parametrize("lab", LABS)

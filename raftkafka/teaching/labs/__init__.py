@@ -9,5 +9,5 @@ Read the modules in this order:
 5. `grader`: the score and the report. Up to here nothing needs processes, threads or signals, so the grader also runs in a browser.
 6. `isolation` and `submissions`: grading in separate processes, and grading a folder. `real_nodes`: solutions in real brokers.
 
-`texts.toml` holds every message in English and Korean.
+The messages are in `base/texts/labs.toml`.
 """

@@ -16,6 +16,7 @@ import attrs
 
 from raftkafka.base.data_files import COUNTEREXAMPLES
 from raftkafka.base.text_files import read_text_file
+from raftkafka.base.texts import LANGUAGES, say
 from raftkafka.broker.config.loader import ConfigError
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.cluster import SimCluster
@@ -25,7 +26,6 @@ from raftkafka.simulation.script import parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
 from raftkafka.teaching.labs.calls import Call, parameters_of
 from raftkafka.teaching.labs.contracts import CONTRACTS, mistake_in
-from raftkafka.teaching.labs.texts import LANGUAGES, say
 
 BUILTIN = Path(__file__).with_name("builtin")
 DEFAULT_PROFILE = "lesson"
@@ -80,11 +80,11 @@ class Lab:
 
     def starter(self, language: str) -> str:
         """Returns the file that a student starts from: the task and the empty functions."""
-        text = f"{self.title(language)}\n\n{self.tasks[language].strip()}\n\n{say('starter-rules', language, file=self.file_name)}"
+        text = f"{self.title(language)}\n\n{self.tasks[language].strip()}\n\n{say('labs.starter-rules', language, file=self.file_name)}"
         docstring = text.replace("\\", "\\\\").replace('"""', r"\"\"\"")
         functions = "".join(
             f"\n\ndef {function}(\n{''.join(f'    {name},{chr(10)}' for name in parameters_of(function))}):\n"
-            f"    raise NotImplementedError  # {say('starter-replace', language)}\n"
+            f"    raise NotImplementedError  # {say('labs.starter-replace', language)}\n"
             for function in self.functions
         )
         return f'# lab: {self.name}\n"""{docstring}\n"""\n{functions}'
@@ -102,7 +102,7 @@ def lab_named(labs: Mapping[str, Lab], name: str, language: str) -> Lab:
     """Returns the lab with this name, or raises `LabError` with the names that exist."""
     if name not in labs:
         names = difflib.get_close_matches(name, labs, n=1) or list(labs)
-        raise LabError(say("no-such-lab", language, name=repr(name), names=", ".join(names)))
+        raise LabError(say("labs.no-such-lab", language, name=repr(name), names=", ".join(names)))
     return labs[name]
 
 
@@ -119,7 +119,7 @@ def lab_of(labs: Mapping[str, Lab], source: str, language: str) -> Lab:
     for lab in labs.values():
         if any(f"def {function}(" in source for function in lab.functions):
             return lab
-    raise LabError(say("which-lab", language))
+    raise LabError(say("labs.which-lab", language))
 
 
 def _labs_in(folder: Path) -> dict[str, Lab]:

@@ -12,9 +12,9 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.texts import say
 from raftkafka.decisions.partitions import MAX_SEQUENCE
 from raftkafka.teaching.labs.calls import Call
-from raftkafka.teaching.labs.texts import say
 
 SAFETY, PROGRESS = "safety", "progress"
 
@@ -38,7 +38,7 @@ class WrongAnswer:
     printed: str = ""
 
     def explanation(self, language: str) -> str:
-        return say(self.mistake.key, language, answer=self.answer, **self.call.arguments, **self.mistake.values)
+        return say(f"labs.{self.mistake.key}", language, answer=self.answer, **self.call.arguments, **self.mistake.values)
 
 
 @attrs.frozen

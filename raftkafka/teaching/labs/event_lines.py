@@ -8,11 +8,11 @@ from typing import Any
 import attrs
 
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.texts import Phrase, catalogue, phrase, say, templates_of
 from raftkafka.simulation.events import US_PER_MS, US_PER_SECOND
 from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.world import CLIENT_PORT
 from raftkafka.teaching.labs.calls import Call
-from raftkafka.teaching.labs.texts import Phrase, all_texts, say
 
 RAFT_FUNCTIONS = frozenset({"grant_vote", "check_append", "advance_commit_index"})
 _FAULT_ENDS = {"kill": "restart", "stop": "restart", "power-off": "restart", "pause": "resume"}
@@ -20,7 +20,7 @@ _FAULT_ENDS = {"kill": "restart", "stop": "restart", "power-off": "restart", "pa
 
 @attrs.frozen
 class EventLine:
-    """One line of a trace. `key` names its text in `texts.toml`."""
+    """One line of a trace. `key` names its text in `labs.toml`."""
 
     at_us: int
     node: str
@@ -28,14 +28,14 @@ class EventLine:
     values: Mapping[str, Any] = attrs.field(factory=dict)
 
     def text(self, language: str, *, mark: str = " ") -> str:
-        return f"{mark} {self.at_us / US_PER_SECOND:7.3f} s  {self.node:<3} {say(self.key, language, **self.values)}"
+        return f"{mark} {self.at_us / US_PER_SECOND:7.3f} s  {self.node:<3} {say(f'labs.{self.key}', language, **self.values)}"
 
 
 def node_event(at_us: int, node: str, event: ObservedEvent, *, is_raft_lab: bool) -> EventLine | None:
     """Returns the line for an event that a node has logged, or None if the event does not concern this kind of lab."""
     is_about_partition = "partition" in event.fields
     key = f"{'partition' if is_about_partition else 'raft'}-{event.kind}"
-    if is_about_partition == is_raft_lab or key not in all_texts():
+    if is_about_partition == is_raft_lab or key not in catalogue("labs"):
         return None
     return EventLine(at_us, node, key, {name: list(value) if type(value) is tuple else value for name, value in event.fields.items()})
 
@@ -46,7 +46,7 @@ def fault_events(plan: FaultPlan, *, start_us: int, duration_ms: int) -> list[Ev
     for fault in plan.faults:
         kind, node = _described_kind(fault), "".join(fault.machines[:1])
         values = {"peer": fault.peer, "fault": fault_name(fault)}
-        begins = f"fault-{kind}" if f"fault-{kind}" in all_texts() else "fault-other"
+        begins = f"fault-{kind}" if f"fault-{kind}" in catalogue("labs") else "fault-other"
         lines.append(EventLine(start_us + fault.at_ms * US_PER_MS, node, begins, values))
         lines.append(
             EventLine(start_us + min(fault.end_ms, duration_ms) * US_PER_MS, node, f"fault-{_FAULT_ENDS.get(kind, 'end')}", values)
@@ -56,9 +56,9 @@ def fault_events(plan: FaultPlan, *, start_us: int, duration_ms: int) -> list[Ev
 
 def fault_name(fault: Fault) -> Phrase:
     """Returns the name of a fault in a student's words. A kind that only a lecturer's lab uses keeps the words of its plan."""
-    key = f"name-{_described_kind(fault)}"
+    key = f"labs.name-{_described_kind(fault)}"
     values = {"node": fault.node, "peer": fault.peer, "plan_line": " ".join(str(fault).split()[3:])}
-    return Phrase(key if key in all_texts() else "name-other", values)
+    return phrase(key if templates_of(key) else "labs.name-other", **values)
 
 
 def _described_kind(fault: Fault) -> str:

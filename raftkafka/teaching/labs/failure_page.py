@@ -6,11 +6,11 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.texts import say, translate
 from raftkafka.simulation.faults import Fault
 from raftkafka.teaching.labs.cluster_runs import ClusterRun
 from raftkafka.teaching.labs.event_lines import fault_name
 from raftkafka.teaching.labs.report import damage_text, partition_of
-from raftkafka.teaching.labs.texts import say
 from raftkafka.trace.focus import Focus
 from raftkafka.trace.phrases import Category
 from raftkafka.trace.replica_states import QUORUM
@@ -28,11 +28,11 @@ def viewer_data(run: ClusterRun, *, title: str, language: str) -> dict[str, Any]
         caption = f"{moment.node}: {moment.problem.explanation(language)}"
         focus = attrs.evolve(focus, at_us=moment.at_us, nodes=(moment.node,), caption=caption)
         content["moment"] = {"at": moment.at_us, "from": max(0, moment.at_us - SHOWN_US), "to": moment.at_us + SHOWN_US}
-    verdict = say("page-verdict", language)
+    verdict = say("labs.page-verdict", language)
     violation = str(focus.caption) if run.damage is None else damage_text(run, language)
     content["verdict"] = f"BROKEN: {verdict}"
     content["violations"] = [{"invariant": verdict, "statement": "", "text": violation, "before": "", "after": ""}]
-    content["faults"] = [[*row, fault_name(Fault.parse(row[4])).text(language)] for row in content["faults"]]
+    content["faults"] = [[*row, translate(fault_name(Fault.parse(row[4])), language)] for row in content["faults"]]
     return {**content, **_reworded_events(content, violation, language), "focus": focus.as_json()}
 
 
@@ -47,7 +47,7 @@ def _reworded_events(content: dict[str, Any], violation: str, language: str) -> 
             has_violation, text = True, violation
         elif category == Category.FAULT.value and text.startswith(("begins: ", "ends: ")):
             phase, _, line = text.partition(": ")  # The viewer finds causes by the phase, and translates it.
-            text = f"{phase}: {fault_name(Fault.parse(line)).text(language)}"
+            text = f"{phase}: {translate(fault_name(Fault.parse(line)), language)}"
         elif text.startswith(("pre vote rejected: ", "log truncated from " if subject == QUORUM else "log truncated: ")):
             continue  # No lab teaches the pre-vote, and another event reports the same truncation.
         if text == texts[row[4]]:

@@ -13,15 +13,16 @@ from fractions import Fraction
 
 import attrs
 
+from raftkafka.base.texts import say
 from raftkafka.teaching.labs.calls import Call
 from raftkafka.teaching.labs.catalog import Lab, Scenario
 from raftkafka.teaching.labs.cluster_runs import ClusterRun, shrunken
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY, WrongAnswer, mistake_in
 from raftkafka.teaching.labs.failure_page import viewer_data
+from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.report import Report, damage_text, paragraph, problem_lines, trace_lines
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
-from raftkafka.teaching.labs.texts import printable, say
 
 DEFAULT_SEEDS = 20
 MAX_FAILED_SEEDS = 3
@@ -61,7 +62,7 @@ def check(
     try:
         return _Grading(lab, load, language, on_progress).run(seeds)
     except SolutionError as error:
-        lines = [lab.title(language), "", *problem_lines(error, language), "", say("score", language, score=0)]
+        lines = [lab.title(language), "", *problem_lines(error, language), "", say("labs.score", language, score=0)]
         summary = printable(" ".join(error.explanation(language).split()))
         return Report(lab=lab.name, status="error", summary=summary, text=printable("\n".join(lines)))
 
@@ -89,7 +90,7 @@ class _Grading:
             raise errors[0]
         self._check_runs("scenarios", list(lab.scenarios), max_failures=len(lab.scenarios))
         random_runs = [
-            Scenario(seed=seed, profile=lab.random_profile, plan=None, situation={language: say("random-run", language, seed=seed)})
+            Scenario(seed=seed, profile=lab.random_profile, plan=None, situation={language: say("labs.random-run", language, seed=seed)})
             for seed in range(1, seeds + 1)
         ]
         self._check_runs("seeds", random_runs, max_failures=MAX_FAILED_SEEDS)
@@ -133,8 +134,10 @@ class _Grading:
 
     def _row(self, part: _Part) -> str:
         skipped = part.total - part.passed - part.failed
-        counts = say("counts-skipped" if skipped else "counts", self._language, passed=part.passed, failed=part.failed, skipped=skipped)
-        return f"  {'FAIL' if part.failed else 'ok  '}  {say(part.name, self._language)}: {counts}"
+        counts = say(
+            "labs.counts-skipped" if skipped else "labs.counts", self._language, passed=part.passed, failed=part.failed, skipped=skipped
+        )
+        return f"  {'FAIL' if part.failed else 'ok  '}  {say(f'labs.{part.name}', self._language)}: {counts}"
 
     def _report(self) -> Report:
         language = self._language
@@ -149,10 +152,10 @@ class _Grading:
             "",
             *map(self._row, self._parts),
             "",
-            *(say(f"{kind}-{'fails' if kind in violated else 'holds'}", language) for kind in (SAFETY, PROGRESS)),
+            *(say(f"labs.{kind}-{'fails' if kind in violated else 'holds'}", language) for kind in (SAFETY, PROGRESS)),
             *self._failure_lines(run),
             "",
-            say("score", language, score=score),
+            say("labs.score", language, score=score),
         ]
         return Report(
             lab=self._lab.name,
@@ -170,23 +173,23 @@ class _Grading:
             return run.moment.problem.explanation(self._language) if run.moment is not None else damage_text(run, self._language)
         if self._wrong_calls:
             return self._wrong_calls[0][0].explanation(self._language)
-        return say("not-repeatable", self._language) if self._failed_runs else ""
+        return say("labs.not-repeatable", self._language) if self._failed_runs else ""
 
     def _failure_lines(self, run: ClusterRun | None) -> Iterator[str]:
         """Yields the shrunken run, and one failed call for each other kind of mistake."""
         language, explained = self._language, set()
         if run is not None:
-            yield from _heading(say("trace-heading", language), run.scenario.situation[language])
+            yield from _heading(say("labs.trace-heading", language), run.scenario.situation[language])
             yield from trace_lines(run, language)
             if run.moment is not None:
-                yield from ("", say("marked-call", language), "", *problem_lines(run.moment.problem, language))
+                yield from ("", say("labs.marked-call", language), "", *problem_lines(run.moment.problem, language))
                 explained.add(_kind_of(run.moment.problem))
         elif self._failed_runs:
-            yield from ("", paragraph(say("not-repeatable", language)))
+            yield from ("", paragraph(say("labs.not-repeatable", language)))
         for problem, situation in self._wrong_calls:
             if _kind_of(problem) not in explained and len(explained) < MAX_EXPLAINED:
                 explained.add(_kind_of(problem))
-                yield from _heading(say("call-heading", language), situation)
+                yield from _heading(say("labs.call-heading", language), situation)
                 yield from problem_lines(problem, language)
 
 

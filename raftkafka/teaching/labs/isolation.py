@@ -23,13 +23,14 @@ import attrs
 import psutil
 
 from raftkafka.base.program import module
+from raftkafka.base.texts import say
 from raftkafka.operating_system import limit_cpu_time
 from raftkafka.teaching.fault_plans import check_plan
 from raftkafka.teaching.labs.catalog import load_labs
 from raftkafka.teaching.labs.grader import check
+from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.report import Report
 from raftkafka.teaching.labs.submissions import FAULT_PLAN
-from raftkafka.teaching.labs.texts import printable, say
 
 POLL_S = 0.05
 WALL_CLOCK_FACTOR = 10
@@ -115,8 +116,8 @@ class _Worker:
 
     def _unfinished(self, status: str) -> Report:
         job = self._job
-        text = say(status, job.language, seconds=job.time_limit_s, megabytes=job.memory_limit_mb, code=self._process.returncode)
-        return Report(lab=job.lab, status=status, summary=text, text=f"{text}\n\n{say('score', job.language, score=0)}")
+        text = say(f"labs.{status}", job.language, seconds=job.time_limit_s, megabytes=job.memory_limit_mb, code=self._process.returncode)
+        return Report(lab=job.lab, status=status, summary=text, text=f"{text}\n\n{say('labs.score', job.language, score=0)}")
 
 
 def _work(folder: Path) -> None:
@@ -140,7 +141,7 @@ def _check_fault_plan(job: Job) -> Report:
         status=status,
         score=score,
         summary=summary,
-        text=f"{text}\n\n{say('score', job.language, score=score)}",
+        text=f"{text}\n\n{say('labs.score', job.language, score=score)}",
         trace=grade.trace,
     )
 

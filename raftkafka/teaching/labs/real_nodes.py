@@ -12,11 +12,12 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.texts import say
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.teaching.labs.calls import Call
 from raftkafka.teaching.labs.contracts import WrongAnswer, mistake_in
+from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.solution import Solution, SolutionError
-from raftkafka.teaching.labs.texts import printable, say
 
 LOGGED_CALLS = 20
 """A node logs this many calls of each function, this many wrong answers and this many errors."""
@@ -65,7 +66,7 @@ class _LoggedSolution:
             self._log("error", call, error.explanation(self.language))
             raise
         mistake = mistake_in(call, answer)
-        returned = say("returned", self.language, answer=repr(answer))
+        returned = say("labs.returned", self.language, answer=repr(answer))
         if mistake is None:
             self._log("call", call, returned)
         else:

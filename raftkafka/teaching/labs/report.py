@@ -9,11 +9,11 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.texts import say, templates_of
 from raftkafka.teaching.labs.cluster_runs import ClusterRun
 from raftkafka.teaching.labs.contracts import WrongAnswer
 from raftkafka.teaching.labs.event_lines import EventLine
 from raftkafka.teaching.labs.solution import SolutionError
-from raftkafka.teaching.labs.texts import all_texts, say
 
 WIDTH = 100
 LINES_BEFORE, LINES_AFTER = 12, 6
@@ -71,9 +71,9 @@ def problem_lines(problem: WrongAnswer | SolutionError, language: str) -> Iterat
     if problem.call is not None:
         yield textwrap.fill(str(problem.call), WIDTH, initial_indent="    ", subsequent_indent="        ", break_long_words=False)
     if isinstance(problem, WrongAnswer):
-        yield f"    {say('returned', language, answer=repr(problem.answer))}"
+        yield f"    {say('labs.returned', language, answer=repr(problem.answer))}"
     if problem.printed:
-        yield f"    {say('printed', language)}\n{textwrap.indent(problem.printed.rstrip(), '        ')}"
+        yield f"    {say('labs.printed', language)}\n{textwrap.indent(problem.printed.rstrip(), '        ')}"
     yield ""
     yield paragraph(problem.explanation(language))
 
@@ -109,10 +109,10 @@ def trace_lines(run: ClusterRun, language: str) -> Iterator[str]:
 def damage_text(run: ClusterRun, language: str) -> str:
     """Returns a sentence about the check that failed in a run, and the partition and nodes that the check names."""
     assert run.damage is not None
-    key = f"damage-{run.damage.invariant.partition(' ')[0]}"
-    damage = say(key if key in all_texts() else "damage-other", language)
+    key = f"labs.damage-{run.damage.invariant.partition(' ')[0]}"
+    damage = say(key if templates_of(key) else "labs.damage-other", language)
     names = [name for name in (partition_of(run), *sorted(set(_NODE.findall(run.damage.text.splitlines()[0])))) if name]
-    return say("damage-names", language, damage=damage, names=", ".join(names)) if names else damage
+    return say("labs.damage-names", language, damage=damage, names=", ".join(names)) if names else damage
 
 
 def partition_of(run: ClusterRun) -> str | None:

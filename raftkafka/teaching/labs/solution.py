@@ -16,9 +16,9 @@ import types
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from raftkafka.base.texts import phrase, translate
 from raftkafka.teaching.labs.calls import Call, parameters_of
 from raftkafka.teaching.labs.contracts import CONTRACTS
-from raftkafka.teaching.labs.texts import Phrase, say
 
 MAX_STEPS_PER_CALL = 1_000_000
 MAX_PRINTED_CHARS = 1_000
@@ -30,14 +30,12 @@ class SolutionError(Exception):
     """A solution cannot be loaded, or one of its calls produced no usable answer."""
 
     def __init__(self, key: str, **values: Any) -> None:
-        super().__init__(say(key, "en", **values))
-        self._key = key
-        self._values = values
+        super().__init__(phrase(f"labs.{key}", **values))
         self.call: Call | None = None
         self.printed = ""
 
     def explanation(self, language: str) -> str:
-        return say(self._key, language, **self._values)
+        return translate(self.args[0], language)
 
 
 class _OutOfSteps(BaseException):
@@ -77,7 +75,7 @@ class Solution:
             if not contract.has_type(answer):
                 key = "returns-nothing" if answer is None else "wrong-type"
                 shown = self._guarded(lambda: reprlib.repr(answer))
-                raise SolutionError(key, function=call.function, answer=shown, type=Phrase(contract.returns))
+                raise SolutionError(key, function=call.function, answer=shown, type=phrase(f"labs.{contract.returns}"))
         except SolutionError as error:
             error.call, error.printed = call, self.printed
             raise
@@ -115,7 +113,7 @@ class Solution:
         lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame.f_code.co_filename == self._file_name]
         place = self._place(lines[-1]) if lines else self._file_name
         if isinstance(error, _OutOfSteps):
-            return SolutionError("endless-loop", steps=MAX_STEPS_PER_CALL, place=place)
+            return SolutionError("endless-loop", steps=f"{MAX_STEPS_PER_CALL:,}", place=place)
         if isinstance(error, NotImplementedError):
             return SolutionError("not-written", place=place)
         return SolutionError("exception", error=traceback.format_exception_only(error)[-1].strip()[:MAX_PRINTED_CHARS], place=place)

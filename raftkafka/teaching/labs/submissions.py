@@ -11,9 +11,10 @@ from typing import Any
 import attrs
 
 from raftkafka.base.text_files import UnreadableText, decode_text
+from raftkafka.base.texts import say
 from raftkafka.teaching.labs.catalog import LabError
+from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.report import Report
-from raftkafka.teaching.labs.texts import printable, say
 
 MAX_FILE_BYTES = 100_000
 FAULT_PLAN = "fault-plan"
@@ -53,14 +54,14 @@ def read_submission(path: Path, language: str) -> str:
     """Returns the text of a student's file. Raises `LabError` if it is unreadable or too large."""
     try:
         if not path.is_file():  # Opening a named pipe would block.
-            raise LabError(say("no-file", language, file=path))
+            raise LabError(say("labs.no-file", language, file=path))
         with path.open("rb") as file:
             data = file.read(MAX_FILE_BYTES + 1)
         if len(data) > MAX_FILE_BYTES:
-            raise LabError(say("file-too-large", language, file=path, limit=MAX_FILE_BYTES))
+            raise LabError(say("labs.file-too-large", language, file=path, limit=MAX_FILE_BYTES))
         return decode_text(data, comment_marks="#")
     except (OSError, UnreadableText) as error:
-        raise LabError(say("unreadable", language, file=path, error=error)) from None
+        raise LabError(say("labs.unreadable", language, file=path, error=error)) from None
 
 
 def write_grades(grades: Sequence[tuple[Submission, Report]], *, csv_path: Path, json_path: Path) -> None:

@@ -18,6 +18,7 @@ from importlib import resources
 from pathlib import Path
 
 import raftkafka
+from raftkafka.base import texts
 from raftkafka.base.data_files import CONFIGS
 from raftkafka.teaching.lessons import Lesson
 from raftkafka.teaching.site.lab_page import lecturer_files, write_lab_page
@@ -30,7 +31,7 @@ PYTHON, PLATFORM = "3.14", "pyemscripten_2026_0_wasm32"
 WHEELS = ("attrs==26.1.0", "cramjam==2.15.0", "msgpack==1.2.4", "xxhash==4.1.0")
 PYODIDE_FILES = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm", "pyodide-lock.json", "python_stdlib.zip")
 
-DATA = (("simulation", "counterexamples"), ("teaching", "labs"))
+DATA = (("base", "texts"), ("simulation", "counterexamples"), ("teaching", "labs"))
 """The data directories that Python reads in the browser."""
 HISTORY = ("__init__.py", "history.py", "checker")
 """The parts of `jepsen_like` that check the history of a run."""
@@ -133,8 +134,8 @@ def _wheels(cache: Path) -> list[Path]:
 def _write_program(program: Path, files: Path, wheels: list[Path], more_files: Mapping[str, Path]) -> None:
     """Writes two archives.
 
-    `program` holds the Python modules for the memory snapshot. `files` holds the native extensions and data files, which the browser needs
-    on its file system.
+    `program` holds the Python modules and catalogues for the memory snapshot. `files` holds the native extensions and data files, which
+    the browser needs on its file system.
     """
     kept = {name: path.read_bytes() for name, path in more_files.items()}
     with zipfile.ZipFile(program, "w", zipfile.ZIP_DEFLATED) as frozen:
@@ -146,7 +147,7 @@ def _write_program(program: Path, files: Path, wheels: list[Path], more_files: M
                     if wheel.name.endswith(f"{PLATFORM}.whl") and name.endswith((".py", ".so")):
                         kept[name] = parts.read(name)
         for name, path in _own_files():
-            if path.suffix == ".py":
+            if path.suffix == ".py" or path.parent == texts.FOLDER:
                 frozen.write(path, name)
             else:
                 kept[name] = path.read_bytes()

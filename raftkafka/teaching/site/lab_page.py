@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import raftkafka
+from raftkafka.base.texts import LANGUAGES
 from raftkafka.teaching.labs.catalog import Lab, load_labs
-from raftkafka.teaching.labs.texts import LANGUAGES
 from raftkafka.teaching.site.lab_tab import LECTURER_LABS
 from raftkafka.trace.page import empty_page
 

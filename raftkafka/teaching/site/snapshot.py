@@ -13,6 +13,8 @@ from collections.abc import Callable
 from importlib.machinery import SourceFileLoader
 from types import CodeType, ModuleType
 
+from raftkafka.base import texts
+
 NATIVE_EXTENSIONS = {"msgpack": "msgpack._cmsgpack", "xxhash": "xxhash._xxhash"}
 """The name of the native extension of each package that has one."""
 PROGRAMS = ("raftkafka.teaching.site.tab", "raftkafka.teaching.site.lab_tab")
@@ -24,7 +26,7 @@ _init_code: dict[str, CodeType] = {}
 
 
 def freeze(program: str) -> None:
-    """Imports every module that a run might need, because the snapshot keeps memory but no files."""
+    """Loads every module and catalogue that a run might need, because the snapshot keeps memory but no files."""
     for name, part in NATIVE_EXTENSIONS.items():
         sys.modules[part] = stub = ModuleType(part)
         stub.__dict__["__getattr__"] = lambda _: None
@@ -41,6 +43,8 @@ def freeze(program: str) -> None:
     for module in pkgutil.walk_packages([program]):
         if module.name.startswith(needed):
             importlib.import_module(module.name)
+    for path in texts.FOLDER.glob("*.toml"):
+        texts.catalogue(path.stem)
     for place in [place for place in sys.path_importer_cache if place.startswith(program)]:
         del sys.path_importer_cache[place]  # In the browser, this path contains different files.
 

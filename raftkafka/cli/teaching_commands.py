@@ -41,8 +41,9 @@ def learn(name: str | None, lang: str | None, live: bool, predict: bool | None, 
     import shlex
 
     from raftkafka.base.advice import in_checkout, own_name
+    from raftkafka.base.texts import ENGLISH, LANGUAGES
     from raftkafka.teaching.course import course, find_lesson
-    from raftkafka.teaching.lessons import ENGLISH, LANGUAGES, LessonError
+    from raftkafka.teaching.lessons import LessonError
     from raftkafka.teaching.terminal import Terminal
 
     language = lang or _language()

@@ -12,6 +12,6 @@ Read the modules in this order:
     terminal.py       presents a lesson for `raftkafka learn`
     live.py           runs a lesson's commands on a real cluster
     labs/             the exercises in which a student's function runs inside the nodes
-    fault_plans.py    the exercise in which a student writes a fault plan that loses data; its texts are in fault_plan_texts.py
+    fault_plans.py    the exercise in which a student writes a fault plan that loses data
     site/             builds and runs the web site
 """

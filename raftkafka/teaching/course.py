@@ -11,7 +11,8 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from raftkafka.base.text_files import UnreadableText, read_text_file
-from raftkafka.teaching.lessons import ENGLISH, LANGUAGES, Lesson, LessonError, parse_lesson
+from raftkafka.base.texts import ENGLISH, LANGUAGES
+from raftkafka.teaching.lessons import Lesson, LessonError, parse_lesson
 
 BUILT_IN = Path(__file__).parent / "lessons"
 SUFFIX = ".txt"

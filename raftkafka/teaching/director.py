@@ -19,6 +19,7 @@ from typing import Any, assert_never, cast
 import attrs
 
 from raftkafka.base.rules import UnknownRule, rule_named
+from raftkafka.base.texts import ENGLISH
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan
@@ -28,7 +29,7 @@ from raftkafka.simulation.script import Script
 from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
 from raftkafka.teaching.cluster_state import ClusterState
 from raftkafka.teaching.expressions import evaluate, explain, fill, match_pattern, shown
-from raftkafka.teaching.lessons import BROKEN, ENGLISH, GOOD, LOST, Instruction, LessonError, Part, Prediction, Step, Text, Verb
+from raftkafka.teaching.lessons import BROKEN, GOOD, LOST, Instruction, LessonError, Part, Prediction, Step, Text, Verb
 from raftkafka.trace.event_log import EventLog, TraceLine
 
 MAX_DURATION_MS = 20_000

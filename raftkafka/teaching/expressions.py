@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from types import CodeType
 from typing import Any
 
+from raftkafka.base.texts import particle
 from raftkafka.teaching.lessons import LessonError
 
 PLACEHOLDER = re.compile(r"\{([^{}/]+)\}(?:\{(\w+)/(\w+)\})?")
@@ -22,7 +23,6 @@ ALLOWED = (
     *(ast.BoolOp, ast.boolop, ast.UnaryOp, ast.Not, ast.USub, ast.BinOp, ast.Add, ast.Sub, ast.Compare, ast.cmpop),
 )
 FUNCTIONS = {"len": len, "min": min, "max": max}
-DIGITS_WITH_FINAL_CONSONANT, DIGITS_WITH_FINAL_L = "013678", "178"
 
 
 def evaluate(expression: str, names: Mapping[str, Any]) -> Any:
@@ -51,7 +51,7 @@ def fill(text: str, names: Mapping[str, Any]) -> str:
 
     def replace(found: re.Match[str]) -> str:
         value = shown(evaluate(found[1].strip(), names))
-        return value + (_particle(value, found[2], found[3]) if found[2] else "")
+        return value + (particle(value, found[2], found[3]) if found[2] else "")
 
     return PLACEHOLDER.sub(replace, text)
 
@@ -81,14 +81,6 @@ def match_pattern(pattern: str, text: str, known: Mapping[str, Any], *, is_whole
     if found is None:
         return None
     return {name: int(value) if value.isdecimal() else value for name, value in zip(names, found.groups(), strict=True)}
-
-
-def _particle(value: str, after_consonant: str, after_vowel: str) -> str:
-    """Chooses the form of a Korean particle for a number or a host name, both of which end with a digit."""
-    last = value[-1:]
-    if not last or (after_consonant == "으로" and last in DIGITS_WITH_FINAL_L):
-        return after_vowel
-    return after_consonant if last in DIGITS_WITH_FINAL_CONSONANT else after_vowel
 
 
 @functools.cache

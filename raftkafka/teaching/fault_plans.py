@@ -11,13 +11,13 @@ from __future__ import annotations
 import functools
 import random
 import unicodedata
-from collections.abc import Mapping
 from textwrap import fill
 from typing import Any
 
 import attrs
 
 from raftkafka.base.rules import Rule
+from raftkafka.base.texts import phrase, say, translate
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.faults.parser import InvalidTarget
 from raftkafka.simulation.faults import Fault, FaultPlan
@@ -27,7 +27,6 @@ from raftkafka.simulation.trace_recorder import RunRecorder
 from raftkafka.simulation.world import Violation, World
 from raftkafka.teaching.cluster_state import PARTITION, ClusterState
 from raftkafka.teaching.director import run_of
-from raftkafka.teaching.fault_plan_texts import RULES, TEXTS
 from raftkafka.teaching.lessons import PROFILE
 from raftkafka.trace.focus import Focus
 
@@ -42,6 +41,12 @@ MIN_GAP_MS = 150
 """The record to lose is appended at least this long after the previous one, so that a fault fits easily between them."""
 DURATION_MS = 10_000
 STUDENT = "student "
+RULES = {
+    Rule.ACKS_ALL_WAITS: "plan.flaw-early-acknowledgement",
+    Rule.COUNT_WHOLE_ISR: "plan.flaw-majority-commit",
+    Rule.ELECT_FROM_ISR: "plan.flaw-unclean-election",
+}
+"""The safety rules that a variant may disable, each with the message that says what the cluster then does."""
 DATA_LOSS = "data loss"
 
 
@@ -74,18 +79,20 @@ class PlanReport:
 
 
 class _InvalidPlan(Exception):
-    """A submitted file cannot be replayed. The arguments are a key of `TEXTS` and its values."""
+    """A submitted file cannot be replayed. The argument is a `Phrase` that says why."""
 
 
 def exercise_file(student: str, language: str) -> str:
     """Returns the file that a student starts from, with the task in its comments. Raises `ValueError` for an invalid name."""
     name = student.strip()
     if not _is_valid_name(name):
-        raise ValueError(TEXTS["bad name"][language].format(limit=MAX_NAME_LENGTH))
+        raise ValueError(say("plan.bad-name", language, limit=MAX_NAME_LENGTH))
     variant = variant_of(name)
-    task = TEXTS["task"][language].format(
+    task = say(
+        "plan.task",
+        language,
         **attrs.asdict(variant, recurse=False),
-        flaw=RULES[variant.rule][language],
+        flaw=phrase(RULES[variant.rule]),
         rule_name=variant.rule.value,
         leader=variant.replicas[0],
         first=variant.replicas[1],
@@ -100,26 +107,22 @@ def exercise_file(student: str, language: str) -> str:
 
 def check_plan(text: str, *, student: str | None, language: str) -> PlanReport:
     """Replays a submitted file. If `student` is given, the file must name that student. An invalid file fails with an explanation."""
-
-    def say(key: str, values: Mapping[str, object]) -> str:
-        return TEXTS[key][language].format_map(values)
-
     try:
         name, plan = _parse(text, student)
     except _InvalidPlan as error:
-        return PlanReport(passed=False, text=say(*error.args))
+        return PlanReport(passed=False, text=translate(error.args[0], language))
     variant = variant_of(name)
     lost, end_ms, trace = _replay(variant, plan, is_broken=True)
     if not lost:
-        outcome = "nothing lost"
+        outcome = "nothing-lost"
     elif lost[0] != variant.offset:
-        outcome = "other record"
+        outcome = "other-record"
     else:
-        outcome = "lost anyway" if _replay(variant, plan, is_broken=False)[0] else "passed"
+        outcome = "lost-anyway" if _replay(variant, plan, is_broken=False)[0] else "passed"
     first = lost[0] if lost else None
-    message = say(outcome, {"offset": variant.offset, "first": first, "lost_ms": end_ms, "rule_name": variant.rule.value})
+    message = say(f"plan.{outcome}", language, offset=variant.offset, first=first, lost_ms=end_ms, rule_name=variant.rule.value)
     focus = Focus(view="logs", partition=PARTITION, offset=variant.offset, caption=message, at_us=trace["end_us"] if lost else None)
-    trace.update(title=say("title", {"student": name}), command="", focus=focus.as_json())
+    trace.update(title=say("plan.title", language, student=name), command="", focus=focus.as_json())
     return PlanReport(passed=outcome == "passed", text=message, trace=trace)
 
 
@@ -204,7 +207,7 @@ def _replay(variant: Variant, plan: FaultPlan, *, is_broken: bool) -> tuple[tupl
 
 def _parse(text: str, student: str | None) -> tuple[str, FaultPlan]:
     if len(text) > MAX_FILE_LENGTH:
-        raise _InvalidPlan("too long", {"limit": MAX_FILE_LENGTH})
+        raise _InvalidPlan(phrase("plan.too-long", limit=MAX_FILE_LENGTH))
     names: list[str] = []
     faults: list[Fault] = []
     for number, line in enumerate(map(str.strip, text.split("\n")), start=1):
@@ -213,11 +216,11 @@ def _parse(text: str, student: str | None) -> tuple[str, FaultPlan]:
         elif words := line.partition("#")[0].strip():
             faults.append(_fault(words, number))
     if len(names) != 1 or not _is_valid_name(names[0]):
-        raise _InvalidPlan("no student", {})
+        raise _InvalidPlan(phrase("plan.no-student"))
     if student is not None and _normalized(student) != _normalized(names[0]):
-        raise _InvalidPlan("other student", {"named": names[0], "student": student})
+        raise _InvalidPlan(phrase("plan.other-student", named=repr(names[0]), student=repr(student)))
     if len(faults) > MAX_FAULTS:
-        raise _InvalidPlan("too many", {"limit": MAX_FAULTS, "count": len(faults)})
+        raise _InvalidPlan(phrase("plan.too-many", limit=MAX_FAULTS, count=len(faults)))
     return names[0], FaultPlan.of(faults)
 
 
@@ -225,15 +228,15 @@ def _fault(line: str, number: int) -> Fault:
     try:
         fault = Fault.parse(line)
     except InvalidTarget:
-        raise _InvalidPlan("bad node", {"line": number}) from None
+        raise _InvalidPlan(phrase("plan.bad-node", line=number)) from None
     except InvalidFault:
         fault = None
     if fault is None or fault.kind not in KINDS:
-        raise _InvalidPlan("bad fault", {"line": number, "kinds": ", ".join(KINDS)})
+        raise _InvalidPlan(phrase("plan.bad-fault", line=number, kinds=", ".join(KINDS)))
     if not set(fault.machines) <= set(NODES):
-        raise _InvalidPlan("bad node", {"line": number})
+        raise _InvalidPlan(phrase("plan.bad-node", line=number))
     if not 0 <= fault.at_ms < DURATION_MS or fault.duration_ms < 0:
-        raise _InvalidPlan("bad time", {"line": number, "limit": DURATION_MS})
+        raise _InvalidPlan(phrase("plan.bad-time", line=number, limit=DURATION_MS))
     return fault
 
 

@@ -32,11 +32,10 @@ from importlib import resources
 import attrs
 
 from raftkafka.base.rules import UnknownRule, rule_named
+from raftkafka.base.texts import ENGLISH, LANGUAGES
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.script import Script, parse_script
 
-ENGLISH = "en"
-LANGUAGES = (ENGLISH, "ko")
 PROFILE = "course"
 """The simulator profile of a run that names none."""
 GOOD, LOST, BROKEN = "good", "lost", "broken: "

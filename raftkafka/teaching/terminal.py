@@ -9,39 +9,14 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.texts import catalogue, say
 from raftkafka.teaching.cluster_state import PARTITION
 from raftkafka.teaching.director import PlayedStep, play
-from raftkafka.teaching.lessons import Lesson, Part, Prediction, Text
+from raftkafka.teaching.lessons import Lesson, Part, Prediction
 from raftkafka.teaching.source_links import source_link
 
 WIDTH = 100
 INDENT = " " * 4
-WORDS: Mapping[str, Text] = {
-    "predict": {"en": "Predict: {0}", "ko": "예측해 보세요: {0}"},
-    "prompt": {"en": "Your prediction", "ko": "예측한 번호"},
-    "right": {"en": "You predicted correctly: {0}", "ko": "예측이 맞았습니다: {0}"},
-    "result": {"en": "The run shows: {0}", "ko": "실행 결과: {0}"},
-    "answer": {"en": "Answer: {0}", "ko": "답: {0}"},
-    "code": {"en": "In the code: {0}", "ko": "구현 코드: {0}"},
-    "also": {"en": "(or {0})", "ko": "(또는 {0})"},
-    "start": {"en": "To start a lesson: {0}", "ko": "레슨을 시작하려면 다음을 실행하세요: {0}"},
-    "down": {"en": "down", "ko": "다운됨"},
-    "controller": {"en": "controller", "ko": "컨트롤러"},
-    "leader": {"en": "partition leader", "ko": "파티션 리더"},
-    "follower": {"en": "follower", "ko": "팔로워"},
-    "isr": {"en": "in the ISR", "ko": "ISR에 있음"},
-    "log": {
-        "en": "leader epoch {0}, log end offset {1}, high watermark {2}",
-        "ko": "리더 에포크 {0}, 로그 끝 오프셋 {1}, 하이 워터마크 {2}",
-    },
-    "raft": {"en": "term {0}, last index {1}, commitIndex {2}", "ko": "term {0}, 마지막 index {1}, commitIndex {2}"},
-}
-RAFT_ROLES: Mapping[str, Text] = {
-    "leader": {"en": "Raft leader", "ko": "Raft 리더"},
-    "candidate": {"en": "candidate", "ko": "후보"},
-    "prospective": {"en": "pre-candidate", "ko": "예비 후보"},
-    "observer": {"en": "observer", "ko": "옵저버"},
-}
 
 
 @attrs.frozen(kw_only=True)
@@ -61,9 +36,9 @@ class Terminal:
                 unit = lesson.unit[self.language]
                 self.write("")
                 self.say(unit)
-            number = f" {self._word('also', lesson.number)}" if lesson.number is not None else ""
+            number = f" {self._word('also', number=lesson.number)}" if lesson.number is not None else ""
             self.write(_printable(f"  {lesson.name:<{width}}  {lesson.title[self.language]}{number}"))
-        self.write(f"\n{self._word('start', command)}")
+        self.write(f"\n{self._word('start', command=command)}")
 
     def teach(self, lesson: Lesson) -> None:
         """Presents the simulated part of a lesson. Raises `LessonError` if a run does not match it."""
@@ -74,9 +49,9 @@ class Terminal:
             self._part(part)
         self.write("")
         if lesson.answer[self.language]:
-            self.say(self._word("answer", lesson.answer[self.language]))
+            self.say(self._word("answer", answer=lesson.answer[self.language]))
         for link in links:
-            self.write(self._word("code", f"{link.name}, {link.file}:{link.first_line}"))
+            self.write(self._word("code", place=f"{link.name}, {link.file}:{link.first_line}"))
 
     def say(self, text: str, indent: str = "") -> None:
         """Writes a text of a lesson as wrapped paragraphs, without its emphasis marks."""
@@ -101,11 +76,13 @@ class Terminal:
             self.say(played.closing[self.language])
 
     def _predict(self, prediction: Prediction) -> None:
-        self.say(self._word("predict", prediction.question[self.language]))
+        self.say(self._word("predict", question=prediction.question[self.language]))
         for number, choice in enumerate(prediction.choices, start=1):
             self.say(f"{number}) {choice[self.language]}", INDENT)
         chosen = self.choose(self._word("prompt"), len(prediction.choices)) - 1 if self.choose is not None else None
-        self.say(self._word("right" if chosen == prediction.right else "result", prediction.choices[prediction.right][self.language]))
+        self.say(
+            self._word("right" if chosen == prediction.right else "result", choice=prediction.choices[prediction.right][self.language])
+        )
         self.write("")
 
     def _node_lines(self, step: PlayedStep) -> Iterator[str]:
@@ -120,17 +97,18 @@ class Terminal:
                 yield f"{node['name']}: {'; '.join(facts)}"
 
     def _raft_facts(self, node: Mapping[str, Any]) -> list[str]:
-        role = RAFT_ROLES.get(node["role"], WORDS["follower"])[self.language]
-        return [self._word("raft", node["term"], node["last_index"], node["commit_index"]), role]
+        role = self._word(f"role-{node['role']}" if f"role-{node['role']}" in catalogue("terminal") else "follower")
+        return [self._word("raft", term=node["term"], last_index=node["last_index"], commit_index=node["commit_index"]), role]
 
     def _replica_facts(self, node: Mapping[str, Any]) -> list[str]:
         if node["end"] < 0:
             return []
-        facts = [self._word("log", node["epoch"], node["end"], node["hw"]), self._word("leader" if node["leads"] else "follower")]
+        log = self._word("log", epoch=node["epoch"], end=node["end"], high_watermark=node["hw"])
+        facts = [log, self._word("leader" if node["leads"] else "follower")]
         return [*facts, self._word("isr")] if node["in_isr"] else facts
 
-    def _word(self, key: str, *values: object) -> str:
-        return WORDS[key][self.language].format(*values)
+    def _word(self, key: str, **values: object) -> str:
+        return say(f"terminal.{key}", self.language, **values)
 
 
 def _printable(text: str) -> str:

@@ -12,11 +12,16 @@ CATALOGUES = sorted(path.stem for path in FOLDER.glob("*.toml"))
 each_catalogue = pytest.mark.parametrize("name", CATALOGUES)
 
 PARTICLES = {
-    **{"n1": "이 로", "n2": "가 로", "n3": "이 으로", "10": "이 으로", "[4, 8]": "이 로", "1 및 4": "가 로", "orders-6": "이 으로"},
-    **{"리더": "가 로", "파티션": "이 으로", "파일": "이 로", "records": "가 로", "table": "이 로", "Topic": "이 으로", "": "가 로"},
+    "이 로": ("n1", "[4, 8]", "파일", "table"),
+    "가 로": ("n2", "1 및 4", "리더", "records", ""),
+    "이 으로": ("n3", "10", "orders-6", "파티션", "Topic"),
 }
 FILLED = [
-    *(("{x}{이/가} {x}{으로/로}", {"x": value}, value + forms.replace(" ", f" {value}")) for value, forms in PARTICLES.items()),
+    *(
+        ("{x}{이/가} {x}{으로/로}", {"x": value}, value + forms.replace(" ", f" {value}"))
+        for forms in PARTICLES
+        for value in PARTICLES[forms]
+    ),
     ("{count} {count|node|nodes}", {"count": 1}, "1 node"),
     ("{count} {count|node|nodes}", {"count": 0}, "0 nodes"),
     ("{one} and {other}", {"one": "{other}", "other": "$&"}, "{other} and $&"),

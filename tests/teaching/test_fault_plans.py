@@ -8,8 +8,7 @@ import unicodedata
 import pytest
 
 from raftkafka.base.rules import Rule
-from raftkafka.teaching.fault_plan_texts import RULES, TEXTS
-from raftkafka.teaching.fault_plans import check_plan, exercise_file, variant_of
+from raftkafka.teaching.fault_plans import RULES, check_plan, exercise_file, variant_of
 
 pytestmark = pytest.mark.slow
 
@@ -97,7 +96,3 @@ def test_invalid_file_fails_with_an_explanation(text: str, message: str) -> None
 def test_invalid_name_is_rejected(name: str) -> None:
     with pytest.raises(ValueError, match="printable characters"):
         exercise_file(name, "en")
-
-
-def test_translations_have_the_same_placeholders() -> None:
-    assert [key for key, text in TEXTS.items() if set(re.findall(r"\{\w+", text["en"])) != set(re.findall(r"\{\w+", text["ko"]))] == []

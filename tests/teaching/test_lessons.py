@@ -10,11 +10,12 @@ from types import CodeType, FrameType
 import attrs
 import pytest
 
+from raftkafka.base.texts import LANGUAGES
 from raftkafka.simulation.trace_recorder import RunRecorder
 from raftkafka.teaching.course import course, find_lesson
 from raftkafka.teaching.director import play, run_of
 from raftkafka.teaching.expressions import PLACEHOLDER
-from raftkafka.teaching.lessons import LANGUAGES, Lesson, Text, Verb
+from raftkafka.teaching.lessons import Lesson, Text, Verb
 from raftkafka.teaching.source_links import source_link
 from tests.trace.viewer_scripts import HANGUL, HAS_NODE, left_in_english
 

@@ -26,6 +26,7 @@ from raftkafka.console.routes import (
     users,
     workload,
 )
+from raftkafka.trace.page import CATALOGUE_SCRIPT, viewer_file
 
 MODULES = (topics, messages, settings, groups, transactions, brokers, acls, users, quotas, faults, workload, trace, balance, exporter)
 """Each of these modules has a function `routes(console)`."""
@@ -33,7 +34,8 @@ MODULES = (topics, messages, settings, groups, transactions, brokers, acls, user
 
 def application(console: Console) -> Starlette:
     """Returns the application with all routes. It has no access control, so the caller must wrap it in a `Guard`."""
-    pages = PageFiles({"": own_pages(), "film/": resources.files("raftkafka.trace") / "viewer"})
+    generated = {f"film/{CATALOGUE_SCRIPT}": viewer_file(CATALOGUE_SCRIPT)}
+    pages = PageFiles({"": own_pages(), "film/": resources.files("raftkafka.trace") / "viewer"}, generated)
     return Starlette(
         routes=[
             Route("/api/session", json_handler(console.session)),

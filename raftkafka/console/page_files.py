@@ -20,10 +20,13 @@ INDEX = "index.html"
 
 
 class PageFiles:
-    """Serves the files in the given folders by their relative paths. The empty path serves the index."""
+    """Serves the files in the given folders by their relative paths. The empty path serves the index.
 
-    def __init__(self, folders: Mapping[str, Traversable]) -> None:
-        self._files: dict[str, Traversable] = {}
+    `generated` holds the contents of further files by path.
+    """
+
+    def __init__(self, folders: Mapping[str, Traversable], generated: Mapping[str, str]) -> None:
+        self._files: dict[str, Traversable | str] = dict(generated)
         for prefix, folder in folders.items():
             self._add(prefix, folder)
 
@@ -39,7 +42,8 @@ class PageFiles:
         file = self._files.get(path)
         if file is None:
             return Response("Page not found.\n", 404, media_type="text/plain")
-        return Response(file.read_bytes(), 200, {"cache-control": "no-cache"}, _TYPES[path.rpartition(".")[2]])
+        content = file if isinstance(file, str) else file.read_bytes()
+        return Response(content, 200, {"cache-control": "no-cache"}, _TYPES[path.rpartition(".")[2]])
 
 
 def own_pages() -> Traversable:

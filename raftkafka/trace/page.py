@@ -12,8 +12,11 @@ from collections.abc import Mapping, Sequence
 from importlib import resources
 from typing import Any
 
+from raftkafka.base.texts import LANGUAGES, catalogue
+
+CATALOGUE_SCRIPT = "catalogues.js"
 SCRIPTS = (
-    *("en.js", "ko.js", "texts.js", "model.js", "theme.js"),
+    *(CATALOGUE_SCRIPT, "format.js", "ko.js", "texts.js", "model.js", "theme.js"),
     *("dom.js", "scene.js", "clients.js", "traffic.js", "records.js", "cards.js", "arrows.js", "picture.js"),
     *("timeline.js", "overview.js", "numbers.js", "why.js", "playback.js", "events.js", "timeline_controls.js", "summary.js"),
     *("focus.js", "page.js"),
@@ -25,9 +28,7 @@ DATA = "{{data}}"
 
 def page(title: str, content: Mapping[str, Any]) -> str:
     """Returns a self-contained page that shows a trace."""
-    data = json.dumps(content, separators=(",", ":"), ensure_ascii=False)
-    # Inside a script element, `</script`, `<!--` and `<script` all change where the element ends.
-    return empty_page(title).replace(DATA, data.replace("<", "\\u003c"))
+    return empty_page(title).replace(DATA, _script_json(content))
 
 
 def empty_page(title: str) -> str:
@@ -59,6 +60,14 @@ def _page(title: str, *, style: str, program: str) -> str:
     return re.sub(r"\{\{(title|style|program)\}\}", lambda found: parts[found[1]], viewer_file("page.html"))
 
 
+def _script_json(value: object) -> str:
+    # Inside a script element, `</script`, `<!--` and `<script` all change where the element ends.
+    return json.dumps(value, separators=(",", ":"), ensure_ascii=False).replace("<", "\\u003c")
+
+
 def viewer_file(name: str) -> str:
-    """Returns the contents of a file in `viewer/`."""
+    """Returns the contents of a file in `viewer/`, or of the generated script with the catalogues."""
+    if name == CATALOGUE_SCRIPT:
+        catalogues = {each: catalogue(each) for each in ("viewer",)}
+        return f'"use strict";\nconst LANGUAGES = {_script_json(LANGUAGES)};\nconst CATALOGUES = {_script_json(catalogues)};\n'
     return resources.files(__package__).joinpath("viewer", name).read_text(encoding="utf-8")

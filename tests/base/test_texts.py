@@ -7,6 +7,7 @@ import pickle
 import pytest
 
 from raftkafka.base.texts import ENGLISH, FOLDER, LANGUAGES, PLACEHOLDER, catalogue, fill, joined, named, phrase, translate
+from tests.trace.viewer_scripts import evaluated
 
 CATALOGUES = sorted(path.stem for path in FOLDER.glob("*.toml"))
 each_catalogue = pytest.mark.parametrize("name", CATALOGUES)
@@ -50,6 +51,11 @@ def test_templates_have_no_stray_brace_and_no_undecided_particle(name: str) -> N
 
 def test_python_substitutes_values_plurals_and_particles() -> None:
     assert [fill(template, values) for template, values, _ in FILLED] == [result for _, _, result in FILLED]
+
+
+@pytest.mark.node
+def test_javascript_substitutes_values_plurals_and_particles() -> None:
+    assert evaluated("return given.map(([template, values]) => fill(template, values));", FILLED) == [result for _, _, result in FILLED]
 
 
 def test_phrase_is_an_english_string_that_keeps_its_translation_in_another_process() -> None:

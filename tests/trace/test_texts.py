@@ -15,7 +15,7 @@ from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.faults.kinds import Runtime, kinds_of
 from raftkafka.simulation.invariants.registry import INVARIANTS
 from raftkafka.trace import phrases
-from tests.trace.viewer_scripts import evaluated, left_in_english, translated
+from tests.trace.viewer_scripts import left_in_english, translated
 from tests.trace.violation_messages import violation_messages
 
 OBSERVED = re.compile(r"\bobserved?\(\s*\"([a-z-]+)\"")
@@ -30,22 +30,6 @@ def table(name: str) -> Any:
 
 def placeholders(text: str) -> set[str]:
     return set(re.findall(r"\{(\w+)\}", text))
-
-
-def test_both_languages_have_the_same_keys_and_placeholders() -> None:
-    english, korean = table("en.js"), table("ko.js")["words"]
-    assert english.keys() == korean.keys()
-    assert [key for key, text in english.items() if placeholders(text) != placeholders(korean[key])] == []
-
-
-def test_every_key_that_the_scripts_use_is_defined() -> None:
-    package = resources.files("raftkafka")
-    folders = (package / "trace" / "viewer", package / "teaching" / "site" / "pages")
-    parts = [part for folder in folders for part in folder.iterdir() if part.name.endswith((".js", ".html"))]
-    program = "\n".join(part.read_text(encoding="utf-8") for part in parts)
-    used = set(re.findall(r"""\bt\("([\w.]+)"|data-(?:text|title)="([\w.]+)\"""", program))
-    added = set(re.findall(r'^\s*"([\w.]+)": ', program, re.MULTILINE))  # a page adds its own texts with `addTexts`
-    assert {one or other for one, other in used} - table("en.js").keys() - added == set()
 
 
 def test_translations_use_only_placeholders_of_the_english_text() -> None:
@@ -84,16 +68,3 @@ def test_nested_texts_are_translated() -> None:
         "c1: unknown words",
         "n1",
     ]
-
-
-@pytest.mark.node
-def test_korean_particles_match_the_preceding_value() -> None:
-    values = ["n1", "n2", "n3", "10", "리더", "파티션", "파일", "[4, 8]", "records"]
-    filled = evaluated('return given.map((value) => fill("{x}{이/가} {x}{으로/로}", () => value).replaceAll(value, ""));', values)
-    assert filled == ["이 로", "가 로", "이 으로", "이 으로", "가 로", "이 으로", "이 로", "이 로", "가 로"]
-
-
-def test_korean_texts_leave_no_particle_undecided() -> None:
-    korean = table("ko.js")
-    texts = [*korean["words"].values(), *korean["sentences"].values()]
-    assert [text for text in texts if re.search(r"이\(가\)|을\(를\)|은\(는\)|과\(와\)|\(으\)로|\(이\)|[^}]\{\w+/", text)] == []

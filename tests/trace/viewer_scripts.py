@@ -7,12 +7,13 @@ import re
 import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
-from importlib import resources
 from typing import Any
+
+from raftkafka.trace.page import viewer_file
 
 HAS_NODE = shutil.which("node") is not None
 HANGUL = re.compile("[가-힣]")
-PARTS = ("en.js", "ko.js", "texts.js", "model.js", "why.js")
+PARTS = ("catalogues.js", "format.js", "ko.js", "texts.js", "model.js", "why.js")
 BROWSER = "const navigator = {}; const window = { location: { search: '?lang=ko', hash: '' } }; window.parent = window;"
 ROOTS = """
 showTrace(given.trace);
@@ -26,8 +27,7 @@ return given.steps.map(([at, who, what]) => {
 
 def evaluated(body: str, given: Any) -> Any:
     """Runs a JavaScript function body with the viewer's scripts loaded and the language set to Korean. Returns its result."""
-    viewer = resources.files("raftkafka.trace") / "viewer"
-    program = "\n".join((viewer / name).read_text(encoding="utf-8") for name in PARTS)
+    program = "\n".join(map(viewer_file, PARTS))
     script = f"{BROWSER}\n{program}\nconsole.log(JSON.stringify(((given) => {{ {body} }})({json.dumps(given)})));"
     done = subprocess.run(["node", "-"], input=script, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr[-2_000:]

@@ -13,7 +13,7 @@ from raftkafka.teaching.labs.catalog import Lab, load_labs
 from raftkafka.teaching.site.lab_tab import LECTURER_LABS
 from raftkafka.trace.page import empty_page
 
-PAGES = ("labs.html", "labs.css", "editor.js", "editor_texts.js")
+PAGES = ("labs.html", "labs.css", "editor.js")
 LAB_FILES = ("lab.toml", *(f"task.{language}.txt" for language in LANGUAGES))
 
 

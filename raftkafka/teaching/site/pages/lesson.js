@@ -2,35 +2,6 @@
 // Shows a lesson next to the picture, one step at a time. The picture never goes past the furthest step that the student has reached, and
 // a step with a prediction can be reached only by choosing an answer. The steps come from the build (`texts.py`).
 
-addTexts({
-  en: {
-    "lesson.all": "Lessons",
-    "lesson.labs": "Labs: write the code yourself",
-    "lesson.unknown": "There is no lesson “{name}”. Choose one from the list.",
-    "lesson.run": "Run {number}: {title}",
-    "lesson.predict": "Predict:",
-    "lesson.right": "You predicted correctly:",
-    "lesson.wrong": "You predicted “{choice}”. The run shows:",
-    "lesson.next": "Next step",
-    "lesson.nextLesson": "Next lesson: {title}",
-    "lesson.answer": "Answer:",
-    "lesson.code": "In the code:",
-  },
-  ko: {
-    "lesson.all": "레슨 목록",
-    "lesson.labs": "실습: 코드를 직접 작성하기",
-    "lesson.unknown": "“{name}” 레슨이 없습니다. 목록에서 선택하세요.",
-    "lesson.run": "실행 {number}: {title}",
-    "lesson.predict": "예측해 보세요:",
-    "lesson.right": "예측이 맞았습니다:",
-    "lesson.wrong": "선택한 답은 “{choice}”입니다. 실행 결과:",
-    "lesson.next": "다음 단계",
-    "lesson.nextLesson": "다음 레슨: {title}",
-    "lesson.answer": "답:",
-    "lesson.code": "구현 코드:",
-  },
-});
-
 /** Returns the lesson with this name or number, or undefined. */
 function findLesson(name) {
   return SITE.lessons.find((each) => each.name === name) || SITE.lessons.findLast((each) => each.number === Number(name));

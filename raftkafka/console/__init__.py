@@ -6,5 +6,5 @@ Read the modules in this order:
 3. `polling/` collects the state of the cluster and pushes it to the pages.
 4. `routes/` has one module for each feature. The message browser builds on `records/`.
 
-The page itself is in `pages/`, starting with `main.js`. Its English and Korean texts are in `pages/texts/`.
+The page itself is in `pages/`, starting with `main.js`. Its English and Korean texts are in `base/texts/console.toml`.
 """

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 from importlib import resources
 
 from starlette.applications import Starlette
 from starlette.routing import Route
 
+from raftkafka.base.texts import LANGUAGES, catalogue
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import json_handler
 from raftkafka.console.page_files import PageFiles, own_pages
@@ -35,6 +37,8 @@ MODULES = (topics, messages, settings, groups, transactions, brokers, acls, user
 def application(console: Console) -> Starlette:
     """Returns the application with all routes. It has no access control, so the caller must wrap it in a `Guard`."""
     generated = {f"film/{CATALOGUE_SCRIPT}": viewer_file(CATALOGUE_SCRIPT)}
+    for language in LANGUAGES:
+        generated[f"texts/{language}.json"] = json.dumps({key: each[language] for key, each in catalogue("console").items()})
     pages = PageFiles({"": own_pages(), "film/": resources.files("raftkafka.trace") / "viewer"}, generated)
     return Starlette(
         routes=[

@@ -5,19 +5,16 @@ from __future__ import annotations
 import ast
 import json
 import re
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-import pytest
-
+from raftkafka.base.texts import catalogue
 from raftkafka.controller.balancing import auto_reassignment, load_balance, replica_offloading
 from raftkafka.controller.balancing import round as balance_round
 from raftkafka.tools.balance.pages import HOW_TO_MOVE, balance_page
 from tests.tools.test_balance import ONE_MOVE
 
 PAGES = Path(__file__).parents[2] / "raftkafka/console/pages"
-TEXTS = {path.stem: json.loads(path.read_text(encoding="utf-8")) for path in (PAGES / "texts").glob("*.json")}
 CALL = re.compile(r"""\bt\((?:"([\w.-]+)"|`([^`]+)`|\w+ \? "([\w.-]+)" : "([\w.-]+)")""")
 
 PARTS = {"role": "leading", "after": "7 and 7", "load_note": "", "cause": "second half of a swap"}
@@ -50,14 +47,6 @@ def values_in(text: str) -> set[str]:
     return set(re.findall(r"\{([a-zA-Z]+)", text))
 
 
-def test_languages_have_the_same_keys_and_placeholders() -> None:
-    assert set(TEXTS) == {"en", "ko"}
-    assert list(TEXTS["en"]) == list(TEXTS["ko"])
-    for key, text in TEXTS["en"].items():
-        assert values_in(TEXTS["ko"][key]) | {"count"} == values_in(text) | {"count"}, key  # `count` may only select a plural form
-        assert TEXTS["ko"][key], key
-
-
 def test_pages_use_exactly_the_defined_text_keys() -> None:
     used: set[str] = set()
     for path in PAGES.glob("**/*.js"):
@@ -66,12 +55,12 @@ def test_pages_use_exactly_the_defined_text_keys() -> None:
         for found in CALL.finditer(path.read_text(encoding="utf-8")):
             if found[2]:
                 pattern = re.compile(re.sub(r"\\\$\\\{.*?\\\}", ".+", re.escape(found[2])))
-                matching = {key for key in TEXTS["en"] if pattern.fullmatch(key)}
+                matching = {key for key in catalogue("console") if pattern.fullmatch(key)}
                 assert matching, f"{path.name}: {found[0]}"
                 used |= matching
             else:
                 used |= {word for word in (found[1], found[3], found[4]) if word}
-    assert used == set(TEXTS["en"])
+    assert used == set(catalogue("console"))
 
 
 def test_every_balancer_phrase_has_a_korean_translation() -> None:
@@ -83,16 +72,3 @@ def test_every_balancer_phrase_has_a_korean_translation() -> None:
     said = [section.sentence.replace(HOW_TO_MOVE, "") for section in sections] + [heading for each in sections for heading in each.headings]
     for phrase in (phrase for text in (*said, *reasons()) for phrase in re.split("; |[.] ", str(text).removesuffix(".")) if phrase):
         assert any(each.fullmatch(phrase) for each in phrases), phrase
-
-
-def test_korean_texts_leave_no_particle_undecided() -> None:
-    for path in (PAGES / "texts/ko.json", PAGES / "balance_words.js"):
-        assert re.findall(r"이\(가\)|을\(를\)|은\(는\)|과\(와\)|\(으\)로", path.read_text(encoding="utf-8")) == []
-
-
-@pytest.mark.node
-def test_korean_particles_match_the_preceding_number() -> None:
-    script = (PAGES / "texts.js").read_text(encoding="utf-8")
-    script += 'for (const x of [1, 2, 3, 10, "1 및 4", "orders-6"]) console.log(fill("{x}{이/가} {x}{으로/로}", { x }));'
-    done = subprocess.run(["node", "--input-type=module"], input=script, capture_output=True, encoding="utf-8", check=True)
-    assert done.stdout.splitlines() == ["1이 1로", "2가 2로", "3이 3으로", "10이 10으로", "1 및 4가 1 및 4로", "orders-6이 orders-6으로"]

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import json
 import os
 import pty
 import signal
@@ -14,8 +13,8 @@ from pathlib import Path
 import attrs
 import pytest
 
-import raftkafka
 from raftkafka.base.program import program
+from raftkafka.base.texts import phrase
 from raftkafka.cluster import log_causes
 from raftkafka.cluster.layout import ClusterLayout, new_layout, save_layout
 from raftkafka.cluster.node_health import NodeHealth
@@ -88,8 +87,7 @@ def test_status_shows_the_last_error_of_the_latest_run_when_no_node_responds(
 
 
 def test_every_node_state_has_the_word_of_the_console() -> None:
-    texts = json.loads((Path(raftkafka.__file__).parent / "console/pages/texts/en.json").read_text(encoding="utf-8"))
-    assert [state.word for state in NodeHealth] == [texts[f"node.{state}"] for state in NodeHealth]
+    assert [state.word for state in NodeHealth] == [phrase(f"console.node.{state}") for state in NodeHealth]
 
 
 def test_offline_partition_report_names_the_eligible_node_and_unclean_election(layout: ClusterLayout) -> None:

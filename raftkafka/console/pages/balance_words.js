@@ -1,7 +1,7 @@
 // Translates the balancer's output into Korean. The controller reports in English, as `raftkafka balance` prints it. The table is strict
 // JSON, keyed by the English phrase, and is model-translated. A phrase that is not in the table stays in English.
 
-import { fill, language } from "./texts.js";
+import { language } from "./texts.js";
 
 const KOREAN = {
   "BROKER": "브로커",

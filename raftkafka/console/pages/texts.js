@@ -1,4 +1,4 @@
-// Translation and formatting. texts/en.json and texts/ko.json have the same keys. The Korean texts are model-translated.
+// Translation and formatting. The texts are in base/texts/console.toml, and `fill` comes from the viewer's format.js.
 
 export const LANGUAGES = { en: "English", ko: "한국어" };
 
@@ -26,26 +26,7 @@ export function chooseLanguage(chosen) {
 /** Returns the text for a key, with the values substituted. */
 export function t(key, values = {}) {
   const text = texts[key];
-  return text === undefined ? key : fill(text, values);
-}
-
-/** Substitutes the placeholders of a template. `{name}` is a value, and `{count|node|nodes}` is the singular or the plural. A Korean particle
- * after a value, as in `{node}{이/가}`, is chosen to match that value. */
-export function fill(template, values) {
-  return template.replace(/\{(\w+)(?:\|([^|}]*)\|([^}]*))?\}(?:\{([가-힣]+)\/([가-힣]+)\})?/g, (_, name, one, many, afterConsonant, afterVowel) => {
-    const value = values[name];
-    if (one !== undefined) return value === 1 ? one : many;
-    const text = typeof value === "number" ? number(value) : String(value);
-    if (!afterConsonant) return text;
-    const sound = finalSound(text);
-    return text + (sound === "vowel" || (sound === "l" && afterConsonant === "으로") ? afterVowel : afterConsonant);
-  });
-}
-
-/** Returns how a value ends when it is read in Korean: "vowel", "l" (ㄹ) or "consonant". Particles follow only numbers and units here. */
-function finalSound(text) {
-  if (/[178]$/.test(text)) return "l";
-  return /[036]$/.test(text) ? "consonant" : "vowel";
+  return text === undefined ? key : fill(text, values, (value) => (typeof value === "number" ? number(value) : String(value)));
 }
 
 const formats = new Map(); // Cached: creating a format takes 0.1 ms, and a table has hundreds of numbers.

@@ -50,7 +50,10 @@ class BrokerSettings:
 
     # The node
     client_capture_dir: str | None = declare(
-        STRING, None, own=True, doc="The directory in which the broker records its clients' requests, for `raftkafka chaos --run`."
+        STRING,
+        None,
+        own=True,
+        doc="The directory in which the broker saves its clients' requests and records, for `raftkafka chaos --run`.",
     )
     controller_listener_tls_optional: bool = declare(
         BOOLEAN,
@@ -232,7 +235,11 @@ class BrokerSettings:
         LONG, 10_000, "[0,...]", own=True, doc="How long a partition stays with its new leader after it was moved because of load."
     )
     leader_rebalance_load_moves_max: int = declare(
-        INT, 32, "[1,...]", own=True, doc="The maximum number of leaders that are moved because of load in one round."
+        INT,
+        32,
+        "[1,...]",
+        own=True,
+        doc="The maximum number of leader moves in one round, not counting idle partitions that return to their preferred leader.",
     )
     leader_rebalance_load_min_bytes_per_second: int = declare(
         LONG, 256 << 10, "[0,...]", own=True, doc="The load that the busiest broker must reach before leaders are moved because of load."
@@ -241,7 +248,11 @@ class BrokerSettings:
         BOOLEAN, True, own=True, doc="Whether the controller may move replicas when moving leaders cannot balance the load."
     )
     leader_rebalance_replica_throttle_bytes_per_second: int = declare(
-        LONG, 20 << 20, "[1,...]", own=True, doc="The rate at which a replica is copied when the controller moves it to balance the load."
+        LONG,
+        20 << 20,
+        "[1,...]",
+        own=True,
+        doc="The rate at which a replica is copied when it is moved to balance the load, or twice its produce rate if that is higher.",
     )
     controlled_shutdown_enable: bool = declare(
         BOOLEAN, True, doc="Whether a broker hands its partitions over to other leaders before it shuts down."

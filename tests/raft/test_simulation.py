@@ -24,8 +24,8 @@ FIRST_FAILING_SEED = {
     Rule.FSYNC_RAFT_LOG: 0,
     Rule.VOTE_ONCE_PER_EPOCH: 1,
     Rule.COMPARE_LOGS: 8,
-    Rule.COMMIT_ONLY_OWN_EPOCH: 1,
-    Rule.CHECK_PREVIOUS_ENTRY: 21,
+    Rule.COMMIT_ONLY_OWN_EPOCH: 7,
+    Rule.CHECK_PREVIOUS_ENTRY: 41,
     Rule.TRUNCATE_ON_CONFLICT: 0,
     Rule.LEADER_COUNTS_ITSELF: 1,
 }
@@ -58,14 +58,14 @@ def test_invariants_hold_while_voters_lose_their_disks(seed: int) -> None:
 @pytest.mark.slow
 def test_profiles_actually_change_voters_and_wipe_disks() -> None:
     assert sum(run_seed(seed, "changing").voter_changes for seed in range(3)) > 5
-    assert sum(run_seed(seed, "wiping").wipes for seed in range(3)) > 2
+    assert all(run_seed(seed, "wiping").wipes for seed in range(3))
 
 
 @pytest.mark.slow
 def test_counting_votes_from_other_directories_is_detected() -> None:
     """KIP-853: a node with a voter's id but an empty disk has forgotten that voter's votes and acknowledgements."""
     with pytest.raises(Violation):
-        _run_seeds(2, "wiping", Rule.IDENTIFY_VOTERS_BY_DIRECTORY)
+        _run_seeds(0, "wiping", Rule.IDENTIFY_VOTERS_BY_DIRECTORY)
 
 
 @pytest.mark.parametrize("rule", FIRST_FAILING_SEED, ids=lambda rule: rule.name.lower())

@@ -74,9 +74,12 @@ def has_majority(sim: SimCluster, voters: VoterSet, *, without: SimNode | None =
 
 
 def _sets_in_force(sim: SimCluster) -> list[VoterSet]:
-    """Returns the voter sets that are or may again be in effect: the last two in each log, and the one used for the last commit."""
+    """Returns the voter sets that are or may again be in effect: the last two in each log, and the one used for the last commit.
+
+    A node that was formatted without voters also has an empty set, which is never in effect.
+    """
     sets: list[VoterSet] = [sim.invariants.voters, sim.voters] if not sim.invariants.committed else [sim.invariants.voters]
-    return sets + [voters for node in sim.nodes.values() for voters in node.sets_seen]
+    return sets + [voters for node in sim.nodes.values() for voters in node.sets_seen if voters]
 
 
 def join_often(sim: SimCluster) -> None:

@@ -88,7 +88,7 @@ def test_delay_affects_only_its_direction(wire: tuple[Proxies, socket.socket, so
     one.sendall(b"late")
     assert two.recv(10) == b"late"
     assert time.monotonic() - began >= 0.1
-    proxies.shape(cuts=(), delays_ms={(1, 2): 60_000})  # far longer than the sockets' timeout
+    proxies.shape(cuts=(), delays_ms={(1, 2): 600_000})  # far longer than the sockets' timeout
     two.sendall(b"soon")
     assert one.recv(10) == b"soon"
 

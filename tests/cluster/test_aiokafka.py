@@ -10,7 +10,7 @@ import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
@@ -18,11 +18,11 @@ pytestmark = pytest.mark.cluster
 Names = Callable[[str], str]
 
 
-def run(work: Coroutine[object, object, None], *, timeout_s: float = 60) -> None:
+def run(work: Coroutine[object, object, None]) -> None:
     """Runs a coroutine in a new event loop, with a timeout."""
 
     async def limited() -> None:
-        await asyncio.wait_for(work, timeout_s)
+        await asyncio.wait_for(work, TIMEOUT_S)
 
     asyncio.run(limited())
 
@@ -57,7 +57,7 @@ def consumer(cluster: RealCluster, *topics: str, group: str | None = None, **set
 
 
 async def read(client: AIOKafkaConsumer, count: int) -> list[object]:
-    return [await asyncio.wait_for(client.getone(), 20) for _ in range(count)]
+    return [await client.getone() for _ in range(count)]
 
 
 @pytest.mark.parametrize("codec", [None, "gzip", "snappy", "lz4", "zstd"])

@@ -315,7 +315,7 @@ def test_corrupt_unflushed_log_is_truncated_and_the_rest_is_served(own_cluster: 
     (line,) = [line for line in cluster.log_of(1).splitlines() if "log-tail-truncated" in line]
     assert "/sick-0 " in line
     assert read_values(cluster, "well") == [b"%d" % number for number in range(50)]
-    left = read_values(cluster, "sick", timeout_s=2)
+    left = read_values(cluster, "sick")
     assert left == [b"%d" % number for number in range(len(left))]
     assert 25 <= len(left) <= 27, "nearly every record is a batch of its own"
     producer = Producer({"bootstrap.servers": cluster.bootstrap})
@@ -330,7 +330,7 @@ def test_torn_segment_tail_is_truncated_and_the_rest_is_served(own_cluster: Call
     segment = cluster.node(1).data_dir / "torn-0" / f"{0:020}.log"
     segment.write_bytes(segment.read_bytes()[:-10])
     cluster.start(1)
-    assert read_values(cluster, "torn", timeout_s=2) == [b"%d" % number for number in range(49)]
+    assert read_values(cluster, "torn") == [b"%d" % number for number in range(49)]
 
 
 def fill(cluster: RealCluster, topic: str) -> None:
@@ -350,11 +350,12 @@ def damage_batch(path: Path, *, index: int, position: int) -> None:
     path.write_bytes(data)
 
 
-def read_values(cluster: RealCluster, topic: str, *, timeout_s: float = 10.0) -> list[bytes]:
-    """Returns the values of partition 0 that arrive before the timeout, at most fifty."""
+def read_values(cluster: RealCluster, topic: str) -> list[bytes]:
+    """Returns all values of partition 0."""
     client = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody"})
     try:
         client.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
-        return [message.value() for message in client.consume(50, timeout_s) if message.error() is None]
+        _, end = client.get_watermark_offsets(TopicPartition(topic, 0), timeout=TIMEOUT_S)
+        return [message.value() for message in client.consume(end, TIMEOUT_S) if message.error() is None]
     finally:
         client.close()

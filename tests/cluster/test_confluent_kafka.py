@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
@@ -11,6 +10,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaExcepti
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
+from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 from tests.cluster.real_cluster import RealCluster
 
 pytestmark = pytest.mark.cluster
@@ -67,16 +67,16 @@ def produce_all(client: Producer, topic: str, values: list[bytes], **more: objec
     return done
 
 
-def read(client: Consumer, count: int, *, timeout_s: float = 20) -> list[Message]:
+def read(client: Consumer, count: int) -> list[Message]:
     """Returns the next `count` messages, in order of arrival."""
     messages: list[Message] = []
-    deadline = time.monotonic() + timeout_s
     while len(messages) < count:
-        assert time.monotonic() < deadline, f"{len(messages)} of {count} messages came"
-        message = client.poll(0.5)
-        if message is not None:
-            assert message.error() is None, message.error()
+        message = client.poll(TIMEOUT_S)
+        assert message is not None, f"{len(messages)} of {count} messages came"
+        if (error := message.error()) is None:
             messages.append(message)
+        else:
+            assert retry_offset_fetch(client, error), error
     return messages
 
 

@@ -1,7 +1,7 @@
 """Kills, pauses, isolates and stops brokers under load. No acknowledged record is lost, duplicated or reordered, and the cluster recovers.
 
 The load is an idempotent acks=all producer and a group consumer (`workload.py`). The topic has three partitions, three replicas and
-`min.insync.replicas=2`. These tests put only loose bounds on the gaps between acknowledgements; `make bench` measures them.
+`min.insync.replicas=2`. `tests/simulation/test_outages.py` limits the gaps between acknowledgements, and `make bench` measures them.
 """
 
 from __future__ import annotations
@@ -16,15 +16,13 @@ from confluent_kafka.admin import AdminClient
 
 from raftkafka.cluster.processes import send_signal, start_process
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
+from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import PARTITIONS, Load, load_on
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 Start = Callable[..., RealCluster]
-
-KILL_GAP_S = 5.0
-STOP_GAP_S = 3.0
 
 SHORT_TIMEOUTS = {"request.timeout.ms": 3000, "socket.timeout.ms": 5000, "topic.metadata.refresh.interval.ms": 1000}
 """Short client timeouts, for faults that leave connections open. The client must detect such a fault itself, which takes librdkafka minutes
@@ -39,10 +37,8 @@ def leader_that_is_not_the_controller(cluster: RealCluster, topic: str) -> int:
 
 def kill_and_heal(cluster: RealCluster, load: Load, node_id: int) -> None:
     """Kills a node, checks that all partitions stay available, and restarts the node."""
-    load.ledger.take_gaps_s(time.monotonic())
     cluster.kill(node_id)
     load.wait_for_acks()
-    assert min(load.ledger.take_gaps_s(time.monotonic())) < KILL_GAP_S
     cluster.start(node_id)
     cluster.wait_healed()
     load.wait_for_acks()
@@ -79,7 +75,6 @@ def test_all_nodes_killed_at_once_and_restarted(own_cluster: Start) -> None:
     cluster = own_cluster()
     with load_on(cluster) as load:
         cluster.kill(1, 2, 3)
-        time.sleep(0.5)
         cluster.start(1, 2, 3)
         cluster.wait_healed()
         load.wait_for_acks()
@@ -94,14 +89,13 @@ def test_no_write_is_acknowledged_while_two_of_three_nodes_are_down(own_cluster:
         survivor = cluster.leader_of(load.topic, 0)
         others = [node_id for node_id in cluster.node_ids if node_id != survivor]
         cluster.kill(*others)
-        time.sleep(0.5)  # Acknowledgements of records that were replicated before the kill may still be in flight.
-        acknowledged, seen = load.ledger.acknowledged, load.ledger.partitions[0].read
-        time.sleep(3)
-        assert load.ledger.acknowledged == acknowledged
-        assert seen > 0
+        replicated = load.sent[0] + 1  # at most; their acknowledgements may still be in flight
+        wait_until(lambda: load.sent[0] > replicated + 100, what="the producer to send more records")
+        time.sleep(3)  # The survivor's session lapses meanwhile.
         error = produce_one(cluster, load.topic, b"refused", retries=0, partition=0)
         assert error is not None
         assert error.code() == KafkaError.NOT_ENOUGH_REPLICAS
+        assert load.ledger.partitions[0].acknowledged <= replicated
         assert read_values(cluster, load.topic, count=1)
         cluster.start(*others)
         cluster.wait_healed()
@@ -123,7 +117,7 @@ def test_partition_below_min_isr_rejects_writes_and_serves_reads(own_cluster: St
     error = produce_one(cluster, "guarded", b"refused", retries=0)
     assert error is not None
     assert error.code() == KafkaError.NOT_ENOUGH_REPLICAS
-    assert read_values(cluster, "guarded", count=2, timeout_s=3) == [b"before"]
+    assert read_values(cluster, "guarded", count=1) == [b"before"]
 
     cluster.start(*killed)
     cluster.wait_healed()
@@ -140,14 +134,14 @@ def produce_one(cluster: RealCluster, topic: str, value: bytes, *, partition: in
     return errors[0]
 
 
-def read_values(cluster: RealCluster, topic: str, *, count: int, timeout_s: float = 10.0) -> list[bytes]:
-    """Returns the first values of partition 0 that arrive before the timeout."""
+def read_values(cluster: RealCluster, topic: str, *, count: int) -> list[bytes]:
+    """Returns the first values of partition 0."""
     # Auto-commit must be off. If this group's coordinator is down, close() would block on the commit until the sessions of other groups
     # expire.
     client = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody", "enable.auto.commit": False})
     try:
         client.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
-        return [message.value() for message in client.consume(count, timeout_s) if message.error() is None]
+        return [message.value() for message in client.consume(count, TIMEOUT_S) if message.error() is None]
     finally:
         client.close()
 
@@ -160,9 +154,8 @@ def test_killed_group_coordinator_keeps_the_members_and_their_committed_offsets(
         seen: list[tuple[int, int]] = []
 
         def read_on() -> bool:
-            batches = [member.consume(500, 0.05) for member in members]
+            batches = [records_of(member, member.consume(500, 0.05)) for member in members]
             for message in (message for batch in batches for message in batch):
-                assert message.error() is None, message.error()
                 seen.append((message.partition(), message.offset()))
             everything_is_read = {partition for partition, _ in seen} == set(range(PARTITIONS)) and len(seen) > 1000
             # Both members must consume in this round, because a member that has only just joined has nothing to commit.
@@ -201,14 +194,12 @@ def coordinator_of(cluster: RealCluster, group: str) -> int:
     return int(admin.describe_consumer_groups([group])[group].result(TIMEOUT_S).coordinator.id)
 
 
-def test_graceful_leader_shutdown_causes_only_a_short_gap(own_cluster: Start) -> None:
+def test_graceful_leader_shutdown(own_cluster: Start) -> None:
     cluster = own_cluster()
     with load_on(cluster) as load:
         leader = leader_that_is_not_the_controller(cluster, load.topic)
-        load.ledger.take_gaps_s(time.monotonic())
         cluster.stop(leader)
         load.wait_for_acks()
-        assert min(load.ledger.take_gaps_s(time.monotonic())) < STOP_GAP_S
         cluster.start(leader)
         cluster.wait_healed()
         load.finish_and_verify()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 import urllib.request
 from pathlib import Path
 
@@ -13,7 +12,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from raftkafka.cluster import commands
 from raftkafka.cluster.layout import existing_layout
 from raftkafka.cluster.ports import free_range
-from raftkafka.cluster.waiting import TIMEOUT_S
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
+from raftkafka.tools.librdkafka.clients import records_of
 from tests.broker.dashboard_metrics import missing
 
 pytestmark = pytest.mark.cluster
@@ -55,7 +55,5 @@ def work(servers: str) -> None:
     settings = {"bootstrap.servers": servers, "group.id": "readers", "auto.offset.reset": "earliest"}
     consumer = Consumer(settings)
     consumer.subscribe(["orders"])
-    until = time.monotonic() + 10
-    while consumer.poll(0.1) is None and time.monotonic() < until:
-        pass
+    wait_until(lambda: records_of(consumer, consumer.consume(1, 0.1)), what="a record")
     consumer.close()

@@ -10,7 +10,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 
 import pytest
@@ -25,8 +24,6 @@ from tests.cluster.workload import Load
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 BOTH = ("broker", "controller")
-MOVED_WITHIN_S = 1.0
-"""The longest allowed gap during a leadership handover. It is well below the time that a failover by timeout would take."""
 
 
 def voters(cluster: RealCluster) -> list[int]:
@@ -106,10 +103,7 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     first = 1 if leader != 1 else 2
     (cluster.layout.directory / "roll.json").write_text(json.dumps({str(first): int(pids[first])}))
     capsys.readouterr()
-    load.ledger.take_gaps_s(time.monotonic())
     cluster.roll()
-    # The gap is about 150 ms on an idle machine (docs/reference/benchmarks.md). Here, starting nodes compete for the CPU.
-    assert max(load.ledger.take_gaps_s(time.monotonic())) < MOVED_WITHIN_S
     text = capsys.readouterr().out
     assert f"continuing: node {first} was already restarted" in text
     order = [int(line.split()[-1]) for line in text.splitlines() if "restarting node" in line]

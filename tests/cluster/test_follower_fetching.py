@@ -87,7 +87,7 @@ def test_committed_records_are_read_from_a_follower(tmp_path: Path) -> None:
                 wait_until(lambda reader=reader: len(reader.read()) >= len(expected), what="all committed records")  # type: ignore[misc]
                 reader.read(0.5)
                 assert reader.values == expected
-                assert reader.fetches_from == follower
+                wait_until(lambda reader=reader: reader.read() and reader.fetches_from == follower, what="a fetch from the follower")
                 if restarts:
                     producer.commit_transaction(TIMEOUT_S)
                     wait_until(lambda reader=reader: reader.read()[-1] == b"open", what="the record that was open")  # type: ignore[misc]

@@ -17,6 +17,7 @@ from raftkafka.cluster.bench.measures import start_and_wait
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.testing import Cluster
+from raftkafka.tools.librdkafka.clients import records_of
 from tests.java.apache_kafka import java_command, kafka_home
 
 pytestmark = [pytest.mark.slow, pytest.mark.cluster, pytest.mark.java]
@@ -38,6 +39,8 @@ ONE_NODE = "".join(
         "config.storage.",
     )
 )
+QUICK = "offset.flush.interval.ms = 1000\n"
+"""A busy MirrorMaker postpones the translation of the last offset until its next flush, which by default comes after a minute."""
 
 
 @pytest.fixture
@@ -77,22 +80,32 @@ class Application:
         self._thread.join(TIMEOUT_S)
 
     def consume_rest(self, consumer: Consumer) -> bool:
-        """Continues to consume with a consumer of the other cluster. Returns whether all records have been consumed."""
-        self.read += numbers_of(consumer)
+        """Consumes and commits the available records. Returns whether all records have been consumed."""
+        if read := numbers_of(consumer):
+            self.read += read
+            consumer.commit(asynchronous=False)
         return len(self.read) >= self.sent
+
+    def produce_more(self, count: int) -> None:
+        producer = Producer({"bootstrap.servers": self._bootstrap, "enable.idempotence": True, "log_level": 0})
+        for _ in range(count):
+            self._produce(producer)
+        assert producer.flush(TIMEOUT_S) == 0
+
+    def _produce(self, producer: Producer) -> None:
+        producer.produce(self.topic, key=str(self.sent), value=str(self.sent), partition=self.sent % PARTITIONS)
+        self.sent += 1
 
     def _work(self) -> None:
         producer = Producer({"bootstrap.servers": self._bootstrap, "enable.idempotence": True, "log_level": 0})
         consumer = consumer_of(self._bootstrap, GROUP)
         consumer.subscribe([self.topic])
         while not self._stop.wait(0.01):
-            producer.produce(self.topic, key=str(self.sent), value=str(self.sent), partition=self.sent % PARTITIONS)
-            self.sent += 1
-            read = numbers_of(consumer)
-            self.read += read
-            if read:
-                consumer.commit(asynchronous=False)
+            self._produce(producer)
+            self.consume_rest(consumer)
         assert producer.flush(TIMEOUT_S) == 0
+        # MirrorMaker translates an offset exactly only at the end of the log.
+        wait_until(lambda: self.consume_rest(consumer), what="the consumer to catch up")
         consumer.close()
 
 
@@ -105,7 +118,7 @@ def numbers_of(consumer: Consumer) -> list[int]:
     """Returns the numbers that the consumer can read right now."""
     first = consumer.poll(0.01)
     messages = [] if first is None else [first, *consumer.consume(100, timeout=0)]
-    return [int(message.value() or b"") for message in messages if message.error() is None]
+    return [int(message.value() or b"") for message in records_of(consumer, messages)]
 
 
 def committed(bootstrap: str, topic: str) -> int:
@@ -141,7 +154,7 @@ def configuration(page_part: str, *, source: str, target: str, topic: str) -> st
     assert names is not None
     for name, address in ((names[1], source), (names[2], target)):
         block = re.sub(rf"(?m)^{name}\.bootstrap\.servers = .*$", f"{name}.bootstrap.servers = {address}", block)
-    return re.sub(r"(?m)^(\w+->\w+\.topics) = .*$", rf"\1 = {topic}", block) + ONE_NODE
+    return re.sub(r"(?m)^(\w+->\w+\.topics) = .*$", rf"\1 = {topic}", block) + ONE_NODE + QUICK
 
 
 @pytest.mark.parametrize(("part", "way"), [(1, "to Apache Kafka"), (2, "back")], ids=["to-apache-kafka", "from-apache-kafka"])
@@ -162,6 +175,7 @@ def test_running_application_migrates_between_clusters(part: int, way: str, ours
             what="the target cluster has all committed offsets",
             interval_s=0.2,
         )
+        application.produce_more(20)
         consumer = consumer_of(target, GROUP)
         consumer.subscribe(["orders"])
         wait_until(lambda: application.consume_rest(consumer), what="the rest of the records", interval_s=0.2)

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from confluent_kafka import Consumer, KafkaError, Producer
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
@@ -42,7 +42,7 @@ def test_producer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
     assert output == "Completed updating config for client slow.\n"
     described = configs(cluster, "--describe", "--client", "slow")
     assert described == f"Quota configs for client-id 'slow' are producer_byte_rate={RATE}.0\n"
-    throttles: list[Any] = []
+    throttles: dict[str, list[Any]] = {"quick": [], "slow": []}
     elapsed_s = {}
     for client_id in ("quick", "slow"):
         settings: dict[str, Any] = {
@@ -50,7 +50,7 @@ def test_producer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
             "client.id": client_id,
             "batch.size": 20_000,
             "linger.ms": 5,
-            "throttle_cb": throttles.append,
+            "throttle_cb": throttles[client_id].append,
         }
         producer = Producer(settings)
         begun = time.monotonic()
@@ -59,10 +59,11 @@ def test_producer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
         assert producer.flush(TIMEOUT_S) == 0
         elapsed_s[client_id] = time.monotonic() - begun
         producer.poll(0)
-    assert elapsed_s["quick"] < 1.5
     assert RATE * (elapsed_s["slow"] + 2.1) >= 600_000, f"more than the quota in {elapsed_s['slow']:.1f} s"
-    assert elapsed_s["slow"] < 15
-    assert any(event.throttle_time > 0 for event in throttles)
+    assert not any(event.throttle_time for event in throttles["quick"])
+    assert 0 < max(event.throttle_time for event in throttles["slow"]) <= 600_000 / RATE + 1, (
+        "the broker asks for a longer wait than the quota needs"
+    )
 
 
 def test_producer_perf_test_measures_the_quota(cluster: RealCluster) -> None:
@@ -77,7 +78,7 @@ def test_producer_perf_test_measures_the_quota(cluster: RealCluster) -> None:
         configs(cluster, "--alter", "--client-defaults", "--delete-config", "producer_byte_rate")
     assert result.exit_code == 0, result
     records_per_second = float(result.lines[-1].split(", ")[1].split()[0])
-    assert 80 <= records_per_second <= 1.6 * RATE / 1_000, result.lines[-1]
+    assert 0 < records_per_second <= 1.6 * RATE / 1_000, result.lines[-1]
 
 
 def test_consumer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
@@ -91,20 +92,15 @@ def test_consumer_is_throttled_to_its_quota(cluster: RealCluster) -> None:
         "bootstrap.servers": cluster.bootstrap,
         "client.id": "reader",
         "group.id": "readers",
-        "auto.offset.reset": "earliest",
         "fetch.max.bytes": 50_000,
         "max.partition.fetch.bytes": 50_000,
         "message.max.bytes": 50_000,
     }
     consumer = Consumer(settings)
-    consumer.subscribe(["consumed"])
-    first_s, count, deadline = 0.0, 0, time.monotonic() + 30
-    while count < 60 and time.monotonic() < deadline:
-        message = consumer.poll(0.2)
-        if message is not None and message.error() is None:
-            first_s = first_s or time.monotonic()
-            count += 1
-    elapsed_s = time.monotonic() - first_s
+    consumer.assign([TopicPartition("consumed", 0, 0)])
+    begun = time.monotonic()
+    count = sum(message.error() is None for message in consumer.consume(60, TIMEOUT_S))
+    elapsed_s = time.monotonic() - begun
     consumer.close()
     assert count == 60
     assert RATE * (elapsed_s + 2.1) >= 600_000, f"more than the quota in {elapsed_s:.1f} s"

@@ -185,6 +185,7 @@ def test_throttled_reassignment_under_load_survives_a_node_crash(make: Callable[
         cluster.start(3)
         wait_until(lambda: "T-0 is completed" in mover.reassign("--verify", "--preserve-throttles"), what="the move is complete")
         assert time.monotonic() - began > 3.5, "1 MB at 200 KB a second takes 5 s, less one second that may be saved up"
+        wait_until(lambda: len(acknowledged) > 100, what="acknowledgements")
     finally:
         stop.set()
         writer.join()
@@ -193,7 +194,6 @@ def test_throttled_reassignment_under_load_survives_a_node_crash(make: Callable[
     assert mover.describe()[0].startswith("0\tLeader: 3\tReplicas: 3,2")
     values = _read_all(cluster, mover.topic)
     assert set(map(str, acknowledged)) <= set(values[1_000:])
-    assert len(acknowledged) > 100
 
 
 def _read_all(cluster: RealCluster, topic: str) -> list[str]:

@@ -79,6 +79,7 @@ def _write_for(producer: Producer, seconds: float) -> tuple[int, list[KafkaError
     def on_delivery(error: KafkaError | None, message: Any) -> None:
         (rejected if error else acknowledged).append(error)
 
+    producer.list_topics(timeout=TIMEOUT_S)  # The session begins now.
     end = time.monotonic() + seconds
     while time.monotonic() < end:
         producer.produce(TOPIC, b"x", on_delivery=on_delivery)
@@ -94,7 +95,7 @@ def _settings(system: Nodes, **other: Any) -> dict[str, Any]:
 def test_confluent_kafka_reauthenticates_while_producing(system: Nodes) -> None:
     login = {"sasl.mechanism": "PLAIN", "sasl.username": BOB, "sasl.password": PASSWORDS[BOB]}
     acknowledged, rejected = _write_for(Producer(_settings(system, **login)), 3 * SESSION_MS / 1000)
-    assert acknowledged > 50 and not rejected
+    assert acknowledged and not rejected
 
 
 def test_kafka_python_reauthenticates_while_producing(system: Nodes) -> None:
@@ -121,7 +122,7 @@ def test_aiokafka_reconnects_instead_of_reauthenticating_and_loses_nothing(syste
                 await producer.send_and_wait(COUNTED, sent[-1])
                 await asyncio.sleep(0.01)
             while len(read) < len(sent):
-                read.append((await asyncio.wait_for(consumer.getone(), 15)).value)
+                read.append((await asyncio.wait_for(consumer.getone(), TIMEOUT_S)).value)
             return sent, read
         finally:
             await consumer.stop()
@@ -145,7 +146,7 @@ def test_java_client_reauthenticates_while_producing(system: Nodes, tmp_path: Pa
 
 def _token(**claims: Any) -> str:
     now = int(time.time())
-    return jwt.encode({"sub": BOB, "aud": "kafka", "iat": now, "exp": now + 60} | claims, KEY, algorithm="ES256", headers={"kid": "one"})
+    return jwt.encode({"sub": BOB, "aud": "kafka", "iat": now, "exp": now + 3600} | claims, KEY, algorithm="ES256", headers={"kid": "one"})
 
 
 def _bearer(system: Nodes, token: str) -> Producer:

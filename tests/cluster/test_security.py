@@ -215,7 +215,7 @@ def test_unauthenticated_peer_learns_nothing(secured_cluster: RealCluster) -> No
         plain = await trio.open_tcp_stream("127.0.0.1", secured_cluster.layout.nodes[0].port)
         async with trio.SSLStream(plain, context, server_hostname="127.0.0.1", https_compatible=True) as stream:
             await stream.send_all(encode_request(key, version, 1, "x", message))
-            with trio.move_on_after(5):
+            with trio.move_on_after(TIMEOUT_S):
                 try:
                     return await stream.receive_some()
                 except trio.BrokenResourceError:
@@ -275,7 +275,7 @@ def test_apache_kafka_tools_manage_users_and_acls(secured_cluster: RealCluster) 
         reading = ("--topic", TOPIC, "--group", "carols", "--from-beginning", "--timeout-ms", "8000")
         assert "from carol" in tool("kafka-console-consumer", *reading, config_file="carol.properties")
         assert "Not authorized to access group: others" in tool(
-            "kafka-console-consumer", "--topic", TOPIC, "--group", "others", "--timeout-ms", "3000", config_file="carol.properties"
+            "kafka-console-consumer", "--topic", TOPIC, "--group", "others", "--timeout-ms", "120000", config_file="carol.properties"
         )
         tool("kafka-acls", "--remove", "--force", "--allow-principal", f"User:{name}", "--topic", TOPIC, "--producer")
         assert "operation=WRITE" not in tool("kafka-acls", "--list", "--principal", f"User:{name}")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import Counter
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack
@@ -19,6 +18,7 @@ from raftkafka.group.coordinator import OFFSETS_TOPIC
 from tests.cluster.real_cluster import RealCluster
 from tests.java import apache_kafka
 from tests.java.applications import share_member
+from tests.tools.compare import run_ours
 
 pytestmark = pytest.mark.cluster
 
@@ -129,14 +129,14 @@ def test_every_record_is_accepted_once_while_members_and_brokers_die(own_cluster
 
 
 def test_librdkafka_members_receive_each_record_once(own_cluster: Start) -> None:
-    cluster = own_cluster(node_count=3, settings={**QUICK, "group.share.session.timeout.ms": "45000"})
+    cluster = own_cluster(node_count=3, settings={"group.share.record.lock.duration.ms": "60000"})
 
     def member(name: str) -> ShareConsumer:
         consumer = ShareConsumer({"bootstrap.servers": cluster.bootstrap, "group.id": GROUP, "client.id": name})
         consumer.subscribe([TOPIC])
         return consumer
 
-    cluster.create_topic(TOPIC, partitions=PARTITIONS, replicas=3)
+    prepare(cluster, run_ours)
     members = [member(f"m{number}") for number in range(3)]
     got: Counter[tuple[int, int]] = Counter()
 
@@ -147,9 +147,12 @@ def test_librdkafka_members_receive_each_record_once(own_cluster: Start) -> None
                 got[message.partition(), message.offset()] += 1
         return len(got)
 
-    deadline = time.monotonic() + 3
-    while time.monotonic() < deadline:
-        poll()  # the group starts at `latest`, so every member must fetch once before anything is produced
+    def have_joined() -> bool:
+        poll()
+        described = run_ours("kafka-share-groups", "--bootstrap-server", cluster.bootstrap, "--describe", "--group", GROUP, "--members")
+        return described.stdout.count(f"{TOPIC}:") == len(members)
+
+    wait_until(have_joined, what="an assignment for every member")
     write(cluster, 900)
     wait_until(lambda: poll() == 900, what="everything is read")
     assert max(got.values()) == 1

@@ -61,9 +61,9 @@ def test_repeatedly_killed_copy_loop_copies_each_value_once(shared_cluster: Real
         producer.produce(source, b"%d" % number, partition=number % 2)
     assert producer.flush(TIMEOUT_S) == 0
     command = [sys.executable, "-m", "tests.cluster.copy_loop", shared_cluster.bootstrap, source, target]
-    for _ in range(3):
-        with subprocess.Popen(command) as copying:
-            time.sleep(1.6)  # somewhere in the middle of a transaction
+    for transactions in (1, 10, 30):
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as copying:
+            assert all(copying.stdout.readline() for _ in range(transactions))  # The last of them is open or is being committed.
             copying.kill()
     with subprocess.Popen(command) as copying:
         try:

@@ -59,4 +59,4 @@ def test_thousand_unauthenticated_connections_cost_little_and_are_closed(tmp_pat
 
             assert as_user(system, ADMIN, ask) == 1
             assert memory_mb(system) - before_mb < MAX_MB
-            assert closed_by_broker(connections, 3 * IDLE_MS / 1_000) == CONNECTIONS
+            assert closed_by_broker(connections, TIMEOUT_S) == CONNECTIONS

@@ -14,7 +14,7 @@ from tests.cluster.real_cluster import RealCluster
 
 PARTITIONS = 3
 _RECORDS_PER_S = 400
-_PRODUCER = {"linger.ms": 2, "delivery.timeout.ms": 60_000, "reconnect.backoff.max.ms": 100}
+_PRODUCER = {"linger.ms": 2, "delivery.timeout.ms": 300_000, "reconnect.backoff.max.ms": 100}
 """By default, the backoff grows to 10 s while a broker is down, which would delay the test after each restart."""
 
 

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import re
 import subprocess
-import time
 
 import pytest
 from confluent_kafka import Consumer, ShareConsumer
 
-from raftkafka.cluster.waiting import TIMEOUT_S
-from tests.console.browser import NEEDS_BROWSER, TIMEOUT_MS, Running, click, dialog_of, expect, playwright, row_of, submit
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
+from tests.console.browser import NEEDS_BROWSER, Running, click, dialog_of, expect, playwright, row_of, submit
 
 pytestmark = NEEDS_BROWSER
 
@@ -61,9 +60,7 @@ def test_consumer_protocol_group_is_shown_with_its_members(page: playwright.Page
     settings = {"bootstrap.servers": cluster.bootstrap, "group.id": "modern", "group.protocol": "consumer", "client.id": "reader"}
     consumer = Consumer(settings)
     consumer.subscribe(["orders"])
-    deadline = time.monotonic() + TIMEOUT_MS / 1000
-    while not consumer.assignment() and time.monotonic() < deadline:
-        consumer.poll(0.1)
+    wait_until(lambda: consumer.poll(0.1) is None and consumer.assignment(), what="an assignment")
     page.get_by_role("link", name="Consumer groups").click()
     page.get_by_role("link", name="modern").click()
     expect(page.locator(".tag", has_text="consumer protocol")).to_be_visible()

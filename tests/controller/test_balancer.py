@@ -48,10 +48,12 @@ def test_balancer_follows_a_shifting_load(world: BalanceWorld) -> None:
     world.pass_time(30_000)
     for index in range(24):
         world.write("t", index, zipf(23 - index))
-    world.pass_time(10_000)
+    moves = world.moves(world.pass_time(10_000))
     assert world.excess() <= 1.3
-    world.pass_time(10_000)
+    moves += world.moves(world.pass_time(10_000))
     assert world.excess() <= 1.1
+    moved = [line.fields["partition"] for line in moves if "preferred leader" not in line.fields["why"]]
+    assert moved and len(moved) == len(set(moved)), "a partition moved twice because of its load"
     assert world.moves(world.pass_time(60_000)) == []
 
 

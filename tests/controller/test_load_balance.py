@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import time
-
 import attrs
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -18,6 +17,7 @@ from raftkafka.controller.balancing.load_balance import (
     broker_loads,
     plan_leaders,
 )
+from tests.executed_lines import executed_lines
 
 LIMITS = BalanceLimits.of(BrokerSettings())
 MB = 1_000_000.0
@@ -143,10 +143,9 @@ def test_negligible_load_moves_nothing() -> None:
     assert (plan.moves, plan.verdict) == ((), "the load is too small to matter")
 
 
-def test_a_round_over_thousands_of_partitions_takes_little_time() -> None:
+@pytest.mark.slow
+def test_a_round_over_thousands_of_partitions_takes_few_steps() -> None:
     brokers = [NodeId(node_id) for node_id in range(1, 7)]
     partitions = [partition(index, 1 + index % 2, (1, 2, 3, 4, 5, 6), (1 + index * 7919 % 101) * 1000.0) for index in range(2_000)]
-    begun = time.process_time()
-    plan = plan_leaders(brokers, partitions, LIMITS)
-    assert len(plan.moves) > 8
-    assert time.process_time() - begun < 1.0, "it holds up the event loop of a controller"
+    assert len(plan_leaders(brokers, partitions, LIMITS).moves) > 8
+    assert executed_lines(lambda: plan_leaders(brokers, partitions, LIMITS)) < 2_000_000, "it holds up the event loop of a controller"

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import gc
-import time
-
 import pytest
 
 from raftkafka.base.errors import ErrorCode
@@ -21,6 +18,7 @@ from raftkafka.protocol.messages.create_topics import (
 )
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 from tests.controller.world import World
+from tests.executed_lines import executed_lines
 
 
 @pytest.fixture
@@ -244,20 +242,19 @@ def test_deletion_can_be_disabled() -> None:
     assert response.responses[0].error_code == ErrorCode.TOPIC_DELETION_DISABLED
 
 
-def test_thousand_partitions_are_one_entry_and_quick(world: World) -> None:
-    before = len(world.log.entries)
-    gc.disable()  # Do not measure the collection of garbage that other tests have left.
-    try:
-        begin = time.process_time()
-        replies = world.start(CreateTopicsRequest(topics=[topic("big", partitions=1_000, factor=3)]))
+@pytest.mark.slow
+def test_thousand_partitions_are_one_entry_and_take_few_steps_each(world: World) -> None:
+    before, replies = len(world.log.entries), []
+
+    def create() -> None:
+        replies.append(world.start(CreateTopicsRequest(topics=[topic("big", partitions=1_000, factor=3)])))
         world.commit()
-        elapsed = time.process_time() - begin
-    finally:
-        gc.enable()
+
+    lines = executed_lines(create)
     world.apply_everywhere()
-    assert len(replies) == 1
+    assert len(replies[0]) == 1
     assert len(world.log.entries) == before + 1
-    assert elapsed < 0.25  # The goal is 50 ms. The limit allows for a busy host.
+    assert lines < 300 * 1_000
 
 
 @pytest.mark.parametrize("gone", [False, True], ids=["shutting down", "stopped"])

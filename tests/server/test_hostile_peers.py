@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import struct
-import time
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -18,6 +18,7 @@ from raftkafka.cluster.waiting import async_wait_until
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.server import listeners
 
+from .fake_node import FakeNode
 from .harness import Client, running_server
 
 
@@ -156,13 +157,11 @@ async def test_slow_requests_do_not_starve_other_clients(tmp_path: Path) -> None
 
         for client in clients:
             nursery.start_soon(keep_asking, client)
-        await trio.sleep(0.3)
-        begun, used = trio.current_time(), time.thread_time()
+        await async_wait_until(lambda: server.node.frame_count >= 3 * len(clients))  # Two slow turns mark a client as slow.
+        before = server.node.frame_count
         for _ in range(20):
             await other.round_trip(b"e")
-        worked_s = time.thread_time() - used
-        assert worked_s < 20 * 2 * 0.03, "another client waited for more than one of them at a time"
-        assert trio.current_time() - begun < 20
+        assert server.node.frame_count - before - 20 < 20 * 2, "another client waited for more than one of them at a time"
         nursery.cancel_scope.cancel()
 
 
@@ -283,7 +282,9 @@ async def test_beyond_the_connection_rate_a_client_is_closed_after_the_wait_and_
         assert server.node.frame_count == 2
 
 
-async def test_a_client_that_floods_does_not_starve_another(tmp_path: Path) -> None:
+async def test_a_client_that_floods_does_not_starve_another(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    counts, process_pending = [0], FakeNode.process_pending  # The server calls it after each turn.
+    monkeypatch.setattr(FakeNode, "process_pending", lambda node, now_ms: counts.append(node.frame_count) or process_pending(node, now_ms))
     async with running_server(tmp_path) as server, trio.open_nursery() as nursery:
         flood, other = await server.connect(), await server.connect()
         chunk = (struct.pack(">i", 10) + b"swallowed!") * 10_000
@@ -293,9 +294,9 @@ async def test_a_client_that_floods_does_not_starve_another(tmp_path: Path) -> N
                 await flood.stream.send_all(chunk)
 
         nursery.start_soon(keep_flooding)
-        await trio.sleep(0.05)
-        start = trio.current_time()
+        await async_wait_until(lambda: server.node.frame_count, interval_s=0)
         for _ in range(20):
             await other.round_trip(b"e")
-        assert trio.current_time() - start < 2
+        assert server.node.frame_count < 10 * 10_000, "the other client waited for whole chunks"
+        assert max(after - before for before, after in pairwise(counts)) < 100, "one turn of the flood was too long"
         nursery.cancel_scope.cancel()

@@ -6,21 +6,24 @@ from pathlib import Path
 
 import trio
 
-from .harness import Client, framed, running_server
+from raftkafka.cluster.waiting import async_wait_until
+
+from .harness import Client, RunningServer, framed, running_server
 
 FRAME = b"e" + b"x" * 1_500_000
 HALF = len(FRAME) // 2
 
 
-async def begin(client: Client) -> None:
+async def begin(server: RunningServer, client: Client) -> None:
+    """Sends half of a frame, and waits until the server has received it."""
     await client.stream.send_all(framed(FRAME)[:HALF])
-    await trio.sleep(0.05)
+    await async_wait_until(lambda: any((backlog := each.handle._backlog) and backlog.end == HALF for each in server.node.connections))
 
 
 async def test_a_frame_beyond_the_limit_waits_until_another_is_done(tmp_path: Path) -> None:
     async with running_server(tmp_path, in_flight_bytes=1_000_000) as server:
         first, second = await server.connect(), await server.connect()
-        await begin(first)
+        await begin(server, first)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(second.send, FRAME)
             with trio.move_on_after(0.3):
@@ -34,7 +37,7 @@ async def test_a_frame_beyond_the_limit_waits_until_another_is_done(tmp_path: Pa
 async def test_closed_connection_releases_its_partial_frame(tmp_path: Path) -> None:
     async with running_server(tmp_path, in_flight_bytes=1_000_000) as server:
         first, second = await server.connect(), await server.connect()
-        await begin(first)
+        await begin(server, first)
         await first.stream.aclose()
         assert await second.round_trip(FRAME) == FRAME
 
@@ -42,5 +45,5 @@ async def test_closed_connection_releases_its_partial_frame(tmp_path: Path) -> N
 async def test_small_requests_are_served_while_large_ones_wait(tmp_path: Path) -> None:
     async with running_server(tmp_path, in_flight_bytes=1_000_000) as server:
         large, small = await server.connect(), await server.connect()
-        await begin(large)
+        await begin(server, large)
         assert await small.round_trip(b"e") == b"e"

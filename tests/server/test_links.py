@@ -80,7 +80,13 @@ async def test_a_link_that_is_closed_while_it_opens_is_forgotten(tmp_path: Path)
 
 async def test_a_frame_to_a_link_that_has_closed_is_dropped(tmp_path: Path) -> None:
     async with running_server(tmp_path) as server:
+        first = await _open_link(server)
+        await first.stream.aclose()
+        await async_wait_until(lambda: "link_closed control/2 refused=False" in server.node.calls)
         await _emit_effects(server, SendOnLink(LINK, (framed(b"lost"),)))
+        second = await _open_link(server)
+        await _emit_effects(server, SendOnLink(LINK, (framed(b"next"),)))
+        assert await second.receive() == b"next"
 
 
 async def test_partition_drops_frames_and_healing_closes_the_link(tmp_path: Path) -> None:
@@ -101,11 +107,12 @@ async def test_partition_drops_frames_and_healing_closes_the_link(tmp_path: Path
 async def test_link_does_not_open_during_partition(tmp_path: Path) -> None:
     async with running_server(tmp_path) as server:
         await _inject_faults(server, cut_to=[2], cut_from=[])
-        with trio.move_on_after(0.1) as waiting:
-            await _open_link(server)
-        assert waiting.cancelled_caught
-        await _inject_faults(server, cut_to=[], cut_from=[])
-        await async_wait_until(lambda: any(call.startswith("link_") for call in server.node.calls))
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            await _emit_effects(server, OpenLink(LINK, "127.0.0.1", listener.getsockname()[1]))
+            await trio.sleep(0.1)
+            assert "link_opened control/2" not in server.node.calls
+            await _inject_faults(server, cut_to=[], cut_from=[])
+            await async_wait_until(lambda: any(call.startswith("link_") for call in server.node.calls))
 
 
 async def test_partition_affects_identified_nodes_and_not_clients(tmp_path: Path) -> None:
@@ -172,11 +179,11 @@ async def test_link_sets_tcp_user_timeout() -> None:
 async def _open_link(server: RunningServer) -> Client:
     """Makes the node open a link to a listener of the test, and returns the test's end of it."""
     listener = (await trio.open_tcp_listeners(0, host="127.0.0.1"))[0]
-    port = listener.socket.getsockname()[1]
+    port, opened = listener.socket.getsockname()[1], server.node.calls.count("link_opened control/2")
     await _emit_effects(server, OpenLink(LINK, "127.0.0.1", port))
     stream = await listener.accept()
     await listener.aclose()
-    await async_wait_until(lambda: "link_opened control/2" in server.node.calls)
+    await async_wait_until(lambda: server.node.calls.count("link_opened control/2") > opened)
     return Client(stream)
 
 

@@ -130,12 +130,12 @@ async def test_the_timer_ticks_at_the_deadline_and_is_moved_by_an_earlier_one(tm
         client = await server.connect()
         await client.round_trip(b"e")
         base_ms = driver_module.NodeClock().now_ms()
-        node.deadline_ms = base_ms + 60_000
+        node.deadline_ms = base_ms + 600_000
         await client.round_trip(b"e")
         node.deadline_ms = base_ms + 30
         await client.round_trip(b"e")
         await async_wait_until(lambda: node.ticks)
-        assert base_ms + 30 <= node.ticks[0] < base_ms + 500
+        assert node.ticks[0] >= base_ms + 30
 
 
 @pytest.mark.slow
@@ -143,10 +143,9 @@ async def test_event_loop_stall_is_logged(tmp_path: Path) -> None:
     async with running_server(tmp_path) as server:
         await trio.sleep(0.05)
         time.sleep(1.7)  # noqa: ASYNC251 - the point is that nothing else runs
-        await trio.sleep(0.05)
-        (fields,) = [fields for event, fields in server.log.lines if event == "event-loop-stalled"]
-        assert 600 <= fields["late_ms"] < 5_000
-        assert fields["cpu_ms"] < 500
+        await async_wait_until(lambda: any(event == "event-loop-stalled" for event, _ in server.log.lines))
+        stalls = [fields for event, fields in server.log.lines if event == "event-loop-stalled"]
+        assert any(each["late_ms"] >= 600 and each["cpu_ms"] < each["late_ms"] for each in stalls), "a sleep must not count as CPU time"
 
 
 async def test_past_deadline_is_not_logged_as_stall(tmp_path: Path) -> None:

@@ -72,7 +72,7 @@ def test_delayed_responses_keep_their_order(kafka: Kafka) -> None:
         assert send(kafka.bootstrap, topic, "b", "c") == [1, 2]
         assert time.monotonic() - began > 0.4
         assert late.count == 2
-    with kafka.cluster.delay_responses("Produce", ms=60_000, skip=1) as skipping:  # far longer than `send` waits
+    with kafka.cluster.delay_responses("Produce", ms=600_000, skip=1) as skipping:  # far longer than `send` waits
         assert send(kafka.bootstrap, topic, "d") == [3]
         assert skipping.count == 0
 

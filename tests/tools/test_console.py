@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import pty
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
@@ -60,9 +60,11 @@ def fill(bootstrap: str, topic: str) -> None:
     producer.flush()
 
 
-def consume(cluster: RealCluster, topic: str, *arguments: str) -> list[str]:
-    """Returns the lines that our consumer prints from the beginning of a topic until it times out."""
-    result = ours_only(cluster, CONSUMER, "--topic", topic, "--from-beginning", "--timeout-ms", "1500", *arguments)
+def consume(cluster: RealCluster, topic: str) -> list[str]:
+    """Returns the lines that our consumer prints for all records of a topic with one partition."""
+    with contextlib.closing(Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody"})) as client:
+        _, end = client.get_watermark_offsets(TopicPartition(topic, 0), timeout=TIMEOUT_S)
+    result = ours_only(cluster, CONSUMER, "--topic", topic, "--from-beginning", "--max-messages", str(end))
     assert result.exit_code == 0, result
     return result.stdout.splitlines()
 
@@ -81,8 +83,10 @@ def test_group_resumes_from_its_committed_offset(cluster: RealCluster, fresh_nam
     ours_only(cluster, PRODUCER, "--topic", topic, stdin="1\n2\n3\n4\n")
     first = ours_only(cluster, CONSUMER, "--topic", topic, "--group", group, "--from-beginning", "--max-messages", "3")
     assert first.stdout.split() == ["1", "2", "3"]
-    assert consume(cluster, topic, "--group", group) == ["4"]
-    assert consume(cluster, topic, "--group", group) == []
+    again = ("--topic", topic, "--group", group, "--from-beginning")
+    assert ours_only(cluster, CONSUMER, *again, "--max-messages", "1").stdout == "4\n"
+    last = ours_only(cluster, CONSUMER, *again, "--timeout-ms", "1500")
+    assert (last.exit_code, last.stdout) == (0, "")
 
 
 def test_invalid_line_stops_the_producer_after_earlier_lines_are_sent(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
@@ -123,7 +127,7 @@ def test_interrupted_consumer_prints_its_record_count(
     with consumer(cluster, "--topic", topic, "--from-beginning", "--group", fresh_name("group"), "--enable-systest-events") as process:
         assert process.stdout is not None and process.stderr is not None
         assert process.stdout.readline() == "plain\n"
-        time.sleep(0.3)
+        assert all(process.stdout.readline() for _ in range(4))
         process.send_signal(number)
         assert process.wait(TIMEOUT_S) == exit_code
         assert process.stderr.read() == "Processed a total of 5 messages\n"
@@ -150,7 +154,7 @@ def test_include_selects_topics_by_pattern(cluster: RealCluster, fresh_name: Cal
     stem = fresh_name("pattern")
     for suffix in ("a", "b", "c"):
         ours_only(cluster, PRODUCER, "--topic", f"{stem}.{suffix}", stdin=f"{suffix}\n")
-    arguments = ("--include", rf"{stem}\.(a|b)", "--from-beginning", "--max-messages", "2", "--timeout-ms", "20000")
+    arguments = ("--include", rf"{stem}\.(a|b)", "--from-beginning", "--max-messages", "2")
     assert sorted(ours_only(cluster, CONSUMER, *arguments).stdout.split()) == ["a", "b"]
 
 

@@ -8,10 +8,10 @@ import shutil
 import subprocess
 import sys
 import sysconfig
-import time
 import venv
 from pathlib import Path
 
+import psutil
 import pytest
 
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
@@ -148,9 +148,9 @@ def test_only_processes_that_run_a_node_are_stopped() -> None:
     """A process that merely has a node's command among its arguments is not a node."""
     from raftkafka.tools.node.server_stop import running_nodes
 
-    bystander = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(20)", "kafka.Kafka", "raftkafka", "broker", "x"])
+    bystander = subprocess.Popen([sys.executable, "-c", "import time; time.sleep(600)", "kafka.Kafka", "raftkafka", "broker", "x"])
     try:
-        time.sleep(0.1)
+        wait_until(lambda: "kafka.Kafka" in psutil.Process(bystander.pid).cmdline())
         assert bystander.pid not in {node.pid for node in running_nodes()}
     finally:
         bystander.kill()

@@ -118,8 +118,8 @@ def test_force_terminate_fences_the_producer(cluster: HasBootstrap, command: tup
 
 def test_read_committed_consumer_matches_apache_kafka(cluster: HasBootstrap) -> None:
     """Partition 1 contains only a record of the open transaction."""
-    read = ("--topic", TOPIC, "--partition", "1", "--offset", "earliest", "--timeout-ms", "1500")
-    ours, apaches = both(cluster, "kafka-console-consumer", *read, "--isolation-level", "read_committed")
+    read = ("--topic", TOPIC, "--partition", "1", "--offset", "earliest", "--max-messages", "1")
+    ours, apaches = both(cluster, "kafka-console-consumer", *read, "--timeout-ms", "1500", "--isolation-level", "read_committed")
     assert_same(ours, apaches)
     assert ours.stdout == ""
     assert ours_only(cluster, "kafka-console-consumer", *read, "--isolation-level", "read_uncommitted").stdout == "in a transaction\n"
@@ -132,7 +132,7 @@ def test_perf_test_commits_its_transactions(cluster: HasBootstrap) -> None:
     for result in both(cluster, "kafka-producer-perf-test", *load, "--transaction-duration-ms", "50"):
         assert (result.exit_code, result.stdout.startswith("300 records sent, ")) == (0, True), result
     assert re.search(r"^perf-one .*\tCompleteCommit", ours_only(cluster, TOOL, "list").stdout, re.MULTILINE)
-    read = ("--topic", "perf", "--from-beginning", "--max-messages", "600", "--timeout-ms", "10000", "--isolation-level", "read_committed")
+    read = ("--topic", "perf", "--from-beginning", "--max-messages", "600", "--isolation-level", "read_committed")
     assert len(ours_only(cluster, "kafka-console-consumer", *read).stdout.splitlines()) == 600
 
 

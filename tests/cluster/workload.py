@@ -23,6 +23,7 @@ class Load(Workload):
 
     def __init__(self, cluster: RealCluster, *, topic: str = "load", partitions: int = PARTITIONS, **producer: object) -> None:
         cluster.create_topic(topic, partitions=partitions, replicas=3, config={"min.insync.replicas": "2"})
+        self._cluster = cluster
         client, rates = {"bootstrap.servers": cluster.bootstrap}, [_RECORDS_PER_S] * partitions
         super().__init__(client, topic, rates, producer=_PRODUCER | producer, consumer={"auto.commit.interval.ms": 200})
 
@@ -35,6 +36,7 @@ class Load(Workload):
         )
 
     def finish_and_verify(self) -> None:
+        self._client["bootstrap.servers"] = self._cluster.bootstrap  # The test may have replaced every node.
         problems = self.verdict(timeout_s=TIMEOUT_S)
         assert not problems, (problems, self.errors)
 

@@ -132,7 +132,7 @@ def test_lesson_hides_the_result_until_the_prediction_and_shows_the_configs_of_i
 
 
 def test_config_is_changed_from_the_cursor_onwards(site: str) -> None:
-    with opened(f"{site}#seed=3&profile=lesson&plan=") as page:
+    with opened(f"{site}#seed=3&profile=lesson&overlook=D2&plan=") as page:
         page.wait_for_function("site.trace && site.trace.digest", timeout=SIMULATION_TIMEOUT_MS)
         page.evaluate("goTo(2e6)")
         page.get_by_text("Configs and safety rules").click()
@@ -140,6 +140,7 @@ def test_config_is_changed_from_the_cursor_onwards(site: str) -> None:
         page.get_by_role("button", name="Apply from the cursor").click()
         page.wait_for_function("site.trace.digest && !site.isComputing", timeout=SIMULATION_TIMEOUT_MS)
         assert page.evaluate("model.events.some((event) => event.text.startsWith('set min.insync.replicas=1 for records: NONE'))")
+        assert "&ignore=D2&" in page.evaluate("location.hash"), "an old link keeps its meaning"
         expect(page.locator("select[data-key='min.insync.replicas']")).to_have_value("1")
         page.evaluate("goTo(1e6)")
         expect(page.locator("select[data-key='min.insync.replicas']")).to_have_value("2")

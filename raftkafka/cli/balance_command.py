@@ -178,7 +178,8 @@ async def _fetch_report(cluster: ClusterClient, *, execute: bool, partitions_sho
         counts = await count_leaders(cluster)
         return metadata_page(counts), json.dumps({"served": False, "brokers": [attrs.asdict(each) for each in counts]})
     page = balance_page(response, executed=execute, partitions_shown=partitions_shown)
-    return page, json.dumps({"served": True, **attrs.asdict(response)})  # type: ignore[arg-type]  # @message makes it an attrs class
+    fields = attrs.asdict(response, filter=attrs.filters.exclude("translations"))  # type: ignore[arg-type]  # @message makes it an attrs class
+    return page, json.dumps({"served": True, **fields})
 
 
 def _print_once(sections: Sequence[Section], as_line: str | None) -> None:

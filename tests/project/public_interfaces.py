@@ -137,7 +137,8 @@ def _fields(top: tuple[str, ...], *classes: type) -> list[str]:
     """Returns the sorted field names. A message class becomes an attrs class only on first instantiation, so `field_specs`
     is the fallback.
     """
-    return sorted({*top, *(name for cls in classes for name in (_json_fields(cls) if attrs.has(cls) else field_specs(cls)))})
+    names = {name for cls in classes for name in (_json_fields(cls) if attrs.has(cls) else field_specs(cls))}
+    return sorted({*top, *names} - {"translations"})  # `balance --json` leaves them out.
 
 
 def _json_fields(cls: type) -> list[str]:

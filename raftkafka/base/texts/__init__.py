@@ -71,6 +71,16 @@ def translate(text: str, language: str) -> str:
     return fill(text.templates[language], values)
 
 
+def translations_of(text: str) -> dict[str, str]:
+    """Returns the translations of a text by language, to send them to another process. A plain string has none."""
+    return {language: translate(text, language) for language in LANGUAGES[1:]} if isinstance(text, Phrase) else {}
+
+
+def with_translations(english: str, translations: Mapping[str, str]) -> str:
+    """Reverses `translations_of`."""
+    return _phrase(english, {language: f"{{{language}}}" for language in translations}, translations) if translations else english
+
+
 def say(message_id: str, language: str, /, **values: object) -> str:
     """Returns a message in a language."""
     return translate(phrase(message_id, **values), language)
@@ -107,3 +117,6 @@ def _phrase(english: str, templates: Mapping[str, str], values: Mapping[str, obj
     # Other objects may change before the phrase is translated.
     made.values = {name: value if isinstance(value, str | int) else format(value) for name, value in values.items()}
     return made
+
+
+catalogue("reasons")  # A node gives reasons while it makes decisions, and must not read a file then.

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
+import attrs
 from starlette.requests import Request
 from starlette.routing import Route
 
+from raftkafka.base.texts import ENGLISH, translate
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.console.console import Console
-from raftkafka.tools.balance.pages import HOW_TO_MOVE, Bar, Cell, Section, balance_page, metadata_page
+from raftkafka.tools.balance.pages import Bar, Section, balance_page, metadata_page
 from raftkafka.tools.balance.queries import BalanceUnsupported, count_leaders, request_balance
 
 TIMEOUT_MS = 5_000
@@ -21,31 +23,28 @@ def routes(console: Console) -> list[Route]:
     return [console.get("/api/balance", show), console.post("/api/balance", move)]
 
 
-async def show(cluster: ClusterClient, _: Request) -> list[dict[str, Any]]:
-    """Returns the sections that `raftkafka balance` prints. Each section is a sentence and a table."""
-    return await _sections(cluster, execute=False)
+async def show(cluster: ClusterClient, request: Request) -> list[dict[str, Any]]:
+    """Returns the sections that `raftkafka balance` prints, in the language `lang`. Each section is a sentence and a table."""
+    return await _sections(cluster, request.query_params.get("lang", ENGLISH), execute=False)
 
 
-async def move(cluster: ClusterClient, _: dict[str, Any]) -> list[dict[str, Any]]:
+async def move(cluster: ClusterClient, body: dict[str, Any]) -> list[dict[str, Any]]:
     """Executes one balancing round now and returns the moves that it made."""
-    return await _sections(cluster, execute=True)
+    return await _sections(cluster, str(body.get("lang", ENGLISH)), execute=True)
 
 
-async def _sections(cluster: ClusterClient, *, execute: bool) -> list[dict[str, Any]]:
+async def _sections(cluster: ClusterClient, language: str, *, execute: bool) -> list[dict[str, Any]]:
     try:
         response = await request_balance(cluster, execute=execute, timeout_ms=TIMEOUT_MS)
+        sections = balance_page(response, executed=execute, partitions_shown=PARTITIONS_SHOWN, hint="")  # The page has a button instead.
     except BalanceUnsupported:  # Apache Kafka has no balancer API
-        return [_section_as_json(section) for section in metadata_page(await count_leaders(cluster))]
-    return [_section_as_json(section) for section in balance_page(response, executed=execute, partitions_shown=PARTITIONS_SHOWN)]
+        sections = metadata_page(await count_leaders(cluster))
+    return [_section_as_json(section, language) for section in sections]
 
 
-def _section_as_json(section: Section) -> dict[str, Any]:
+def _section_as_json(section: Section, language: str) -> dict[str, Any]:
     return {
-        "sentence": section.sentence.replace(HOW_TO_MOVE, ""),  # the page has a button instead of this hint
-        "headings": [{"text": heading, "isNumber": heading in section.right} for heading in section.headings],
-        "rows": [[_cell(cell) for cell in row] for row in section.rows],
+        "sentence": translate(section.sentence, language),
+        "headings": [{"text": translate(heading, language), "isNumber": heading in section.right} for heading in section.headings],
+        "rows": [[attrs.asdict(cell) if isinstance(cell, Bar) else translate(cell, language) for cell in row] for row in section.rows],
     }
-
-
-def _cell(cell: Cell) -> str | dict[str, float]:
-    return {"filled": cell.filled, "mean": cell.mean, "heat": cell.heat} if isinstance(cell, Bar) else cell

@@ -19,6 +19,7 @@ import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId, id_from_text, id_to_text
 from raftkafka.base.observed import observed
+from raftkafka.base.texts import phrase
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.replica_plan import ReplicaMove
 from raftkafka.controller.decision import Decision
@@ -78,12 +79,12 @@ def why_no_move(image: MetadataImage) -> str:
     in_progress = current_auto_move(image)
     if in_progress is not None:
         topic = image.topics.by_id.get(in_progress.key.topic_id)
-        return f"{topic.name if topic else '?'}-{in_progress.key.partition} is being copied to broker {in_progress.added}"
+        return phrase("reasons.copying", value=topic.name if topic else "?", partition=in_progress.key.partition, target=in_progress.added)
     down = [node_id for node_id, broker in image.brokers.items() if not broker.is_active]
     if down:
-        return f"no replica is moved while broker {down[0]} is down"
+        return phrase("reasons.broker-down", away=down[0])
     if any(is_reassigning(partition) for _, partition in image.topics.partitions()):
-        return "no replica is moved while an administrator's reassignment is in progress"
+        return phrase("reasons.reassigning")
     return ""
 
 
@@ -91,10 +92,10 @@ def throttle_conflict(image: MetadataImage, move: ReplicaMove) -> str:
     """Returns the reason why this move would overwrite an administrator's throttle, or "" if it would not."""
     topic = image.topics.by_id[move.key.topic_id].name
     if FOLLOWER_REPLICAS in image.configs.get(ResourceType.TOPIC, topic):
-        return f"{topic} has replicas that an administrator has throttled"
+        return phrase("reasons.topic-throttled", topic=topic)
     for added in move.added:
         if FOLLOWER_RATE in image.configs.get(ResourceType.BROKER, str(added)):
-            return f"broker {added} has a replication throttle that an administrator has set"
+            return phrase("reasons.broker-throttled", added=added)
     return ""
 
 
@@ -139,7 +140,9 @@ def decide_end(image: MetadataImage, settings: BrokerSettings, *, bytes_in: floa
             return _raise_throttle(image, auto_move, topic.name, bytes_in)
         cancelled = _reassign(image, topic.name, auto_move.key.partition, None, settings, now_ms)
         event = observed(
-            "replica-move-cancelled", partition=f"{topic.name}-{auto_move.key.partition}", why=f"broker {auto_move.added} is away"
+            "replica-move-cancelled",
+            partition=f"{topic.name}-{auto_move.key.partition}",
+            why=phrase("reasons.target-away", broker=auto_move.added),
         )
         return Decision(records=cancelled.records, observed=[event, *cancelled.observed] if cancelled.records else ())
     records = [_config(ResourceType.BROKER, CLUSTER_DEFAULT, MARKER_CONFIG, None)]

@@ -32,9 +32,10 @@ from types import MappingProxyType
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
+from raftkafka.base.texts import phrase
 from raftkafka.config.broker import BrokerSettings
 
-MORE = "more moves will follow in the next round"
+MORE = phrase("reasons.more-next-round")
 """The verdict of a round that reached `max_moves`."""
 
 REQUEST_COST_BYTES = 8 << 10
@@ -266,12 +267,12 @@ def mean_load(loads: Mapping[NodeId, float]) -> float:
 def why_balanced(loads: Mapping[NodeId, float], limits: BalanceLimits, tolerance: float) -> str:
     """Returns the reason why no balancing is needed, or "" if it is needed."""
     if len(loads) < 2:
-        return "there is no other live broker"
+        return phrase("reasons.single-broker")
     highest = loads[hottest(loads)]
     if highest < limits.negligible_load:
-        return "the load is too small to matter"
+        return phrase("reasons.negligible-load")
     if highest <= mean_load(loads) * (1 + tolerance):
-        return f"no broker's load is more than {100 * tolerance:.0f} % above the mean"
+        return phrase("reasons.balanced", share=f"{100 * tolerance:.0f}")
     return ""
 
 
@@ -354,15 +355,15 @@ def _why_stuck(state: _PlannerState, partitions: Sequence[LoadedPartition]) -> s
     hot = hottest(state.loads)
     led = [partition for partition in partitions if state.led[partition.key] == hot]
     if not led:
-        return f"broker {hot} leads no partitions with traffic; its load comes from follower replicas"
+        return phrase("reasons.only-followers", hot=hot)
     biggest = max(led, key=lambda partition: partition.shift)
     share = biggest.load.of_leader(len(biggest.replicas)) / state.loads[hot]
     if biggest.is_internal:
-        return f"the busiest partition of broker {hot} is {biggest.name}, and coordinators do not move for load"
+        return phrase("reasons.busiest-is-internal", hot=hot, name=biggest.name)
     if share > 0.5:
-        return f"{biggest.name} alone is {100 * share:.0f} % of the load of broker {hot}: split it into more partitions"
+        return phrase("reasons.hot-partition", name=biggest.name, share=f"{100 * share:.0f}", hot=hot)
     if all(len(partition.candidates) < 2 for partition in led):
-        return f"no partition of broker {hot} has another in-sync replica that could be the leader"
+        return phrase("reasons.no-other-leader", hot=hot)
     if any(partition.pinned and not partition.is_internal and len(partition.candidates) > 1 for partition in led):
-        return f"the movable partitions of broker {hot} are in cooldown after a recent move"
-    return f"no leader move would significantly reduce the load of broker {hot}"
+        return phrase("reasons.cooldown", hot=hot)
+    return phrase("reasons.no-leader-move", hot=hot)

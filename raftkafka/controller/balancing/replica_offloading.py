@@ -20,6 +20,7 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.texts import phrase
 from raftkafka.controller.balancing.load_balance import BalanceLimits, hottest, mean_load, why_balanced
 from raftkafka.controller.balancing.replica_plan import (
     PlacedBroker,
@@ -50,7 +51,7 @@ def plan_offloading(
         if verdict:
             break
         if len(moves) == max_moves:
-            verdict = "more moves may follow when this one completes"
+            verdict = phrase("reasons.more-after-this")
             break
         touched = {move.key for move in moves}
         offered = [each for each in now if not each.pinned and each.key not in touched]
@@ -124,11 +125,13 @@ def _best_move(
 
 def _why(partition: PlacedPartition, hot: NodeId, target: NodeId, loads: Mapping[NodeId, float]) -> str:
     shift = partition.load_on(hot)
-    role = "leading" if hot == partition.leader else "following"
-    after = f"{_rate(loads[hot] - shift)} and {_rate(loads[target] + shift)}"
-    return (
-        f"broker {hot} has a load of {_rate(loads[hot])} and broker {target} has {_rate(loads[target])}; "
-        f"{role} {partition.name} is {_rate(shift)} of it; afterwards {after}"
+    return phrase(
+        "reasons.leading-share" if hot == partition.leader else "reasons.following-share",
+        loads=phrase("reasons.loads", hot=hot, load=_rate(loads[hot]), target=target, target_load=_rate(loads[target])),
+        name=partition.name,
+        share=_rate(shift),
+        load=_rate(loads[hot] - shift),
+        target_load=_rate(loads[target] + shift),
     )
 
 
@@ -136,15 +139,15 @@ def _why_stuck(brokers: Sequence[PlacedBroker], partitions: Sequence[PlacedParti
     hot = hottest(loads)
     held = [partition for partition in partitions if hot in partition.replicas]
     if not held:
-        return f"every partition of broker {hot} is moving, or may not move"
+        return phrase("reasons.none-movable", hot=hot)
     biggest = max(held, key=lambda each: each.load_on(hot))
     share = biggest.load_on(hot) / loads[hot]
     if share > 0.5:
-        return f"{biggest.name} alone is {100 * share:.0f} % of the load of broker {hot}: split it into more partitions"
+        return phrase("reasons.hot-partition", name=biggest.name, share=f"{100 * share:.0f}", hot=hot)
     others = [taker for taker in eligible_targets(brokers) if taker != hot]
     if all(all(other in partition.replicas for other in others) for partition in held):
-        return f"every other live broker already has all partitions of broker {hot}: add a broker"
-    return f"no replica move would significantly reduce the load of broker {hot}"
+        return phrase("reasons.add-a-broker", hot=hot)
+    return phrase("reasons.no-replica-move", hot=hot)
 
 
 def _rate(load: float) -> str:

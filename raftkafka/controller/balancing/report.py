@@ -6,9 +6,11 @@ for the imbalance to persist, and it runs even if `auto.leader.rebalance.enable`
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.texts import translations_of
 from raftkafka.controller.balancing.balancer import Balancer
 from raftkafka.controller.balancing.load_balance import LoadedPartition
 from raftkafka.controller.balancing.load_view import LoadView
@@ -43,6 +45,9 @@ def decide_balance(image: MetadataImage, request: BalanceClusterRequest, balance
 
 def _response(view: LoadView, plan: BalanceRound, balancer: Balancer, now_ms: int) -> BalanceClusterResponse:
     hottest = sorted(view.partitions, key=lambda each: (-each.load.of_leader(len(each.replicas)), each.key))[:MAX_PARTITIONS]
+    moves = [_move(each) for each in plan.moves]
+    recent = [_recent(each.move, now_ms - each.at_ms) for each in reversed(balancer.recent)]
+    texts = [plan.verdict, *(each.reason for each in moves), *(each.reason for each in recent)]
     return BalanceClusterResponse(
         error_code=0,
         error_message=None,
@@ -50,9 +55,10 @@ def _response(view: LoadView, plan: BalanceRound, balancer: Balancer, now_ms: in
         settled=view.has_enough_reports,
         verdict=plan.verdict,
         brokers=_brokers(view, plan),
-        moves=[_move(each) for each in plan.moves],
+        moves=moves,
         partitions=[_partition(each, view, balancer, now_ms) for each in hottest],
-        recent=[_recent(each.move, now_ms - each.at_ms) for each in reversed(balancer.recent)],
+        recent=recent,
+        translations=json.dumps([translations_of(text) for text in texts], ensure_ascii=False).encode(),
     )
 
 

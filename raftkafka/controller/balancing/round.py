@@ -21,6 +21,7 @@ from collections.abc import Mapping, Sequence
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
+from raftkafka.base.texts import phrase
 from raftkafka.controller.balancing.auto_reassignment import throttle_conflict, why_no_move
 from raftkafka.controller.balancing.load_balance import (
     HYSTERESIS,
@@ -87,7 +88,7 @@ def plan_preferred_elections(view: LoadView, displaced: Sequence[DisplacedLeader
     moves = tuple(_preferred_move(view, each, "") for each in displaced)
     targets = {each.key: each.preferred for each in displaced}
     after = broker_loads(view.brokers, _led_by(view.partitions, targets), view.rest)
-    verdict = "no preferred leader election is needed" if not moves else "these partitions can return to their preferred leaders"
+    verdict = phrase("reasons.no-election-needed") if not moves else phrase("reasons.can-return")
     return BalanceRound(moves=moves, before=loads, after=after, verdict=verdict, has_more_elections=bool(left_over))
 
 
@@ -118,7 +119,7 @@ def plan_replica(view: LoadView, plan: BalanceRound, limits: BalanceLimits) -> B
     """Plans one replica move when no leader move helps. If there is none, adds the reason to the plan's verdict."""
 
     def without(reason: str) -> BalanceRound:
-        return plan if reason == plan.verdict else attrs.evolve(plan, verdict=f"{plan.verdict}; {reason}")
+        return plan if reason == plan.verdict else attrs.evolve(plan, verdict=phrase("reasons.and", first=plan.verdict, second=reason))
 
     obstacle = why_no_move(view.image)
     if obstacle:
@@ -153,7 +154,7 @@ def plan_replica(view: LoadView, plan: BalanceRound, limits: BalanceLimits) -> B
         source=move.removed[0],
         target=move.added[0],
         replicas_after=move.new_replicas,
-        why=f"{plan.verdict}; {move.why}",
+        why=phrase("reasons.and", first=plan.verdict, second=move.why),
     )
     after = {node_id: offloading.after[node_id].load + view.rest[node_id] for node_id in view.brokers}
     return attrs.evolve(plan, moves=(planned,), after=after, shifting=frozenset((move.key,)), verdict=offloading.verdict, replica_move=move)
@@ -192,7 +193,7 @@ def _preferred_within_limits(
             room -= 1
             loads[source] -= partition.shift
             loads[preferred] = then
-            returning[partition.key] = f"; after the move it has {rate(then)} and broker {source} has {rate(loads[source])}"
+            returning[partition.key] = phrase("reasons.load-after-move", load=rate(then), other=source, other_load=rate(loads[source]))
     return returning
 
 
@@ -209,7 +210,9 @@ def _led_by(partitions: Sequence[LoadedPartition], targets: Mapping[PartitionKey
 
 
 def _preferred_move(view: LoadView, displaced: DisplacedLeader, load_note: str) -> PlannedMove:
-    why = f"broker {displaced.preferred} is the preferred leader and is in sync{load_note}"
+    why = phrase("reasons.preferred-leader", broker=displaced.preferred)
+    if load_note:
+        why = phrase("reasons.and", first=why, second=load_note)
     return PlannedMove(
         key=displaced.key, topic=view.topic_name(displaced.key), source=displaced.partition.leader, target=displaced.preferred, why=why
     )
@@ -218,11 +221,12 @@ def _preferred_move(view: LoadView, displaced: DisplacedLeader, load_note: str) 
 def _load_move(view: LoadView, move: LeaderMove, before: Mapping[NodeId, float]) -> PlannedMove:
     excess = 100 * move.source_load / mean_load(before) - 100
     cause = (
-        f"broker {move.source} has a load of {rate(move.source_load)}, {excess:.0f} % above the mean"
+        phrase("reasons.above-the-mean", source=move.source, load=rate(move.source_load), excess=f"{excess:.0f}")
         if excess > 0
-        else "second half of a swap"
+        else phrase("reasons.swap")
     )
-    why = f"{cause}; after the move it has {rate(move.source_load_after)} and broker {move.target} has {rate(move.target_load_after)}"
+    after = phrase("reasons.load-after-move", load=rate(move.source_load_after), other=move.target, other_load=rate(move.target_load_after))
+    why = phrase("reasons.and", first=cause, second=after)
     return PlannedMove(key=move.key, topic=view.topic_name(move.key), source=move.source, target=move.target, why=why)
 
 

@@ -6,7 +6,7 @@ Rates are per second.
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import BOOL, INT16, INT32, INT64, STRING, array, field, message, struct
+from raftkafka.protocol.schema import BOOL, BYTES, INT16, INT32, INT64, STRING, array, field, message, struct
 
 
 @message("0", flexible="0+")
@@ -83,3 +83,5 @@ class BalanceClusterResponse:
     moves: list[BalanceClusterMove] = field(array(BalanceClusterMove), "0+")
     partitions: list[BalanceClusterPartition] = field(array(BalanceClusterPartition), "0+")
     recent: list[BalanceClusterRecentMove] = field(array(BalanceClusterRecentMove), "0+")
+    translations: bytes = field(BYTES, "0+", tag=0, default=b"")
+    """A JSON list with the translations of the verdict, and then of the reason of each move and each recent move."""

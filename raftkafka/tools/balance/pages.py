@@ -5,10 +5,12 @@ The text is the same on a terminal and in a pipe, so that a user can grep for wh
 
 from __future__ import annotations
 
+import json
 from collections.abc import Sequence
 
 import attrs
 
+from raftkafka.base.texts import phrase, translations_of, with_translations
 from raftkafka.protocol.messages.balance_cluster import (
     BalanceClusterBroker,
     BalanceClusterMove,
@@ -21,7 +23,6 @@ from raftkafka.tools.balance.queries import LeaderCounts
 BAR_WIDTH = 24
 WARM, HOT = 1.1, 1.3
 """A broker is shown as warm or hot above these multiples of the mean load."""
-LEADER = "leader"
 HOW_TO_MOVE = " (run with --execute to apply now)"
 """The hint that follows moves that are only planned."""
 
@@ -48,13 +49,14 @@ class Section:
     rows: tuple[tuple[Cell, ...], ...] = ()
 
 
-def balance_page(response: BalanceClusterResponse, *, executed: bool, partitions_shown: int) -> list[Section]:
+def balance_page(response: BalanceClusterResponse, *, executed: bool, partitions_shown: int, hint: str = HOW_TO_MOVE) -> list[Section]:
     """Returns the sections of the report: brokers, moves with their reasons, the busiest partitions, and recent moves."""
-    sections = [_brokers(response), _moves(response, executed=executed)]
+    verdict, *reasons = _controller_texts(response)
+    sections = [_brokers(response), _moves(response.moves, verdict, reasons, executed=executed, hint=hint)]
     if response.partitions and partitions_shown:
         sections.append(_partitions(response.partitions[:partitions_shown], of=len(response.partitions)))
     if response.recent:
-        sections.append(_recent(response.recent))
+        sections.append(_recent(response.recent, reasons[len(response.moves) :]))
     return sections
 
 
@@ -63,14 +65,15 @@ def metadata_page(counts: Sequence[LeaderCounts]) -> list[Section]:
     away = sum(max(0, each.preferred - each.leaders) for each in counts)
     rows = tuple((str(each.broker_id), str(each.leaders), str(each.preferred), str(each.replicas)) for each in counts)
     if away:
-        are = "is not led by its preferred replica" if away == 1 else "are not led by their preferred replicas"
-        advice = f"{_count(away, 'partition')} {are}. Run `kafka-leader-election --election-type preferred --all-topic-partitions`."
+        advice = phrase(
+            "balance.not-preferred", count=away, command="kafka-leader-election --election-type preferred --all-topic-partitions"
+        )
     else:
-        advice = "No broker leads fewer partitions than it is the preferred leader for."
-    headings = ("BROKER", "LEADERS", "PREFERRED", "REPLICAS")
+        advice = phrase("balance.all-preferred")
+    headings = _headings("broker", "leaders", "preferred", "replicas")
     return [
         Section(
-            sentence="The brokers do not support BalanceCluster, which only raftkafka has, so their load is unknown. From metadata:",
+            sentence=phrase("balance.unsupported"),
             headings=headings,
             right=frozenset(headings),
             rows=rows,
@@ -94,19 +97,35 @@ def amount(size_bytes: float) -> str:
     return f"{value:.0f} {unit}" if unit == "B" or value >= 99.95 else f"{value:.1f} {unit}"
 
 
+def _controller_texts(response: BalanceClusterResponse) -> list[str]:
+    """Returns the verdict, followed by the reasons of the moves and of the recent moves. An older controller sends no translations."""
+    texts = [response.verdict, *(move.reason for move in response.moves), *(move.reason for move in response.recent)]
+    if response.translations:
+        texts = list(map(with_translations, texts, json.loads(bytes(response.translations))))
+    return [texts[0], *(phrase("balance.reason", reason=reason) for reason in texts[1:])]
+
+
+def _headings(*keys: str) -> tuple[str, ...]:
+    return tuple(phrase(f"balance.heading.{key}") for key in keys)
+
+
 def _brokers(response: BalanceClusterResponse) -> Section:
     active = [broker for broker in response.brokers if broker.state == "active"]
     mean = sum(broker.load for broker in active) / len(active) if active else 0.0
-    headings = ["BROKER", "RACK", "STATE", "LEADERS", "REPLICAS", "IN", "OUT", "REQ/S", "LOAD", "OF MEAN", "", "AFTER"]
+    headings = [
+        *_headings("broker", "rack", "state", "leaders", "replicas", "in", "out", "requests", "load", "of-mean"),
+        "",
+        *_headings("after"),
+    ]
     rows = [_broker_row(broker, response, mean) for broker in response.brokers]
     if not any(broker.rack for broker in response.brokers):
         del headings[1]
         rows = [row[:1] + row[2:] for row in rows]
-    known = "" if response.settled else "; some have not reported their load yet"
+    sentence = phrase("balance.brokers", count=len(active), load=rate(mean), strategy=response.strategy)
     return Section(
-        sentence=f"{_count(len(active), 'broker')} active, mean load {rate(mean)}, strategy {response.strategy}{known}",
+        sentence=sentence if response.settled else phrase("balance.unsettled", brokers=sentence),
         headings=tuple(headings),
-        right=frozenset({"BROKER", "LEADERS", "REPLICAS", "IN", "OUT", "REQ/S", "LOAD", "OF MEAN", "AFTER"}),
+        right=frozenset(_headings("broker", "leaders", "replicas", "in", "out", "requests", "load", "of-mean", "after")),
         rows=tuple(rows),
     )
 
@@ -117,7 +136,7 @@ def _broker_row(broker: BalanceClusterBroker, response: BalanceClusterResponse, 
     return (
         str(broker.broker_id),
         broker.rack or "-",
-        broker.state.replace("_", " "),
+        phrase(f"balance.state.{broker.state}"),
         str(broker.leaders),
         str(broker.replicas),
         rate(broker.bytes_in),
@@ -130,24 +149,22 @@ def _broker_row(broker: BalanceClusterBroker, response: BalanceClusterResponse, 
     )
 
 
-def _moves(response: BalanceClusterResponse, *, executed: bool) -> Section:
-    verdict = response.verdict[:1].upper() + response.verdict[1:]
-    if not response.moves:
-        done = "Nothing was moved" if executed else "Nothing to move"
-        return Section(sentence=f"{done}. {verdict}.")
-    count = _count(len(response.moves), "move")
-    head = f"{count} made" if executed else f"The next round would make {count}{HOW_TO_MOVE}"
+def _moves(moves: Sequence[BalanceClusterMove], verdict: str, reasons: Sequence[str], *, executed: bool, hint: str) -> Section:
+    if not moves:
+        sentence_start = with_translations(verdict[:1].upper() + verdict[1:], translations_of(verdict))
+        return Section(sentence=phrase("balance.nothing-moved" if executed else "balance.nothing-to-move", verdict=sentence_start))
     return Section(
-        sentence=f"{head}; result: {response.verdict}",
-        headings=("PARTITION", "MOVE", "REASON"),
-        rows=tuple((f"{move.topic}-{move.partition}", _arrow(move), move.reason) for move in response.moves),
+        sentence=phrase("balance.made" if executed else "balance.planned", count=len(moves), hint=hint, verdict=verdict),
+        headings=_headings("partition", "move", "reason"),
+        rows=tuple((f"{move.topic}-{move.partition}", _arrow(move), reason) for move, reason in zip(moves, reasons, strict=False)),
     )
 
 
-def _arrow(move: BalanceClusterMove) -> str:
-    if move.kind == LEADER:
-        return f"leader {move.source} to {move.target}"
-    return f"replica {move.source} to {move.target}, new replicas {_ids(move.replicas_after)}"
+def _arrow(move: BalanceClusterMove | BalanceClusterRecentMove) -> str:
+    arrow = phrase(f"balance.move.{move.kind}", source=move.source, target=move.target)
+    if isinstance(move, BalanceClusterMove) and move.replicas_after:
+        return phrase("balance.new-replicas", move=arrow, replicas=_ids(move.replicas_after))
+    return arrow
 
 
 def _partitions(partitions: Sequence[BalanceClusterPartition], *, of: int) -> Section:
@@ -165,30 +182,25 @@ def _partitions(partitions: Sequence[BalanceClusterPartition], *, of: int) -> Se
         )
         for each in partitions
     )
-    shown = f"The busiest {len(rows)} of {of} partitions with traffic" if len(rows) < of else f"{_count(of, 'partition')} with traffic"
     return Section(
-        sentence=shown,
-        headings=("PARTITION", "LEADER", "REPLICAS", "ISR", "IN", "OUT", "REQ/S", "SIZE", "COOLDOWN"),
-        right=frozenset({"LEADER", "IN", "OUT", "REQ/S", "SIZE", "COOLDOWN"}),
+        sentence=phrase("balance.busiest" if len(rows) < of else "balance.partitions", count=len(rows), all=of),
+        headings=_headings("partition", "leader", "replicas", "isr", "in", "out", "requests", "size", "cooldown"),
+        right=frozenset(_headings("leader", "in", "out", "requests", "size", "cooldown")),
         rows=rows,
     )
 
 
-def _recent(moves: Sequence[BalanceClusterRecentMove]) -> Section:
+def _recent(moves: Sequence[BalanceClusterRecentMove], reasons: Sequence[str]) -> Section:
     return Section(
-        sentence="Recent automatic moves",
-        headings=("AGO", "PARTITION", "MOVE", "REASON"),
-        right=frozenset({"AGO"}),
+        sentence=phrase("balance.recent"),
+        headings=_headings("ago", "partition", "move", "reason"),
+        right=frozenset(_headings("ago")),
         rows=tuple(
-            (f"{move.age_ms / 1000:.0f} s", f"{move.topic}-{move.partition}", f"{move.kind} {move.source} to {move.target}", move.reason)
-            for move in moves
+            (f"{move.age_ms / 1000:.0f} s", f"{move.topic}-{move.partition}", _arrow(move), reason)
+            for move, reason in zip(moves, reasons, strict=True)
         ),
     )
 
 
 def _ids(node_ids: Sequence[int]) -> str:
     return ",".join(map(str, node_ids))
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

@@ -1,18 +1,17 @@
 // The Load balance view: the load of each broker, the planned moves with their reasons, and the log end offset of each quorum voter.
 
-import { translate } from "../balance_words.js";
 import { balanceCommand, command, tool } from "../commands.js";
 import { h, show } from "../dom.js";
 import { action, attempt, card, chip, loading, note, polled, table } from "../parts.js";
 import { follow, live, post } from "../server.js";
-import { number, t } from "../texts.js";
+import { language, number, t } from "../texts.js";
 
 const POLL_INTERVAL_MS = 2000;
 
 export function open(root) {
-  const move = () => attempt(async () => note(translate((await post("api/balance"))[1].sentence)));
+  const move = () => attempt(async () => note((await post("api/balance", { lang: language }))[1].sentence));
   const draw = () => show(root, h("div", { class: "cards" }, card(t("balance.load"), action(t("balance.move"), move), source.view(load)), quorum()));
-  const source = polled("api/balance", {}, draw, POLL_INTERVAL_MS);
+  const source = polled("api/balance", { lang: language }, draw, POLL_INTERVAL_MS);
   const end = follow(["nodes"], draw);
   return () => {
     source.end();
@@ -34,12 +33,12 @@ function quorum() {
 }
 
 function load(sections) {
-  return [sections.map((section, index) => h("div", { key: index }, h("p", null, translate(section.sentence)), section.rows.length > 0 && sectionTable(section))), h("p", { class: "hint" }, t("balance.internal")), command(balanceCommand())];
+  return [sections.map((section, index) => h("div", { key: index }, h("p", null, section.sentence), section.rows.length > 0 && sectionTable(section))), h("p", { class: "hint" }, t("balance.internal")), command(balanceCommand())];
 }
 
 function sectionTable({ headings, rows }) {
-  const cell = (value) => (typeof value === "string" ? translate(value) : bar(value));
-  return table(headings.map(({ text, isNumber }, index) => [heading(translate(text)), (row) => cell(row[index]), isNumber ? "number" : index === headings.length - 1 ? "full name" : "name"]), rows);
+  const cell = (value) => (typeof value === "string" ? value : bar(value));
+  return table(headings.map(({ text, isNumber }, index) => [heading(text), (row) => cell(row[index]), isNumber ? "number" : index === headings.length - 1 ? "full name" : "name"]), rows);
 }
 
 /** The terminal's headings are in upper case, and the page's are not. */

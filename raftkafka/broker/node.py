@@ -30,6 +30,7 @@ from raftkafka.base.effect_queue import OrderedEffectQueue
 from raftkafka.base.errors import DecodeError, DiskError, PeerError
 from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.base.observed import ObservedEvent, observed
+from raftkafka.base.texts import phrase
 from raftkafka.broker.component_list import Component, ComponentList, Stage, Timers, timers_of, wall_clock_timers_of
 from raftkafka.broker.components import Components, Ports, build_components
 from raftkafka.broker.config.broker_config import BrokerConfig
@@ -370,7 +371,7 @@ class BrokerNode:
             self._log_queue.persisted(own_token)
             self._components.logs.persist_failed(own_token, error)
         else:
-            self._effects.append(Halt(f"the metadata log cannot be written: {error}"))
+            self._effects.append(Halt(phrase("reasons.metadata-log-failed", error=error)))
 
     def tick(self, now_ms: int) -> None:
         self._now_ms = now_ms

@@ -23,6 +23,7 @@ from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import ZERO_ID, NodeId
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
+from raftkafka.base.texts import phrase
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.correlated_failures import decide_correlated_failure
 from raftkafka.controller.decision import Decision
@@ -141,7 +142,7 @@ def decide_heartbeat(
             return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=True))
         return _decide_unfence(image, broker, settings)
     if request.want_fence and not _has_unconfirmed_brokers(image, broker, sessions):
-        fence = decide_fence(image, request.node_id, settings, why="it asked to be fenced")
+        fence = decide_fence(image, request.node_id, settings, why=phrase("reasons.asked-to-be-fenced"))
         return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=True), records=fence.records, observed=fence.observed)
     return Decision(reply=BrokerHeartbeatReply(is_caught_up=caught_up, is_fenced=False))
 

@@ -29,6 +29,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
+from raftkafka.base.texts import phrase
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.admin.acl_control import decide_create_acls, decide_delete_acls
 from raftkafka.controller.admin.config_control import decide_alter_configs, decide_incremental_alter_configs
@@ -258,7 +259,7 @@ class QuorumController:
         broker = self._pending.brokers.get(node_id)
         if broker is None or broker.incarnation_id != incarnation_id:
             return
-        self._fence(node_id, "its process is gone", now_ms)
+        self._fence(node_id, phrase("reasons.process-exited"), now_ms)
         self._release_applied(now_ms)
 
     # --- requests
@@ -425,7 +426,7 @@ class QuorumController:
         the brokers that may now shut down, so that clients stop using them.
         """
         for node_id in self._responses.release_applied(self._all_applied, now_ms):
-            self._fence(node_id, "it shut down", now_ms)
+            self._fence(node_id, phrase("reasons.shut-down"), now_ms)
 
     def _all_applied(self, offset: int, except_node: NodeId | None) -> bool:
         return all(
@@ -479,7 +480,7 @@ class QuorumController:
         if not self._active:
             return
         for node_id in self._sessions.expired(self._unfenced(), now_ms):
-            self._fence(node_id, "its session timed out", now_ms)
+            self._fence(node_id, phrase("reasons.session-timed-out"), now_ms)
         self._release_applied(now_ms)
         if now_ms >= self._unsafe_delayed_moves_ms:
             self._unsafe_delayed_moves_ms = NEVER_MS

@@ -15,6 +15,7 @@ from __future__ import annotations
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import observed
+from raftkafka.base.texts import phrase
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
 from raftkafka.controller.leader_changes import changes_without, changes_without_group, observe_changes
@@ -45,7 +46,7 @@ def decide_correlated_failure(
         changes = changes_without(after, settings, node_id, unclean=False)
         fence = BrokerRegistrationChangeRecord(node_id=node_id, broker_epoch=image.brokers[node_id].broker_epoch, fenced=True)
         events += [
-            observed("broker-fenced", node=node_id, why="it is unresponsive while other brokers restart"),
+            observed("broker-fenced", node=node_id, why=phrase("reasons.unresponsive")),
             *observe_changes(after, changes),
         ]
         records += [*changes, fence]

@@ -22,6 +22,7 @@ from __future__ import annotations
 
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
+from raftkafka.base.texts import phrase
 from raftkafka.raft.effects import LeadershipGained
 from raftkafka.raft.lease import leader_is_unreachable, leader_silence_ms, predecessor
 from raftkafka.raft.messages import EntryKind, LeaderHint, ObserveRequest, VoteRequest, VoteResponse
@@ -32,7 +33,7 @@ from raftkafka.raft.voters import encode_voters
 
 MAX_FAILED_ROUNDS = 8
 """The timeout of a round doubles after each failed round, up to this many times."""
-LEADER_IS_ALIVE = "a leader is alive"
+LEADER_IS_ALIVE = phrase("reasons.leader-alive")
 
 
 def on_election_timeout(state: RaftState, now_ms: int) -> None:
@@ -53,7 +54,7 @@ def on_election_timeout(state: RaftState, now_ms: int) -> None:
 
 def announce_observer(state: RaftState, now_ms: int) -> None:
     """Sends `ObserveRequest` to all voters and contacts. The one that is the leader starts replicating the log to this observer."""
-    state.become_unattached(state.epoch, deadline_ms=now_ms + state.config.observe_interval_ms, reason="no leader is known")
+    state.become_unattached(state.epoch, deadline_ms=now_ms + state.config.observe_interval_ms, reason=phrase("reasons.no-leader"))
     for node_id in dict.fromkeys((*state.other_voters, *state.contacts)):
         announce_to(state, node_id)
 
@@ -107,7 +108,9 @@ def _request_votes(state: RaftState, *, pre_vote: bool, transfer: bool) -> None:
 def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, now_ms: int) -> None:
     """Counts a granted or rejected vote. Ignores a response that belongs to an earlier round."""
     if response.epoch > state.epoch:
-        state.become_unattached(response.epoch, deadline_ms=now_ms + state.short_timeout_ms(), reason=f"node {source} has a higher epoch")
+        state.become_unattached(
+            response.epoch, deadline_ms=now_ms + state.short_timeout_ms(), reason=phrase("reasons.higher-epoch", source=source)
+        )
         return
     role = state.role
     round_matches = isinstance(role, Prospective if response.pre_vote else Candidate) and response.request_epoch == state.epoch
@@ -176,7 +179,9 @@ def on_vote_request(state: RaftState, source: NodeId, request: VoteRequest, now_
 
     # The node adopts a higher epoch even if it rejects the candidate.
     if request.epoch > state.epoch:
-        state.become_unattached(request.epoch, deadline_ms=_deadline_in_new_epoch(state, now_ms), reason=f"node {source} asks for votes")
+        state.become_unattached(
+            request.epoch, deadline_ms=_deadline_in_new_epoch(state, now_ms), reason=phrase("reasons.asks-for-votes", source=source)
+        )
 
     if is_granted:
         state.write_vote(request.epoch, source)  # The response waits until the vote is durable.
@@ -259,12 +264,12 @@ def _respond(state: RaftState, source: NodeId, request: VoteRequest, rejection: 
 def _describe_rejection(state: RaftState, request: VoteRequest) -> str:
     """Returns the words in which the event log reports a rejected vote."""
     if request.epoch < state.epoch:
-        return f"its epoch is below {state.epoch}"
+        return phrase("reasons.stale-epoch", epoch=state.epoch)
     if _candidate_log(request) < _own_log(state):
-        return f"this node's log is newer, with end offset {state.log.end_offset} in epoch {state.log.last_epoch}"
+        return phrase("reasons.newer-log", end=state.log.end_offset, epoch=state.log.last_epoch)
     if state.leader_id is not None:
-        return f"node {state.leader_id} leads this epoch"
-    return f"it voted for node {state.voted_for}"
+        return phrase("reasons.epoch-has-leader", leader_id=state.leader_id)
+    return phrase("reasons.voted-for-another", voted_for=state.voted_for)
 
 
 def _candidate_log(request: VoteRequest) -> tuple[int, int]:

@@ -20,6 +20,7 @@ from collections.abc import Sequence
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
 from raftkafka.base.rules import Rule
+from raftkafka.base.texts import phrase
 from raftkafka.raft.effects import WriteEntries
 from raftkafka.raft.log import Terms
 from raftkafka.raft.messages import ABSENT, AppendRequest, AppendResponse, Entry, EntryKind, SnapshotResponse, TimeoutNow
@@ -158,7 +159,7 @@ def record_response(state: RaftState, source: NodeId, response: AppendResponse |
     """
     epoch, directory_id = response.epoch, response.directory_id
     if epoch > state.epoch:
-        state.become_unattached(epoch, deadline_ms=now_ms + state.round_timeout_ms(), reason=f"node {source} has a higher epoch")
+        state.become_unattached(epoch, deadline_ms=now_ms + state.round_timeout_ms(), reason=phrase("reasons.higher-epoch", source=source))
         return None
     if epoch < state.epoch or not isinstance(state.role, Leader):
         return None
@@ -280,7 +281,7 @@ def _resign_after_removal(state: RaftState, role: Leader, now_ms: int) -> None:
     if successors:
         best = max(successors, key=lambda replica: (replica.match_offset, replica.contact_ms, -replica.node_id))
         state.send(best.node_id, TimeoutNow(epoch=state.epoch))
-    state.become_unattached(state.epoch, deadline_ms=now_ms + state.config.observe_interval_ms, reason="this node is no longer a voter")
+    state.become_unattached(state.epoch, deadline_ms=now_ms + state.config.observe_interval_ms, reason=phrase("reasons.not-a-voter"))
 
 
 def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
@@ -292,7 +293,7 @@ def check_quorum(state: RaftState, role: Leader, now_ms: int) -> None:
     if state.is_voter:
         responding.append(state.node_id)
     if len(responding) < state.majority:
-        state.become_unattached(state.epoch, deadline_ms=now_ms + state.election_timeout_ms(), reason="a majority is not responding")
+        state.become_unattached(state.epoch, deadline_ms=now_ms + state.election_timeout_ms(), reason=phrase("reasons.no-majority"))
 
 
 def forget_observer(state: RaftState, role: Leader, node_id: NodeId, now_ms: int) -> None:

@@ -21,6 +21,7 @@ from raftkafka.base.ids import NodeId
 from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
+from raftkafka.base.texts import phrase
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.effects import (
     Barrier,
@@ -183,7 +184,7 @@ class RaftState:
 
     def become_follower(self, epoch: int, leader_id: NodeId, now_ms: int) -> Follower:
         """Becomes a follower of `leader_id`, in the current epoch or a higher one."""
-        self.resign_if_leader("another node is the leader of a higher epoch")
+        self.resign_if_leader(phrase("reasons.newer-leader"))
         if epoch > self.epoch:
             self.write_vote(epoch, None)
         self.failed_rounds = self.votes_without_leader = 0

@@ -19,6 +19,7 @@ from zlib import crc32
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import DecodeError
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.texts import translations_of
 from raftkafka.broker.effects import Flush, LinkId, NodeEffect, SendOnLink
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
@@ -29,7 +30,7 @@ from raftkafka.server.node_wrapper import NodeWrapper
 from raftkafka.server.sampling import Sampling
 from raftkafka.trace.event_log import EventLog, TraceLine
 from raftkafka.trace.messages import Kind, Message, MessageReader
-from raftkafka.trace.phrases import phrase
+from raftkafka.trace.phrases import describe
 from raftkafka.trace.replica_states import ReplicaStates
 
 MAX_IDLE_MESSAGES = 50
@@ -194,16 +195,17 @@ class TraceRecorder:
             self._left_out += 1
             return
         rows = self._idle if message.idle else self._messages
-        rows.append([self.now_us, source, target, key, message.kind.value, message.is_response, message.idle, message.name, message.text])
+        texts = (message.name, message.text, translations_of(message.text))
+        rows.append([self.now_us, source, target, key, message.kind.value, message.is_response, message.idle, *texts])
 
     def _line(self, line: TraceLine) -> None:
-        self._events.append([line.at_us, line.who, line.what.value, line.where, line.text])
+        self._events.append([line.at_us, line.who, line.what.value, line.where, line.text, translations_of(line.text)])
 
 
-def _event_columns(event: ObservedEvent) -> list[str]:
-    """Returns the category, the log and the text of an event, or nothing if it has no line in the event log."""
-    description = phrase(event)
-    return [] if description is None else [description.what.value, description.where, description.text]
+def _event_columns(event: ObservedEvent) -> list[Any]:
+    """Returns the category, the log, the text and its translations of an event, or nothing if it has no line in the event log."""
+    description = describe(event)
+    return [] if description is None else [description.what.value, description.where, description.text, translations_of(description.text)]
 
 
 def _is_node(peer: str) -> bool:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import SentBatch
 
@@ -28,7 +29,7 @@ def violations_of(sent: Sequence[SentBatch], logs: Mapping[TopicAndPartition, Lo
 def _unsent(topic_partition: TopicAndPartition, log: Log, batch_of: Mapping[int, SentBatch]) -> list[str]:
     """Reports records that no producer sent to this partition."""
     return [
-        f"{partition_name(topic_partition)}: offset {offset} holds {value}, which no producer sent to this partition"
+        phrase("violations.unsent-value", topic_partition=partition_name(topic_partition), offset=offset, value=value)
         for offset, value in log
         if value not in batch_of or batch_of[value].topic_partition != topic_partition
     ]
@@ -46,12 +47,18 @@ def _torn(topic_partition: TopicAndPartition, log: Log, batch_of: Mapping[int, S
             due = due[1:]
             continue
         if due:
-            found.append(f"{partition_name(topic_partition)}: offset {offset} holds {value}, where {due[0]} of a batch should follow")
+            found.append(
+                phrase(
+                    "violations.batch-interrupted", topic_partition=partition_name(topic_partition), offset=offset, value=value, due=due[0]
+                )
+            )
         elif value != batch.values[0] and not (offset == log[0][0] > 0):
-            found.append(f"{partition_name(topic_partition)}: offset {offset} holds {value} without the records before it in its batch")
+            found.append(
+                phrase("violations.batch-without-start", topic_partition=partition_name(topic_partition), offset=offset, value=value)
+            )
         due = batch.values[batch.values.index(value) + 1 :]
     if due:
-        found.append(f"{partition_name(topic_partition)}: the log ends in the middle of a batch, before {due[0]}")
+        found.append(phrase("violations.batch-without-end", topic_partition=partition_name(topic_partition), value=due[0]))
     return found
 
 
@@ -65,6 +72,8 @@ def _out_of_order(topic_partition: TopicAndPartition, log: Log, batch_of: Mappin
             continue
         before = last.get(batch.stream, -1)
         if value < before:
-            found.append(f"{partition_name(topic_partition)}: {value} at offset {offset} follows {before}, which its producer sent later")
+            found.append(
+                phrase("violations.reordered", topic_partition=partition_name(topic_partition), value=value, offset=offset, before=before)
+            )
         last[batch.stream] = max(before, value)
     return found

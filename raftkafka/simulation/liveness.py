@@ -18,6 +18,7 @@ from collections.abc import Callable
 
 import attrs
 
+from raftkafka.base.texts import joined, phrase
 from raftkafka.controller.balancing.auto_reassignment import current_auto_move
 from raftkafka.controller.topics.reassignment import is_reassigning
 from raftkafka.faults.kinds import DATA_LOSS_KINDS
@@ -65,7 +66,7 @@ class Liveness:
         if core is None:
             return
         world = self.world
-        world.trace.line("world", f"heals the core {', '.join(core)} and leaves the other nodes down")
+        world.trace.line("world", phrase("events.heals-core", core=", ".join(core)))
         rest = [name for name in self.nodes if name not in core]
         self.nemesis.end_all(except_for=rest)
         self._kill(rest)
@@ -78,7 +79,7 @@ class Liveness:
         self._require(lambda: self._unregistered(core), core)
         image = self._image_of_controller()
         if not self._suffices(core, image):
-            world.trace.line("world", "skips the core check: a partition has too few eligible replicas in the core")
+            world.trace.line("world", phrase("events.skips-core-check"))
             return
         since_us = world.heap.now_us
         self._require(lambda: self._stuck(core, since_us), core)
@@ -131,9 +132,9 @@ class Liveness:
         until_us = self.world.heap.now_us + self.profile.liveness_ms * US_PER_MS
         while found := stuck():
             if self.world.heap.now_us >= until_us:
-                whole = f"the core {', '.join(core)}" if core else "the cluster"
-                text = f"{whole} did not recover within {self.profile.liveness_ms} ms after the faults ended:"
-                raise Violation("\n  ".join([text, *found]), invariant=INVARIANT)
+                message_id = "violations.core-not-recovered" if core else "violations.cluster-not-recovered"
+                text = phrase(message_id, core=", ".join(core), ms=self.profile.liveness_ms)
+                raise Violation(joined("\n  ", [text, *found]), invariant=INVARIANT)
             self.world.run_for(POLL_INTERVAL_MS)
 
     def _unregistered(self, core: tuple[str, ...]) -> list[str]:
@@ -145,17 +146,17 @@ class Liveness:
         for name, node in running_nodes(self.world):
             lifecycle, broker = node.components.lifecycle, brokers.get(node.config.node_id)
             if name in core and lifecycle is not None and (broker is None or broker.broker_epoch != lifecycle.broker_epoch):
-                found.append(f"{name} has not registered")
+                found.append(phrase("violations.not-registered", name=name))
         return found
 
     def _stuck(self, nodes: tuple[str, ...], since_us: int) -> list[str]:
         """Returns the recovery conditions that are still unmet, given that exactly these nodes are running without faults."""
         controller = controller_of(self.world)
         if controller not in nodes:
-            return ["there is no active controller"]
+            return [phrase("violations.no-controller")]
         image = self._image_of_controller()
         found = [
-            f"{machine_of(node_id)} is running but fenced (broker epoch {broker.broker_epoch})"
+            phrase("violations.still-fenced", who=machine_of(node_id), epoch=broker.broker_epoch)
             for node_id, broker in image.brokers.items()
             if machine_of(node_id) in nodes and not broker.is_active
         ]
@@ -167,14 +168,14 @@ class Liveness:
             live = [node for node in partition.replicas if machine_of(node) in nodes]
             missing = [machine_of(node) for node in live if node not in partition.isr]
             if missing or partition.leader not in live:
-                found.append(f"{name} lacks {', '.join(missing) or 'a leader'} in its ISR: {_describe(partition)}")
+                found.append(
+                    phrase("violations.incomplete-isr", name=name, who=", ".join(missing) or "a leader", state=_describe(partition))
+                )
         if nodes == self.nodes:
             found += self._unmoved(image)
-            found += (
-                [f"the controller has not finished its replica move: {own.text}"] if (own := current_auto_move(image)) is not None else []
-            )
-            found += [f"{name} has not joined the quorum" for name in pending_voters(self.world)]
-            found += [f"{name} is still a voter with a lost disk" for name in lost_voters(self.world)]
+            found += [phrase("violations.unfinished-move", what=own.text)] if (own := current_auto_move(image)) is not None else []
+            found += [phrase("violations.not-in-quorum", name=name) for name in pending_voters(self.world)]
+            found += [phrase("violations.voter-without-disk", name=name) for name in lost_voters(self.world)]
         return [*found, *self.clients_stuck(since_us)]
 
     def _unmoved(self, image: MetadataImage) -> list[str]:

@@ -23,6 +23,7 @@ from raftkafka.base.disk import Disk, Persist
 from raftkafka.base.errors import CorruptRecord, DecodeError, DiskError, PeerError
 from raftkafka.base.failures import UNEXPECTED_FAILURE
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.texts import phrase
 from raftkafka.broker.effects import CloseConnection, CloseLink, Flush, Halt, LinkId, NodeEffect, OpenLink, SendOnLink
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.node import BrokerNode
@@ -123,7 +124,7 @@ class Machine:
         if self.process is not None:
             self._start_again = self.process.stopping
             return
-        self._trace("starts")
+        self._trace(phrase("events.starts"))
         process = SimProcess(self, self._context, self._make_node(self.disk, random.Random(self.rng.getrandbits(64))))
         self.process = process
         process.is_unclean_restart = not self.ended_cleanly
@@ -133,13 +134,13 @@ class Machine:
     def kill(self) -> None:
         """Kills the process, like SIGKILL. No written data is lost."""
         if self.process is not None:
-            self._trace("is killed")
+            self._trace(phrase("events.killed"))
             self._end_process()
 
     def power_off(self) -> None:
         """Simulates a power failure. Unsynced data may be lost, and peers are not notified that their connections are dead."""
         if self._powered:
-            self._trace("loses power")
+            self._trace(phrase("events.loses-power"))
             self._context.network.power_lost(self.name)
             self._end_process()
             self.disk.crash(self.rng)
@@ -155,12 +156,12 @@ class Machine:
     def pause(self) -> None:
         """Pauses the process, like SIGSTOP. The machine still accepts TCP connections."""
         if self.process is not None:
-            self._trace("is paused")
+            self._trace(phrase("events.paused"))
             self.process.pause()
 
     def resume(self) -> None:
         if self.process is not None and self.process.paused:
-            self._trace("resumes")
+            self._trace(phrase("events.resumes"))
             self.process.resume()
 
     def stall(self, duration_us: int) -> None:
@@ -171,7 +172,7 @@ class Machine:
     def erase(self) -> None:
         """Replaces the disk with an empty one, so the next process gets a new directory id. No process may be running."""
         assert self.process is None, f"{self.name} runs"
-        self._trace("has an empty disk")
+        self._trace(phrase("events.empty-disk"))
         self.disk.erase()
         self.record_data_loss()
 
@@ -182,13 +183,13 @@ class Machine:
     def stop(self) -> None:
         """Starts a graceful shutdown, like SIGTERM. The node hands over its leaderships and then exits."""
         if self.process is not None:
-            self._trace("receives SIGTERM")
+            self._trace(phrase("events.receives-sigterm"))
             self.process.stopping = True
             self.process.deliver(self.process.node.begin_shutdown)
 
     def process_stopped(self) -> None:
         """Handles the end of a graceful shutdown."""
-        self._trace("stopped cleanly")
+        self._trace(phrase("events.stopped-cleanly"))
         self.ended_cleanly = True
         self._end_process()
         if self._start_again:
@@ -197,7 +198,7 @@ class Machine:
 
     def process_failed(self, reason: str) -> None:
         """Handles a fatal error in the node. This is a violation unless a disk fault is active."""
-        self._trace(f"process ends: {reason}")
+        self._trace(phrase("events.process-ends", reason=reason))
         self._end_process()
         if not self.may_fail:
             self._context.report_violation(f"{self.name}: {reason}")
@@ -408,7 +409,7 @@ class SimProcess:
                 network.close(side)
                 self._context.heap.after(0, lambda: self.closed(side))
             case Halt():
-                self._machine.process_failed(f"halted: {effect.reason}")
+                self._machine.process_failed(phrase("events.halted", reason=effect.reason))
 
     def _open_link(self, effect: OpenLink) -> None:
         link_id = effect.link_id

@@ -25,6 +25,7 @@ from typing import NamedTuple, Protocol
 
 import attrs
 
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.events import US_PER_MS, Event, EventHeap
 from raftkafka.simulation.trace import Trace
 
@@ -204,7 +205,7 @@ class Network:
             if not side._held:
                 continue
             if may_reset and self._rng.random() < self.settings.reset_after_cut_share:
-                self._trace.line(source, f"connection {side.number} to {target} is reset after the network partition")
+                self._trace.line(source, phrase("events.connection-reset", number=side.number, target=target))
                 self.reset(side)
             else:
                 self._heap.after(self._delay_us(source, target), lambda side=side: self._deliver_held(side))  # type: ignore[misc]

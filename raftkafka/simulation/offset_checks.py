@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator
 import attrs
 
 from jepsen_like.history import History, Op, OpType
+from raftkafka.base.texts import phrase
 
 NEVER = 1 << 62
 
@@ -47,7 +48,7 @@ def _stale(key: str, writes: list[_Write], reads: list[_Read]) -> Iterator[str]:
         newest_complete = max((write.begin for write in writes if write.end < read.begin), default=-1)
         if candidates and all(write.end < newest_complete for write in candidates):
             newer = max((write for write in writes if write.end < read.begin), key=lambda each: each.begin)
-            yield f"{key}: stale offset {read.offset} was read after {newer.offset} had been committed (operation {read.end})"
+            yield phrase("violations.stale-offset-read", key=key, offset=read.offset, newer=newer.offset, end=read.end)
         for write in candidates:
             if write.begin == max(each.begin for each in candidates):
                 write.end = min(write.end, read.end)

@@ -11,9 +11,11 @@ from typing import Any
 
 import attrs
 
+from jepsen_like.checker.values import Anomaly
 from jepsen_like.checker.verdict import findings
 from jepsen_like.history import History
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
+from raftkafka.base.texts import joined, named, phrase
 from raftkafka.decisions.table import Replacements
 from raftkafka.simulation.checks import violations_of
 from raftkafka.simulation.cluster import SimCluster
@@ -186,7 +188,7 @@ class Run:
             violations.append(violation)
         violations += self._check_clients()
         for each in violations:
-            self.world.trace.line("world", f"VIOLATION {each}")
+            self.world.trace.line("world", joined("", ["VIOLATION ", each.invariant, ": ", each.text]))
         return Result(
             seed=self.world.seed,
             profile=self.given_profile,
@@ -293,13 +295,13 @@ class Run:
         if clients.admin is not None:
             self._finish(clients.admin.check_topics(), liveness_ms, "the topics' states could not be read")
         if clients.table is not None:
-            self._finish(clients.table.read_back(), liveness_ms, "the table could not be read to its end")
+            self._finish(clients.table.read_back(), liveness_ms, phrase("violations.table-unreadable"))
             self._wait(lambda: clients.table is None or clients.table.replicas_are_caught_up, "the table's replicas did not catch up")
             clients.table.check_replicas()
         if clients.changelog is not None:
-            self._finish(clients.changelog.read_back(), liveness_ms, "the changelog could not be read to its end")
+            self._finish(clients.changelog.read_back(), liveness_ms, phrase("violations.changelog-unreadable"))
         if clients.ledger is not None:
-            self._finish(clients.ledger.read_back(), liveness_ms, "the transactional output could not be read to its end")
+            self._finish(clients.ledger.read_back(), liveness_ms, phrase("violations.output-unreadable"))
         if clients.reassigner is not None:
             self._finish(clients.reassigner.check(), liveness_ms, "the replica assignments could not be read")
         if clients.mover is not None:
@@ -312,11 +314,7 @@ class Run:
         """Runs the history checker. This must follow the read-back, or unread records would count as lost."""
         found = findings(self.clients.recording.history())
         self._allowed_losses = sum(anomaly.count for anomaly in found.allowed if anomaly.kind in LOSSES)
-        return [
-            Violation(f"{anomaly.text} (operations {', '.join(map(str, anomaly.operations))})", invariant=f"checker {anomaly.kind}")
-            for anomaly in found.anomalies
-            if not self._log_restarts.explain(anomaly)
-        ]
+        return [_violation_of(anomaly) for anomaly in found.anomalies if not self._log_restarts.explain(anomaly)]
 
     def _check_clients(self) -> list[Violation]:
         """Returns the problems that the clients reported, and any stale reads of committed offsets."""
@@ -328,8 +326,13 @@ class Run:
         """Runs the simulation until the task finishes, or raises `Violation` on timeout."""
         running = self.world.heap.spawn(task)
         if not self.world.run_until(lambda: running.ended, timeout_ms=timeout_ms):
-            raise Violation(f"{message} within {timeout_ms} ms", invariant="progress")
+            raise Violation(phrase("violations.timed-out", what=message, ms=timeout_ms), invariant="progress")
 
     def _wait(self, condition: Callable[[], bool], message: str) -> None:
         if not self.world.run_until(condition, timeout_ms=self.profile.liveness_ms):
-            raise Violation(f"{message} within {self.profile.liveness_ms} ms", invariant="progress")
+            raise Violation(phrase("violations.timed-out", what=message, ms=self.profile.liveness_ms), invariant="progress")
+
+
+def _violation_of(anomaly: Anomaly) -> Violation:
+    text = f"{anomaly.text} (operations {', '.join(map(str, anomaly.operations))})"
+    return Violation(named(f"anomalies.{anomaly.kind}", text, details=text), invariant=f"checker {anomaly.kind}")

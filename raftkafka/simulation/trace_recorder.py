@@ -12,6 +12,7 @@ from typing import Any
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.base.rules import Rule, rule_named
+from raftkafka.base.texts import joined, named, phrase
 from raftkafka.broker.node_port import NodePort
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults import FaultPlan
@@ -113,7 +114,7 @@ def outcome_of(recorded: dict[str, Any], result: Result, broken_rules: Sequence[
         "seed": result.seed,
         "digest": result.digest,
         "verdict": "good" if first is None else f"BROKEN: {first.invariant}: {first.text.splitlines()[0]}",
-        "summary": f"{result.acknowledged} batches acknowledged in {result.virtual_ms / 1000:g} s",
+        "summary": phrase("events.summary", count=result.acknowledged, seconds=f"{result.virtual_ms / 1000:g}"),
         "violations": [
             {
                 "invariant": each.invariant,
@@ -133,23 +134,27 @@ def outcome_of(recorded: dict[str, Any], result: Result, broken_rules: Sequence[
 def statement_of(invariant: str) -> str:
     """Returns the statement of the invariant with this title. It is empty for other checks, whose messages are self-explanatory."""
     known = INVARIANTS.get(invariant.partition(" ")[0])
-    return known.statement if known is not None and known.title == invariant else ""
+    return named(f"invariants.{known.id}", known.statement) if known is not None and known.title == invariant else ""
 
 
 def describe_rule(rule: Rule) -> dict[str, str]:
-    """Returns the English description of a safety rule. The viewer translates it."""
+    """Returns the description of a safety rule."""
     text = RULE_TEXTS[rule]
-    return {"name": rule.value, "sentence": text.sentence, "hazard": text.hazard}
+    return {
+        "name": rule.value,
+        "sentence": named(f"rules.{rule.value}.sentence", text.sentence),
+        "hazard": named(f"rules.{rule.value}.hazard", text.hazard),
+    }
 
 
 def title_of(seed: int, profile: str, broken_rules: Sequence[str]) -> str:
     """Returns the display title of a run."""
-    shown = [f"seed {seed}"]
+    shown = [phrase("events.seed", seed=seed)]
     if profile != DEFAULT:
-        shown.append(f"profile {profile}")
+        shown.append(phrase("events.profile", profile=profile))
     if broken_rules:
-        shown.append(f"without {', '.join(broken_rules)}")
-    return ", ".join(shown)
+        shown.append(phrase("events.without-rules", rules=", ".join(broken_rules)))
+    return joined(", ", shown)
 
 
 def page_of(

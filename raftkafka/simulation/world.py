@@ -19,6 +19,7 @@ from collections.abc import Callable, Iterator
 import attrs
 
 from raftkafka.base.disk import Disk
+from raftkafka.base.texts import phrase
 from raftkafka.broker.node_port import NodePort
 from raftkafka.simulation.client import Address, SimClient
 from raftkafka.simulation.clock import SimClock
@@ -168,7 +169,7 @@ class World:
 
     def heal(self) -> None:
         """Heals the network and the disks, and resumes or restarts every node."""
-        self.trace.line("world", "heals")
+        self.trace.line("world", phrase("events.heals"))
         self.network.heal_all()
         for machine in self.machines.values():
             machine.heal_disk()

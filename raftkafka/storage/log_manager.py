@@ -28,6 +28,7 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import Rule
 from raftkafka.base.scheduler import run_to_completion
+from raftkafka.base.texts import phrase
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage.checkpoints import (
@@ -598,7 +599,7 @@ class LogManager:
         if self._stopping:
             return
         if not self.placement.several:
-            self.failure = f"the only log directory has failed: {log.offline_reason}"
+            self.failure = phrase("reasons.only-directory-failed", reason=log.offline_reason)
             return
         directory = self.placement.get(log.key)
         if directory is not None and log is self._logs.get(log.key):

@@ -17,7 +17,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.rules import Rule
-from raftkafka.base.texts import phrase, say, translate
+from raftkafka.base.texts import named, phrase, say, translate
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.faults.parser import InvalidTarget
 from raftkafka.simulation.faults import Fault, FaultPlan
@@ -28,6 +28,7 @@ from raftkafka.simulation.world import Violation, World
 from raftkafka.teaching.cluster_state import PARTITION, ClusterState
 from raftkafka.teaching.director import run_of
 from raftkafka.teaching.lessons import PROFILE
+from raftkafka.trace.buffer import in_all_languages
 from raftkafka.trace.focus import Focus
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
@@ -47,7 +48,7 @@ RULES = {
     Rule.ELECT_FROM_ISR: "plan.flaw-unclean-election",
 }
 """The safety rules that a variant may disable, each with the message that says what the cluster then does."""
-DATA_LOSS = "data loss"
+DATA_LOSS = named("violations.named.data-loss", "data loss")
 
 
 @attrs.frozen(kw_only=True)
@@ -123,7 +124,7 @@ def check_plan(text: str, *, student: str | None, language: str) -> PlanReport:
     message = say(f"plan.{outcome}", language, offset=variant.offset, first=first, lost_ms=end_ms, rule_name=variant.rule.value)
     focus = Focus(view="logs", partition=PARTITION, offset=variant.offset, caption=message, at_us=trace["end_us"] if lost else None)
     trace.update(title=say("plan.title", language, student=name), command="", focus=focus.as_json())
-    return PlanReport(passed=outcome == "passed", text=message, trace=trace)
+    return PlanReport(passed=outcome == "passed", text=message, trace=in_all_languages(trace))
 
 
 @functools.lru_cache(maxsize=16)
@@ -198,7 +199,7 @@ def _replay(variant: Variant, plan: FaultPlan, *, is_broken: bool) -> tuple[tupl
             checked[:] = current
             lost.extend(state.lost)
         if lost:
-            raise Violation(f"{PARTITION}: {leader} is the leader, but lacks the acknowledged offset {lost[0]}", invariant=DATA_LOSS)
+            raise Violation(phrase("violations.data-loss", name=PARTITION, leader=leader, offset=lost[0]), invariant=DATA_LOSS)
 
     run.world.checks.append(watch)
     result = run.run()

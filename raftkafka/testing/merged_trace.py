@@ -12,6 +12,7 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.texts import with_translations
 from raftkafka.trace.buffer import IDLE, KINDS, NEVER, RESPONSE, StringTable
 
 
@@ -52,11 +53,13 @@ class MergedTrace:
             states.append([self._time(at_us), *state])
         if take["now"] < self._since_us:
             return
-        for row in take["messages"]:
+        for *row, translations in take["messages"]:
+            row[-1] = with_translations(row[-1], translations)
             self._message(*row)
         for at_us, source, key in take["arrived"]:
             self._arrived((source, node, key), self._time(at_us))
-        for at_us, who, what, where, text in take["events"]:
+        for at_us, who, what, where, text, translations in take["events"]:
+            text = with_translations(text, translations)
             places = [self._lanes.index(who), self._texts.index(what), self._subjects.index(where), self._texts.index(text)]
             self._events.append([self._time(at_us), *places])
 

@@ -8,9 +8,10 @@ Invariant: the same sequence of calls produces byte-identical content.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
+from raftkafka.base.texts import LANGUAGES, translate, translations_of
 from raftkafka.trace.event_log import TraceLine
 from raftkafka.trace.messages import Kind, Message
 from raftkafka.trace.replica_states import ReplicaChange
@@ -22,6 +23,8 @@ KINDS = tuple(kind.value for kind in Kind)
 
 RESPONSE, IDLE = 1, 2
 """The flag bits of a message row."""
+
+TRANSLATED_FIELDS = ("title", "summary", "violations", "rules")
 
 
 class StringTable:
@@ -152,3 +155,22 @@ class TraceBuffer:
             "machines": self._machines,
             "replicas": [{"subject": subject, "who": who, "states": states} for (subject, who), states in sorted(self._replicas.items())],
         }
+
+
+def in_all_languages(content: Mapping[str, Any]) -> dict[str, Any]:
+    """Adds `translations` to a trace or a part of one, because JSON keeps only the English of a `Phrase`.
+
+    For each language, it repeats the fields that the viewer shows. Its `texts` are null where a text has no translation.
+    """
+
+    def fields_in(language: str) -> dict[str, Any]:
+        texts = [translations_of(text).get(language) for text in content.get("texts", ())]
+        return {"texts": texts, **{name: _translated(content[name], language) for name in TRANSLATED_FIELDS if name in content}}
+
+    return dict(content) if "translations" in content else {**content, "translations": {each: fields_in(each) for each in LANGUAGES[1:]}}
+
+
+def _translated(value: Any, language: str) -> Any:
+    if isinstance(value, str):
+        return translate(value, language)
+    return [{name: translate(text, language) for name, text in item.items()} for item in value]

@@ -16,9 +16,10 @@ from collections.abc import Callable, Iterator
 import attrs
 
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.texts import phrase, translations_of, with_translations
 from raftkafka.broker.node_port import NodePort
 from raftkafka.trace.messages import Kind, MessageReader
-from raftkafka.trace.phrases import Category, phrase
+from raftkafka.trace.phrases import Category, describe
 from raftkafka.trace.replica_states import QUORUM, ReplicaChange, ReplicaStates
 from raftkafka.trace.source import TraceSource
 
@@ -63,10 +64,10 @@ class EventLog:
         self._reader = MessageReader(self._states.topic_name)
 
     def line(self, who: str, text: str) -> None:
-        if text.startswith("fault "):
-            self._log(who, Category.FAULT, "", text.removeprefix("fault "))
-        elif text.startswith("VIOLATION "):
-            self._log(who, Category.VIOLATION, "", text.removeprefix("VIOLATION "))
+        category, _, rest = text.partition(" ")
+        if category in ("fault", "VIOLATION"):
+            translations = {language: each.partition(" ")[2] for language, each in translations_of(text).items()}
+            self._log(who, Category(category), "", with_translations(rest, translations))
         elif who == "world":
             self._log(who, Category.FAULT, "", text)
         elif who.startswith("c"):
@@ -75,7 +76,7 @@ class EventLog:
             self._log(who, Category.MACHINE, "", text)
 
     def observed(self, who: str, what: ObservedEvent) -> None:
-        description = phrase(what)
+        description = describe(what)
         if description is not None:
             self._log(who, description.what, description.where, description.text)
 
@@ -111,13 +112,14 @@ def _change_texts(change: ReplicaChange, *, verbose: bool) -> Iterator[tuple[Cat
     before, after = change.before, change.after
     if before is None:
         return
-    epoch = f"epoch {after.leader_epoch}"
+    high_watermarks = {"was": before.high_watermark, "now": after.high_watermark, "epoch": after.leader_epoch}
+    ends = {"was": before.log_end_offset, "now": after.log_end_offset, "epoch": after.leader_epoch}
     leads = after.leads and before.leads
     if after.high_watermark < before.high_watermark:
-        yield Category.HIGH_WATERMARK, f"hw {before.high_watermark} → {after.high_watermark}: DECREASED, {epoch}"
+        yield Category.HIGH_WATERMARK, phrase("events.hw-decreased", **high_watermarks)
     elif after.high_watermark > before.high_watermark and (leads or verbose):
-        yield Category.HIGH_WATERMARK, f"hw {before.high_watermark} → {after.high_watermark}, log ends at {after.log_end_offset}, {epoch}"
+        yield Category.HIGH_WATERMARK, phrase("events.hw-advanced", **high_watermarks, end=after.log_end_offset)
     if after.log_end_offset < before.log_end_offset:
-        yield Category.LOG, f"log truncated from {before.log_end_offset} → {after.log_end_offset}, {epoch}"
+        yield Category.LOG, phrase("events.log-truncated", **ends)
     elif verbose and after.log_end_offset > before.log_end_offset:
-        yield Category.LOG, f"log ends at {before.log_end_offset} → {after.log_end_offset}, {epoch}"
+        yield Category.LOG, phrase("events.log-grew", **ends)

@@ -17,6 +17,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import DecodeError, ErrorCode, PeerError
+from raftkafka.base.texts import joined, phrase
 from raftkafka.broker.quorum.control_frames import Forward, ForwardReply, Hello, RaftFrame, decode_control
 from raftkafka.metadata import control_messages as control
 from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY, ApiKey
@@ -26,6 +27,7 @@ from raftkafka.protocol.messages.produce import ProduceRequest, ProduceResponse
 from raftkafka.protocol.registry import APIS
 from raftkafka.raft import messages as raft
 from raftkafka.storage.record_batch import batches
+from raftkafka.trace.phrases import error_text
 
 GROUP_KEYS = (
     ApiKey.OFFSET_COMMIT,
@@ -205,33 +207,33 @@ def _kind_of(key: int) -> Kind:
 
 def _raft_message(message: raft.RaftMessage) -> Message:
     """Summarizes a Raft message of the metadata quorum."""
-    name, text, is_response, idle = type(message).__name__, f"epoch {message.epoch}", False, False
+    name, epoch, is_response, idle = type(message).__name__, message.epoch, False, False
     match message:
         case raft.VoteRequest():
             name = "PreVote" if message.pre_vote else "Vote"
-            text += f", log ends at {message.end_offset} in epoch {message.last_epoch}"
+            text = phrase("events.vote-request", epoch=epoch, end=message.end_offset, last=message.last_epoch)
         case raft.VoteResponse():
             name, is_response = "PreVote" if message.pre_vote else "Vote", True
-            text += ", granted" if message.granted else ", rejected"
+            text = phrase("events.vote-granted" if message.granted else "events.vote-rejected", epoch=epoch)
         case raft.AppendRequest():
             name, idle = "Append", not message.entries
-            text += f", {_range(message.base_offset, len(message.entries))}, hw {message.high_watermark}"
+            text = phrase(
+                "events.append", epoch=epoch, entries=_range(message.base_offset, len(message.entries)), hw=message.high_watermark
+            )
         case raft.AppendResponse():
             name, is_response, idle = "Append", True, message.accepted
-            diverging = f", diverges from epoch {message.diverging_epoch} at {message.diverging_end_offset}"
-            text += (
-                f", accepted, log ends at {message.end_offset}"
-                if message.accepted
-                else f", rejected, log ends at {message.end_offset}{diverging}"
+            message_id = "events.append-accepted" if message.accepted else "events.append-rejected"
+            text = phrase(
+                message_id, epoch=epoch, end=message.end_offset, other=message.diverging_epoch, offset=message.diverging_end_offset
             )
         case raft.SnapshotRequest() | raft.ObserveRequest():
             name = name.removesuffix("Request")
-            text += f", end {message.end_offset}"
+            text = phrase("events.snapshot-request", epoch=epoch, end=message.end_offset)
         case raft.SnapshotResponse():
             name, is_response = "Snapshot", True
-            text += f", has {message.next_position} bytes"
+            text = phrase("events.snapshot-response", epoch=epoch, size=message.next_position)
         case raft.TimeoutNow() | raft.Resigned():
-            pass
+            text = phrase("events.epoch", epoch=epoch)
     return Message(kind=Kind.RAFT, name=name, is_response=is_response, text=text, idle=idle)
 
 
@@ -246,10 +248,10 @@ def _control_message(message: Any, topic_name: TopicName) -> Message:
             text = f"from n{message.node_id}"
             idle = True
         case control.BrokerHeartbeat():
-            text = f"broker epoch {message.broker_epoch}, metadata applied to {message.applied_offset}"
+            text = phrase("events.heartbeat", epoch=message.broker_epoch, offset=message.applied_offset)
             idle = not message.want_fence and not message.want_shutdown
         case control.BrokerHeartbeatReply():
-            text = "fenced" if message.is_fenced else "unfenced"
+            text = phrase("events.fenced" if message.is_fenced else "events.unfenced")
             idle = message.error is ErrorCode.NONE and not message.should_shutdown
         case control.MetadataApplied():
             text, idle = f"broker epoch {message.broker_epoch}, applied to {message.applied_offset}", True
@@ -269,9 +271,9 @@ def _control_message(message: Any, topic_name: TopicName) -> Message:
             text = ""
     error = getattr(message, "error", ErrorCode.NONE)
     if error is not ErrorCode.NONE:
-        text = f"{error.name} {text}"
+        text = joined(" ", filter(None, [error_text(error.name), text]))
     shown = "Forward" if isinstance(message, ForwardReply) else name.removesuffix("Reply")
-    return Message(kind=Kind.CONTROL, name=shown, is_response=is_response, text=text.strip(), idle=idle)
+    return Message(kind=Kind.CONTROL, name=shown, is_response=is_response, text=text, idle=idle)
 
 
 def _proposal_text(item: control.AlterPartitionItem, topic_name: TopicName) -> str:
@@ -406,5 +408,5 @@ def _error_name(code: int) -> str:
 
 def _range(base_offset: int, count: int) -> str:
     if not count:
-        return f"no entries, offset {base_offset}"
-    return f"entry {base_offset}" if count == 1 else f"entries {base_offset}..{base_offset + count - 1}"
+        return phrase("events.no-entries", offset=base_offset)
+    return phrase("events.entries", count=count, offsets=base_offset if count == 1 else f"{base_offset}..{base_offset + count - 1}")

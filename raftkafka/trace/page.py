@@ -13,10 +13,11 @@ from importlib import resources
 from typing import Any
 
 from raftkafka.base.texts import LANGUAGES, catalogue
+from raftkafka.trace.buffer import in_all_languages
 
 CATALOGUE_SCRIPT = "catalogues.js"
 SCRIPTS = (
-    *(CATALOGUE_SCRIPT, "format.js", "ko.js", "texts.js", "model.js", "theme.js"),
+    *(CATALOGUE_SCRIPT, "format.js", "texts.js", "model.js", "theme.js"),
     *("dom.js", "scene.js", "clients.js", "traffic.js", "records.js", "cards.js", "arrows.js", "picture.js"),
     *("timeline.js", "overview.js", "numbers.js", "why.js", "playback.js", "events.js", "timeline_controls.js", "summary.js"),
     *("focus.js", "page.js"),
@@ -28,7 +29,7 @@ DATA = "{{data}}"
 
 def page(title: str, content: Mapping[str, Any]) -> str:
     """Returns a self-contained page that shows a trace."""
-    return empty_page(title).replace(DATA, _script_json(content))
+    return empty_page(title).replace(DATA, _script_json(in_all_languages(content)))
 
 
 def empty_page(title: str) -> str:
@@ -68,6 +69,6 @@ def _script_json(value: object) -> str:
 def viewer_file(name: str) -> str:
     """Returns the contents of a file in `viewer/`, or of the generated script with the catalogues."""
     if name == CATALOGUE_SCRIPT:
-        catalogues = {each: catalogue(each) for each in ("viewer",)}
+        catalogues = {each: catalogue(each) for each in ("viewer", "faults")}
         return f'"use strict";\nconst LANGUAGES = {_script_json(LANGUAGES)};\nconst CATALOGUES = {_script_json(catalogues)};\n'
     return resources.files(__package__).joinpath("viewer", name).read_text(encoding="utf-8")

@@ -11,6 +11,8 @@ from tests.trace.viewer_scripts import evaluated
 
 CATALOGUES = sorted(path.stem for path in FOLDER.glob("*.toml"))
 each_catalogue = pytest.mark.parametrize("name", CATALOGUES)
+ENGLISH_IN_THE_CODE = ("rules.", "invariants.", "faults.", "errors.", "anomalies.", "nodes.other.", "events.named.", "violations.named.")
+"""The prefixes of the messages that the code uses with `named`."""
 
 PARTICLES = {
     "이 로": ("n1", "[4, 8]", "파일", "table"),
@@ -38,8 +40,11 @@ def placeholders(template: str) -> set[str]:
 @each_catalogue
 def test_every_message_has_both_languages_with_the_same_placeholders(name: str) -> None:
     for key, templates in catalogue(name).items():
-        assert tuple(templates) == LANGUAGES, key
-        assert all(each and placeholders(each) == placeholders(templates[ENGLISH]) for each in templates.values()), key
+        if f"{name}.{key}".startswith(ENGLISH_IN_THE_CODE):
+            assert tuple(templates) == LANGUAGES[1:], key
+        else:
+            assert tuple(templates) == LANGUAGES, key
+            assert all(each and placeholders(each) == placeholders(templates[ENGLISH]) for each in templates.values()), key
 
 
 @each_catalogue

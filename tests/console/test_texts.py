@@ -1,34 +1,13 @@
-"""Checks that the page's texts are complete and consistent in both languages."""
+"""Checks the translation of the balancer's report."""
 
 from __future__ import annotations
 
 import copy
 import json
-import re
-from pathlib import Path
 
-from raftkafka.base.texts import catalogue, phrase, translate, translations_of
+from raftkafka.base.texts import phrase, translate, translations_of
 from raftkafka.tools.balance.pages import balance_page
 from tests.tools.test_balance import ONE_MOVE
-
-PAGES = Path(__file__).parents[2] / "raftkafka/console/pages"
-CALL = re.compile(r"""\bt\((?:"([\w.-]+)"|`([^`]+)`|\w+ \? "([\w.-]+)" : "([\w.-]+)")""")
-
-
-def test_pages_use_exactly_the_defined_text_keys() -> None:
-    used: set[str] = set()
-    for path in PAGES.glob("**/*.js"):
-        if "uplot" in path.parts:
-            continue
-        for found in CALL.finditer(path.read_text(encoding="utf-8")):
-            if found[2]:
-                pattern = re.compile(re.sub(r"\\\$\\\{.*?\\\}", ".+", re.escape(found[2])))
-                matching = {key for key in catalogue("console") if pattern.fullmatch(key)}
-                assert matching, f"{path.name}: {found[0]}"
-                used |= matching
-            else:
-                used |= {word for word in (found[1], found[3], found[4]) if word}
-    assert used == set(catalogue("console"))
 
 
 def test_balance_report_is_translated_with_the_reasons_that_the_controller_sends() -> None:

@@ -84,7 +84,7 @@ def test_report_counts_skipped_runs_apart_from_failed_ones(monkeypatch: pytest.M
 def test_every_fault_of_a_built_in_lab_has_a_name(lab: str) -> None:
     faults = [fault for scenario in LABS[lab].scenarios if scenario.plan for fault in scenario.plan.faults]
     faults += [Fault(at_ms=0, duration_ms=1, kind=kind, node="n1") for kind in LABS[lab].random_profile.faults.kinds]
-    assert [fault for fault in faults if fault_name(fault).templates == templates_of("labs.name-other")] == []
+    assert [fault for fault in faults if vars(fault_name(fault))["templates"] == templates_of("labs.name-other")] == []
 
 
 def test_failing_run_is_shrunk_and_shows_the_damage() -> None:

@@ -147,5 +147,5 @@ def test_first_update_has_the_leadership_events_from_before_the_trace() -> None:
         recent.note(observed("isr-changed", partition=partition, isr=[1, 3]))
     recent.note(observed("group-stable", group="readers"))
     recorder = TraceRecorder(OneNode().node, earlier=recent.events)
-    assert [row[1:] for row in recorder.drain()["earlier"]] == [["n1", "isr", "orders-0", "isr is now 1,3"]]
+    assert [row[1:] for row in recorder.drain()["earlier"]] == [["n1", "isr", "orders-0", "isr is now 1,3", {"ko": "이제 ISR은 1,3입니다"}]]
     assert recorder.drain()["earlier"] == []

@@ -10,14 +10,14 @@ from types import CodeType, FrameType
 import attrs
 import pytest
 
-from raftkafka.base.texts import LANGUAGES
+from raftkafka.base.texts import LANGUAGES, translate
 from raftkafka.simulation.trace_recorder import RunRecorder
 from raftkafka.teaching.course import course, find_lesson
 from raftkafka.teaching.director import play, run_of
 from raftkafka.teaching.expressions import PLACEHOLDER
 from raftkafka.teaching.lessons import Lesson, Text, Verb
 from raftkafka.teaching.source_links import source_link
-from tests.trace.viewer_scripts import HANGUL, HAS_NODE, left_in_english
+from tests.trace.viewer_scripts import HANGUL
 
 LESSONS = course()
 each_lesson = pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
@@ -60,9 +60,9 @@ def test_lesson_matches_its_runs_and_executes_the_functions_that_it_links_to(les
             trace = recorder.content(run.run())
         finally:
             sys.setprofile(previous)
-        if HAS_NODE:
-            texts = trace["texts"]
-            assert left_in_english(sorted({texts[text] for _, _, what, _, text in trace["events"] if texts[what] in LISTED})) == []
+        texts = trace["texts"]
+        listed = {texts[text] for _, _, what, _, text in trace["events"] if texts[what] in LISTED}
+        assert [text for text in listed if not HANGUL.search(translate(text, "ko"))] == []
     assert uncalled == set()
 
 

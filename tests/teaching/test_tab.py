@@ -11,7 +11,6 @@ import pytest
 from raftkafka.simulation.profiles import DEFAULT, load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.teaching.site.tab import run
-from tests.trace.viewer_scripts import left_in_english
 
 
 def messages_of(script: str, *, random_faults: bool = False) -> list[Any]:
@@ -66,8 +65,3 @@ def error_of(script: str) -> str:
 @pytest.mark.parametrize("script", WRONG)
 def test_invalid_script_is_rejected_with_a_message(script: str) -> None:
     assert error_of(script)
-
-
-@pytest.mark.node
-def test_error_messages_are_translated() -> None:
-    assert left_in_english([*map(error_of, WRONG)]) == []

@@ -1,70 +1,78 @@
-"""Checks that every text of the viewer exists in English and in Korean."""
+"""Checks that a trace carries the translations of the texts that the viewer shows."""
 
 from __future__ import annotations
 
+import ast
 import json
-import re
-from importlib import resources
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
-import raftkafka
-from raftkafka.base.rule_texts import RULE_TEXTS
-from raftkafka.faults.kinds import Runtime, kinds_of
-from raftkafka.simulation.invariants.registry import INVARIANTS
-from raftkafka.trace import phrases
-from tests.trace.viewer_scripts import left_in_english, translated
-from tests.trace.violation_messages import violation_messages
+import raftkafka.simulation
+from raftkafka.base.observed import observed
+from raftkafka.base.texts import catalogue, joined, phrase, translate
+from raftkafka.simulation.faults import Fault
+from raftkafka.trace.buffer import in_all_languages
+from raftkafka.trace.phrases import describe
+from tests.trace.viewer_scripts import evaluated
 
-OBSERVED = re.compile(r"\bobserved?\(\s*\"([a-z-]+)\"")
-"""Matches the calls with which nodes report events."""
-
-
-def table(name: str) -> Any:
-    """Returns the object that a text file of the viewer defines, which must be strict JSON."""
-    text = (resources.files("raftkafka.trace") / "viewer" / name).read_text(encoding="utf-8")
-    return json.JSONDecoder().raw_decode(text, text.index("= {") + 2)[0]
+EMPTY_TRACE = {"lanes": ["n1"], "nodes": 1, "end_us": 9, "messages": [], "replicas": [], "machines": {}, "subjects": [""]}
+SHOWN = "showTrace(given); return [localized(trace).title, ...model.events.map((event) => event.shown)];"
 
 
-def placeholders(text: str) -> set[str]:
-    return set(re.findall(r"\{(\w+)\}", text))
+def korean_event(kind: str, **fields: object) -> str:
+    description = describe(observed(kind, **fields))
+    assert description is not None
+    return translate(description.text, "ko")
 
 
-def test_translations_use_only_placeholders_of_the_english_text() -> None:
-    assert [phrase for phrase, other in table("ko.js")["sentences"].items() if placeholders(other) - placeholders(phrase)] == []
-
-
-def test_safety_rules_invariants_and_faults_are_translated() -> None:
-    rules = {sentence for text in RULE_TEXTS.values() for sentence in (text.sentence, text.hazard)}
-    invariants = {invariant.statement for invariant in INVARIANTS.values()}
-    assert {*rules, *invariants, *kinds_of(Runtime.SIMULATOR)} - table("ko.js")["sentences"].keys() == set()
-
-
-def test_node_events_are_translated() -> None:
-    tables = [phrases._QUORUM_PHRASES, phrases._QUORUM_LOG_PHRASES, *(each for _, each in phrases._TABLES)]
-    korean = table("ko.js")["sentences"].keys()
-    assert {phrase for each in tables for phrase in each.values()} - korean == set()
-    source = "\n".join(path.read_text(encoding="utf-8") for path in Path(str(raftkafka.__file__)).parent.rglob("*.py"))
-    others = set(OBSERVED.findall(source)) - {kind for each in tables for kind in each} - {*phrases.REPEATED}
-    assert {"log-tail-truncated", "group-stable"} <= others
-    plain = {kind.replace("-", " ") for kind in others}
-    assert {each for each in plain if each not in korean and f"{{group}} {each}" not in korean} == set()
-
-
-@pytest.mark.node
-def test_violation_messages_are_translated() -> None:
-    message = sorted(violation_messages())
-    assert len(message) > 100
-    assert left_in_english(message) == []
-
-
-@pytest.mark.node
 def test_nested_texts_are_translated() -> None:
-    assert translated(["begins: 1500 ms +1200 kill n2", "epoch 1 → 2: node 3 asks for votes", "c1: unknown words", "n1"]) == [
-        "장애 시작: 1500ms부터 1200ms 동안 강제 종료 n2",
-        "에포크가 1에서 2로 바뀝니다: 노드 3이 투표를 요청합니다",
-        "c1: unknown words",
-        "n1",
+    begins = phrase("events.fault-begins", fault=Fault.parse("1500 ms +1200 kill n2"))
+    assert (begins, translate(begins, "ko")) == ("begins: 1500 ms +1200 kill n2", "장애 시작: 1500ms부터 1200ms 동안 강제 종료 n2")
+    reason = phrase("reasons.asks-for-votes", source=3)
+    assert korean_event("epoch-increased", was=1, epoch=2, reason=reason) == "에포크가 1에서 2로 바뀝니다: 노드 3이 투표를 요청합니다"
+    assert korean_event("heartbeat-rejected", error="NOT_CONTROLLER").endswith("활성 컨트롤러가 아닙니다 (NOT_CONTROLLER)")
+    assert korean_event("group-stable", group="g", size=2) == "g 그룹이 안정 상태가 됩니다: size 2"
+
+
+def test_rewording_the_english_keeps_the_translation(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(catalogue("nodes")["election.candidate"], "en", "campaigns for epoch {epoch}")
+    assert korean_event("candidate", epoch=4) == "에포크 4의 리더 선출을 시작합니다"
+
+
+@pytest.mark.node
+def test_viewer_shows_the_translations_of_a_trace_and_the_english_of_an_older_one() -> None:
+    texts = ["machine", phrase("events.killed"), "unknown words"]
+    trace = {
+        **EMPTY_TRACE,
+        "title": joined(", ", [phrase("events.seed", seed=7)]),
+        "texts": texts,
+        "events": [[1, 0, 0, 0, 1], [2, 0, 0, 0, 2]],
+    }
+    assert evaluated(SHOWN, in_all_languages(trace)) == ["시드 7", "강제 종료됩니다", "unknown words"]
+    assert evaluated(SHOWN, json.loads(json.dumps(trace))) == ["seed 7", "is killed", "unknown words"]
+
+
+def literal_sentences(expression: ast.expr, function: ast.FunctionDef) -> Iterator[str]:
+    """Yields the string literals that an expression can evaluate to."""
+    match expression:
+        case ast.Constant(value=str()) | ast.JoinedStr():
+            yield ast.unparse(expression)
+        case ast.IfExp(body=body, orelse=other):
+            yield from (*literal_sentences(body, function), *literal_sentences(other, function))
+        case ast.Name(id=name):
+            for node in ast.walk(function):
+                if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == name:
+                    yield from literal_sentences(node.value, function)
+
+
+@pytest.mark.slow
+def test_no_invariant_reports_its_violation_in_english_only() -> None:
+    paths = (Path(raftkafka.simulation.__file__).parent / "invariants").glob("*.py")
+    functions = [node for path in paths for node in ast.walk(ast.parse(path.read_bytes())) if isinstance(node, ast.FunctionDef)]
+    calls = [
+        (call, each) for each in functions for call in ast.walk(each) if isinstance(call, ast.Call) and ast.unparse(call.func) == "Breach"
     ]
+    assert len(calls) > 100
+    assert [text for call, function in calls for text in literal_sentences(call.args[0], function)] == []

@@ -1,19 +1,17 @@
-"""Runs the viewer's scripts in Node.js, without a page, to test its translations and its search for causes."""
+"""Runs the viewer's scripts in Node.js, without a page, to test its formatter and its search for causes."""
 
 from __future__ import annotations
 
 import json
 import re
-import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raftkafka.trace.page import viewer_file
 
-HAS_NODE = shutil.which("node") is not None
 HANGUL = re.compile("[가-힣]")
-PARTS = ("catalogues.js", "format.js", "ko.js", "texts.js", "model.js", "why.js")
+PARTS = ("catalogues.js", "format.js", "texts.js", "model.js", "why.js")
 BROWSER = "const navigator = {}; const window = { location: { search: '?lang=ko', hash: '' } }; window.parent = window;"
 ROOTS = """
 showTrace(given.trace);
@@ -32,17 +30,6 @@ def evaluated(body: str, given: Any) -> Any:
     done = subprocess.run(["node", "-"], input=script, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr[-2_000:]
     return json.loads(done.stdout)
-
-
-def translated(texts: Sequence[str]) -> list[str]:
-    """Returns the texts in Korean. A text without a translation stays unchanged."""
-    result: list[str] = evaluated("return given.map(localize);", texts)
-    return result
-
-
-def left_in_english(texts: Sequence[str]) -> list[str]:
-    """Returns the texts of which no part is translated into Korean."""
-    return [text for text, korean in zip(texts, translated(texts), strict=True) if not HANGUL.search(korean)]
 
 
 def roots(trace: Mapping[str, Any], steps: Sequence[tuple[int, str, str]]) -> list[str]:

@@ -45,18 +45,18 @@ def templates_of(message_id: str) -> Mapping[str, str]:
     return catalogue(name).get(key, {})
 
 
-def phrase(message_id: str, /, **values: object) -> Phrase:
-    """Returns a message in English. A value that is itself a `Phrase` is translated with the message around it."""
+def phrase(message_id: str, /, **values: object) -> str:
+    """Returns a message as a `Phrase`. A value that is itself a `Phrase` is translated with the message around it."""
     templates = templates_of(message_id)
     return _phrase(fill(templates[ENGLISH], values), templates, values)
 
 
-def named(message_id: str, english: str, /, **values: object) -> Phrase:
+def named(message_id: str, english: str, /, **values: object) -> str:
     """Gives a text that the code defines the translations of a message. It stays in English if there is no such message."""
     return _phrase(english, templates_of(message_id), values)
 
 
-def joined(separator: str, parts: Iterable[object]) -> Phrase:
+def joined(separator: str, parts: Iterable[object]) -> str:
     """Joins texts like `str.join`, and keeps their translations."""
     values = {str(index): part for index, part in enumerate(parts)}
     templates = dict.fromkeys(LANGUAGES, separator.join(f"{{{name}}}" for name in values))
@@ -111,7 +111,7 @@ def particle(value: str, after_consonant: str, after_vowel: str) -> str:
     return after_consonant if ends_in_consonant and not (ends_in_l and after_consonant == "으로") else after_vowel
 
 
-def _phrase(english: str, templates: Mapping[str, str], values: Mapping[str, object]) -> Phrase:
+def _phrase(english: str, templates: Mapping[str, str], values: Mapping[str, object]) -> str:
     made = Phrase(english)
     made.templates = templates
     # Other objects may change before the phrase is translated.

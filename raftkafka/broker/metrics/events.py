@@ -11,12 +11,13 @@ from collections.abc import Callable
 from raftkafka.base.failures import UNEXPECTED_FAILURE
 from raftkafka.base.ids import NO_NODE
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.texts import phrase
 
 COUNTED = frozenset({"isr-change-rejected", "group-assigned", "group-stable", "share-group-assigned", "snapshot-installed"})
 """The event kinds that are counted without looking at their fields."""
 ELECTION_BEGINS = frozenset({"prospective", "candidate"})
 CONTROLLER_COMPONENTS = frozenset({"controller", "balancer"})
-SESSION_TIMED_OUT = "its session timed out"
+SESSION_TIMED_OUT = phrase("reasons.session-timed-out")
 
 
 class NodeEvents:

@@ -79,7 +79,7 @@ def why_no_move(image: MetadataImage) -> str:
     in_progress = current_auto_move(image)
     if in_progress is not None:
         topic = image.topics.by_id.get(in_progress.key.topic_id)
-        return phrase("reasons.copying", value=topic.name if topic else "?", partition=in_progress.key.partition, target=in_progress.added)
+        return phrase("reasons.copying", topic=topic.name if topic else "?", partition=in_progress.key.partition, target=in_progress.added)
     down = [node_id for node_id, broker in image.brokers.items() if not broker.is_active]
     if down:
         return phrase("reasons.broker-down", away=down[0])

@@ -9,6 +9,7 @@ import contextlib
 import random
 
 from raftkafka.base.errors import CorruptRecord, DiskError
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.cluster import LOG_DIR
 from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records, running_nodes
 from raftkafka.simulation.disk import SimDisk
@@ -151,7 +152,7 @@ def lose_disk(world: World, fault: Fault) -> Undo:
     if _must_skip(world, fault):
         return lambda: None
     if world.is_changing_voters or not can_lose_disk(world, fault.node):
-        world.trace.line(fault.node, f"skips {fault.kind}: the quorum needs this voter")
+        world.trace.line(fault.node, phrase("events.skips-needed-voter", kind=fault.kind))
         return lambda: None
     machine = world.machines[fault.node]
     machine.kill()
@@ -230,5 +231,5 @@ def _repair(world: World, name: str) -> None:
 def _must_skip(world: World, fault: Fault) -> bool:
     if can_lose_records(world, fault.node):
         return False
-    world.trace.line(fault.node, f"skips {fault.kind}: a partition has no other running in-sync replica")
+    world.trace.line(fault.node, phrase("events.skips-last-replica", kind=fault.kind))
     return True

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from raftkafka.base.texts import joined, phrase
 from raftkafka.simulation.events import US_PER_MS, Event
 from raftkafka.simulation.faults import disks, machines, network, raft, recovery, stalls  # noqa: F401  (they register the actions)
 from raftkafka.simulation.faults.values import ACTIONS, Fault, FaultPlan, Undo
@@ -40,10 +41,10 @@ class Nemesis:
                 self._end(number)
 
     def _begin(self, number: int, fault: Fault) -> None:
-        self._world.trace.line(fault.node, f"fault begins: {fault}")
+        self._world.trace.line(fault.node, joined(" ", ["fault", phrase("events.fault-begins", fault=fault)]))
         self._on_change(fault, "begin")
         if any(not self._world.machines[name].in_service for name in fault.machines):
-            self._world.trace.line(fault.node, f"skips {fault.kind}: the machine is out of service")
+            self._world.trace.line(fault.node, phrase("events.skips-out-of-service", kind=fault.kind))
             self._active[number] = fault, lambda: None
             return
         self._active[number] = fault, ACTIONS[fault.kind](self._world, fault)
@@ -52,6 +53,6 @@ class Nemesis:
         standing = self._active.pop(number, None)
         if standing is not None:
             fault, undo = standing
-            self._world.trace.line(fault.node, f"fault ends: {fault}")
+            self._world.trace.line(fault.node, joined(" ", ["fault", phrase("events.fault-ends", fault=fault)]))
             self._on_change(fault, "end")
             undo()

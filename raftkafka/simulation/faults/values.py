@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterable
 
 import attrs
 
+from raftkafka.base.texts import joined, named
 from raftkafka.faults.kinds import ALL, KINDS, Actions, InvalidFault, Runtime
 from raftkafka.faults.parser import InvalidTarget, node_ids_in, parse_fault
 from raftkafka.faults.plan_format import parse_plan_lines, split_fault_line
@@ -55,8 +56,8 @@ class Fault:
     def __str__(self) -> str:
         amount = KINDS[self.kind].amount
         amount_words = [str(self.amount), amount.unit] if amount and (self.amount or amount.default) else []
-        words = [self.kind, self.node, self.peer, *amount_words, self.setting]
-        return f"{self.at_ms} ms +{self.duration_ms} {' '.join(filter(None, words))}"
+        what = joined(" ", filter(None, [named(f"faults.{self.kind}", self.kind), self.node, self.peer, *amount_words, self.setting]))
+        return named("events.named.fault", f"{self.at_ms} ms +{self.duration_ms} {what}", at=self.at_ms, lasts=self.duration_ms, what=what)
 
     @classmethod
     def parse(cls, line: str) -> Fault:

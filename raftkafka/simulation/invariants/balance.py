@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from raftkafka.base.ids import NO_NODE, NodeId
+from raftkafka.base.texts import phrase
 from raftkafka.metadata.image import BrokerRegistration, PartitionRegistration
 from raftkafka.simulation.invariants.memory import is_unclean
 from raftkafka.simulation.invariants.metadata import text_of
@@ -24,9 +25,7 @@ def leaders_move_inside_the_isr(name: str, before: PartitionRegistration, after:
     one_change = after.partition_epoch == before.partition_epoch + 1
     if not moved or not one_change or is_unclean(after) or after.leader in before.isr:
         return None
-    return Breach(
-        f"{name}: leadership moved from n{before.leader} to n{after.leader}, which was not in the ISR", text_of(before), text_of(after)
-    )
+    return Breach(phrase("violations.moved-outside-isr", name=name, was=before.leader, now=after.leader), text_of(before), text_of(after))
 
 
 @invariant("B2", "live-leader-is-replaced")
@@ -43,7 +42,7 @@ def live_leader_is_replaced(
     leader = brokers.get(before.leader)
     if after.leader != NO_NODE or leader is None or not leader.is_active or before.leader not in after.isr:
         return None
-    return Breach(f"{name}: live, in-sync leader n{before.leader} was removed without a replacement", text_of(before), text_of(after))
+    return Breach(phrase("violations.live-leader-removed", name=name, who=before.leader), text_of(before), text_of(after))
 
 
 @invariant("B3", "move-cooldown")
@@ -55,7 +54,9 @@ def move_cooldown(name: str, elapsed_ms: int, cooldown_ms: int) -> Breach | None
     """
     if elapsed_ms >= cooldown_ms:
         return None
-    return Breach(f"{name} had two load-based moves within {elapsed_ms} ms", f"cooldown {cooldown_ms} ms", f"{elapsed_ms} ms")
+    return Breach(
+        phrase("violations.moved-during-cooldown", name=name, elapsed_ms=elapsed_ms), f"cooldown {cooldown_ms} ms", f"{elapsed_ms} ms"
+    )
 
 
 @invariant("B4", "rounds-are-bounded")
@@ -65,7 +66,9 @@ def rounds_are_bounded(node_id: NodeId, moves: int, most: int) -> Breach | None:
     Hazard: a briefly inaccurate load measurement disrupts all clients at once.
     Source: docs/operate/balancing.md.
     """
-    return Breach(f"n{node_id} moved {moves} leaderships in one round", f"at most {most}", str(moves)) if moves > most else None
+    return (
+        Breach(phrase("violations.too-many-moves", node_id=node_id, moves=moves), f"at most {most}", str(moves)) if moves > most else None
+    )
 
 
 @invariant("B5", "balance-converges")
@@ -76,9 +79,7 @@ def balance_converges(moves: int, most: int, idle_ms: int, wanted_ms: int) -> Br
     Source: docs/operate/balancing.md.
     """
     if moves > most:
-        return Breach(f"load balancing made {moves} moves under a steady load", f"at most {most}", str(moves))
+        return Breach(phrase("violations.moves-under-steady-load", moves=moves), f"at most {most}", str(moves))
     if idle_ms < wanted_ms:
-        return Breach(
-            "load balancing did not converge under a steady load", f"{wanted_ms} ms without a move", f"{idle_ms} ms, {moves} moves"
-        )
+        return Breach(phrase("violations.no-convergence"), f"{wanted_ms} ms without a move", f"{idle_ms} ms, {moves} moves")
     return None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import Batch
 from raftkafka.simulation.invariants.registry import Breach, invariant
@@ -18,7 +19,11 @@ def last_value_of_each_key(where: str, key: str, found: str, allowed: str, *, is
     Hazard: a table that is restored from the topic loses a row, or a deleted row reappears.
     Source: Kafka's log compaction ("at least the last known value for each message key").
     """
-    return None if is_right else Breach(f"{where}: key {key} is {found}, and should be {allowed}", allowed, found)
+    return (
+        None
+        if is_right
+        else Breach(phrase("violations.wrong-value-of-key", where=where, key=key, found=found, allowed=allowed), allowed, found)
+    )
 
 
 @invariant("K2", "offsets-keep-their-records")
@@ -28,7 +33,11 @@ def offsets_keep_their_records(where: str, offset: int, before: str, found: str,
     Hazard: a consumer that resumes from an offset reads records twice or skips records.
     Source: Kafka's log compaction ("offsets never change").
     """
-    return None if is_it else Breach(f"{where}: offset {offset} holds {found}, but originally held {before}", before, found)
+    return (
+        None
+        if is_it
+        else Breach(phrase("violations.record-changed", where=where, offset=offset, found=found, before=before), before, found)
+    )
 
 
 @invariant("K3", "clean-below-high-watermark")
@@ -41,8 +50,10 @@ def clean_below_high_watermark(view: ReplicaView, clean_end_offset: int, memory:
     if clean_end_offset <= memory.true_high_watermark or memory.unclean or memory.unclean_epoch >= 0:
         return None
     committed = memory.true_high_watermark
-    text = f"{view.name}: n{view.node_id} has compacted up to offset {clean_end_offset}, but the committed end offset is {committed}"
-    return Breach(text, f"committed up to {committed}", str(view))
+    text = phrase(
+        "violations.compacted-uncommitted", name=view.name, who=view.node_id, clean_end_offset=clean_end_offset, committed=committed
+    )
+    return Breach(text, phrase("violations.committed-up-to", committed=committed), str(view))
 
 
 @invariant("K4", "cleaning-keeps-batch-offsets")
@@ -56,12 +67,16 @@ def cleaning_keeps_batch_offsets(view: ReplicaView, new: Sequence[Batch], memory
         known, _ = memory.batches.setdefault((batch.base_offset, batch.epoch), (batch, None))
         if known.next_offset != batch.next_offset:
             return Breach(
-                f"{view.name}: n{view.node_id}'s batch at {batch.base_offset} differs from the appended one", str(known), str(batch)
+                phrase("violations.batch-not-as-appended", name=view.name, who=view.node_id, offset=batch.base_offset),
+                str(known),
+                str(batch),
             )
         committed = memory.committed.get(batch.base_offset)
         if committed is not None and committed.epoch != batch.epoch and batch.base_offset < view.high_watermark:
             return Breach(
-                f"{view.name}: n{view.node_id}'s batch at {batch.base_offset} differs from the committed one", str(committed), str(batch)
+                phrase("violations.batch-not-as-committed", name=view.name, who=view.node_id, offset=batch.base_offset),
+                str(committed),
+                str(batch),
             )
     return None
 
@@ -75,4 +90,8 @@ def committed_value_of_each_key(where: str, key: bytes | None, found: str, expec
     Hazard: an aborted record replaces a committed one, and a state store or a consumer group is restored without it.
     Source: KIP-98; Kafka's log compaction.
     """
-    return None if is_right else Breach(f"{where}: for key {key!r} a consumer reads {found} instead of {expected}", expected, found)
+    return (
+        None
+        if is_right
+        else Breach(phrase("violations.wrong-value-read", where=where, key=repr(key), found=found, expected=expected), expected, found)
+    )

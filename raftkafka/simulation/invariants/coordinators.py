@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TypeVar
 
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.registry import Breach, invariant
 
@@ -27,7 +28,13 @@ def load_before_serving(where: str, node_id: int, read_end_offset: int, committe
     """
     if read_end_offset >= committed_end_offset:
         return None
-    text = f"n{node_id} serves as the coordinator for {where} but has loaded only up to offset {read_end_offset} of {committed_end_offset}"
+    text = phrase(
+        "violations.serves-before-loading",
+        node_id=node_id,
+        where=where,
+        read_end_offset=read_end_offset,
+        committed_end_offset=committed_end_offset,
+    )
     return Breach(text, f"committed to {committed_end_offset}", f"loaded to {read_end_offset}")
 
 
@@ -40,6 +47,8 @@ def loaded_state_matches_log(where: str, node_id: int, loaded: Mapping[Key, obje
     """
     for key in (*replayed, *loaded):
         if loaded.get(key) != replayed.get(key):
-            text = f"n{node_id} loaded {len(loaded)} entries from {where}, the log has {len(replayed)}, and they differ for {key}"
+            text = phrase(
+                "violations.loaded-state-differs", node_id=node_id, loaded=len(loaded), where=where, logged=len(replayed), key=key
+            )
             return Breach(text, f"log: {replayed.get(key)}"[:400], f"loaded: {loaded.get(key)}"[:400])
     return None

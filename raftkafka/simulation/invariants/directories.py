@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from raftkafka.base.ids import NO_NODE, NodeId, id_to_text
+from raftkafka.base.texts import phrase
 from raftkafka.metadata.image import BrokerRegistration, PartitionRegistration
 from raftkafka.simulation.invariants.mirror import Batch
 from raftkafka.simulation.invariants.registry import Breach, invariant
@@ -23,7 +24,7 @@ def no_leader_in_failed_directory(
         broker = brokers.get(node_id)
         if node_id == NO_NODE or broker is None or broker.has_online(registration.directory(node_id)):
             continue
-        text = f"{name}: n{node_id} is the leader or in the ISR, but its log directory has failed"
+        text = phrase("violations.failed-replica-in-isr", name=name, node_id=node_id)
         directories = f"n{node_id} has {[id_to_text(directory) for directory in broker.directories]}"
         state = f"leader {registration.leader}, isr {list(registration.isr)}, in {id_to_text(registration.directory(node_id))}"
         return Breach(text, directories, state)
@@ -41,5 +42,6 @@ def moved_logs_are_complete(name: str, node_id: NodeId, before: Sequence[Batch],
         return None
     missing = next((batch for batch in before if batch not in after), None)
     added = next((batch for batch in after if batch not in before), None)
-    text = f"{name}: on n{node_id} the moved log {f'is missing {missing}' if missing is not None else f'has an extra batch {added}'}"
+    message_id = "violations.moved-log-has-extra-batch" if missing is None else "violations.moved-log-lacks-batch"
+    text = phrase(message_id, name=name, who=node_id, batch=added if missing is None else missing)
     return Breach(text, f"{len(before)} batches", f"{len(after)} batches")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.invariants.registry import Breach, invariant
 
 
@@ -14,7 +15,9 @@ def no_flapping(node_id: int, fencing_count: int, why: str) -> Breach | None:
     """
     if fencing_count <= 1:
         return None
-    return Breach(f"n{node_id} is alive and was fenced {fencing_count} times: {why}", "fenced and unfenced", "fenced again")
+    return Breach(
+        phrase("violations.fenced-repeatedly", node_id=node_id, fencing_count=fencing_count, why=why), "fenced and unfenced", "fenced again"
+    )
 
 
 @invariant("F2", "shared-stalls-do-not-fence")
@@ -26,7 +29,7 @@ def shared_stalls_do_not_fence(node_id: int, why: str, *, only_shared_stalls: bo
     """
     if not only_shared_stalls:
         return None
-    return Breach(f"n{node_id} stalled only when the controller stalled too, and was fenced: {why}", "all nodes stalled", "fenced")
+    return Breach(phrase("violations.fenced-for-common-stall", node_id=node_id, why=why), "all nodes stalled", "fenced")
 
 
 @invariant("F3", "stable-without-faults")
@@ -38,7 +41,7 @@ def stable_without_faults(who: str, event: str, settled_for_ms: int) -> Breach |
     """
     if settled_for_ms < 0:
         return None
-    return Breach(f"{who} reported `{event}` {settled_for_ms} ms after the cluster should have settled", "no fault", event)
+    return Breach(phrase("violations.not-settled", who=who, event=event, settled_for_ms=settled_for_ms), "no fault", event)
 
 
 @invariant("F4", "controller-is-elected")
@@ -50,7 +53,7 @@ def controller_is_elected(election_count: int, waited_ms: int) -> Breach | None:
     """
     if election_count:
         return None
-    return Breach(f"no controller became active within {waited_ms} ms", "all voters run", "no controller")
+    return Breach(phrase("violations.no-first-controller", waited_ms=waited_ms), "all voters run", "no controller")
 
 
 @invariant("F5", "fenced-leaders-stop")
@@ -62,7 +65,7 @@ def fenced_leaders_stop(where: str, node_id: int, *, fenced_for_ms: int, session
     """
     if fenced_for_ms <= session_ms:
         return None
-    text = f"n{node_id} acknowledged a batch for {where} that was sent {fenced_for_ms} ms after it was fenced"
+    text = phrase("violations.fenced-broker-acknowledged", node_id=node_id, where=where, fenced_for_ms=fenced_for_ms)
     return Breach(text, f"a session lasts at most {session_ms} ms", "still acknowledges")
 
 
@@ -75,7 +78,9 @@ def dead_members_leave(group_id: str, *, silent_ms: int, limit_ms: int) -> Breac
     """
     if silent_ms <= limit_ms:
         return None
-    return Breach(f"{group_id} still has a member that has been silent for {silent_ms} ms", f"due within {limit_ms} ms", "still a member")
+    return Breach(
+        phrase("violations.silent-member-stays", group_id=group_id, silent_ms=silent_ms), f"due within {limit_ms} ms", "still a member"
+    )
 
 
 @invariant("F7", "abandoned-transactions-end")
@@ -87,4 +92,8 @@ def abandoned_transactions_end(transactional_id: str, *, silent_ms: int, limit_m
     """
     if silent_ms <= limit_ms:
         return None
-    return Breach(f"the transaction of {transactional_id} is still open after {silent_ms} ms", f"due within {limit_ms} ms", "still open")
+    return Breach(
+        phrase("violations.transaction-stays-open", transactional_id=transactional_id, silent_ms=silent_ms),
+        f"due within {limit_ms} ms",
+        "still open",
+    )

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from raftkafka.base.ids import PartitionKey
+from raftkafka.base.texts import phrase
 from raftkafka.group.records import GroupMetadata
 from raftkafka.group.state import GroupState
 from raftkafka.simulation.invariants.registry import Breach, invariant
@@ -27,7 +28,13 @@ def one_owner(group_id: str, generation: int, assignments: Mapping[str, Assignme
         for topic_partition in assignment:
             other = owners.setdefault(topic_partition, member_id)
             if other != member_id:
-                text = f"group {group_id}: in generation {generation} {topic_partition[0]}-{topic_partition[1]} has two owners"
+                text = phrase(
+                    "violations.two-owners-in-generation",
+                    group_id=group_id,
+                    generation=generation,
+                    topic_partition=topic_partition[0],
+                    other_topic_partition=topic_partition[1],
+                )
                 return Breach(text, other, member_id)
     return None
 
@@ -44,7 +51,7 @@ def one_holder(group_id: str, epoch: int, held: Mapping[str, Sequence[PartitionK
         for partition in partitions:
             other = holders.setdefault(partition, member_id)
             if other != member_id:
-                text = f"group {group_id}: partition {partition.partition} of a topic has two owners at group epoch {epoch}"
+                text = phrase("violations.two-owners-in-epoch", group_id=group_id, partition=partition.partition, epoch=epoch)
                 return Breach(text, other, member_id)
     return None
 
@@ -61,7 +68,9 @@ def stale_commits_rejected(generation: int, newest: int, text: str) -> Breach | 
     if generation >= newest:
         return None
     return Breach(
-        f"an offset commit from an earlier generation was accepted: {text}", f"generation {newest} had begun", f"generation {generation}"
+        phrase("violations.stale-commit-accepted", text=text),
+        phrase("violations.generation-begun", newest=newest),
+        phrase("violations.generation", generation=generation),
     )
 
 
@@ -75,7 +84,11 @@ def served_offset_is_committed(key: str, offset: int, committed: Mapping[int, in
     if offset in committed:
         return None
     newest = next(reversed(committed), None) if committed else None
-    return Breach(f"{key}: OffsetFetch returned offset {offset}, which is not committed", f"last committed {newest}", f"returned {offset}")
+    return Breach(
+        phrase("violations.uncommitted-offset-fetched", key=key, offset=offset),
+        phrase("violations.last-committed", newest=newest),
+        phrase("violations.returned", offset=offset),
+    )
 
 
 @invariant("T11b", "served-offset-is-current")
@@ -91,7 +104,11 @@ def served_offset_is_current(key: str, offset: int, committed: Mapping[int, int]
     if committed.get(offset, current) >= current:
         return None
     newest = next(each for each, number in committed.items() if number == current)
-    return Breach(f"{key}: OffsetFetch returned stale offset {offset}", f"committed {newest}", f"returned {offset}")
+    return Breach(
+        phrase("violations.stale-offset-fetched", key=key, offset=offset),
+        f"committed {newest}",
+        phrase("violations.returned", offset=offset),
+    )
 
 
 @invariant("C2b", "lost-partitions-are-not-committed")
@@ -105,7 +122,7 @@ def lost_partitions_are_not_committed(lost: Sequence[str], text: str) -> Breach 
     """
     if not lost:
         return None
-    return Breach(f"a member committed an offset for {lost[0]}, which it no longer owned: {text}", "expected an error", "accepted")
+    return Breach(phrase("violations.commit-by-former-owner", what=lost[0], text=text), "expected an error", "accepted")
 
 
 @invariant("C3", "generation-monotonic")
@@ -117,9 +134,11 @@ def generation_monotonic(group_id: str, before: GroupMetadata | None, after: Gro
     """
     if before is None or after.generation >= before.generation:
         return None
-    text = f"group {group_id} went from generation {before.generation} back to {after.generation}"
+    text = phrase("violations.generation-decreased", group_id=group_id, before=before.generation, after=after.generation)
     return Breach(
-        text, f"members {[member.member_id for member in before.members]}", f"members {[member.member_id for member in after.members]}"
+        text,
+        phrase("violations.members", members=[member.member_id for member in before.members]),
+        phrase("violations.members", members=[member.member_id for member in after.members]),
     )
 
 
@@ -132,15 +151,15 @@ def group_state_matches_log(partition: int, node_id: int, live: GroupState, repl
     """
     for group_id in dict.fromkeys((*live.consumers, *replayed.consumers)):
         if live.consumers.get(group_id) != replayed.consumers.get(group_id):
-            text = f"n{node_id}'s state of consumer group {group_id} differs from __consumer_offsets-{partition}"
+            text = phrase("violations.consumer-group-differs", node_id=node_id, group_id=group_id, partition=partition)
             return Breach(text, f"log: {replayed.consumers.get(group_id)}"[:600], f"live: {live.consumers.get(group_id)}"[:600])
     for group_id in dict.fromkeys((*live.shares, *replayed.shares)):
         if live.shares.get(group_id) != replayed.shares.get(group_id):
-            text = f"n{node_id}'s state of share group {group_id} differs from __consumer_offsets-{partition}"
+            text = phrase("violations.share-group-differs", node_id=node_id, group_id=group_id, partition=partition)
             return Breach(text, f"log: {replayed.shares.get(group_id)}"[:600], f"live: {live.shares.get(group_id)}"[:600])
     for group_id in dict.fromkeys((*live.groups, *replayed.groups)):
         if live.groups.get(group_id) != replayed.groups.get(group_id) or (group_id in live.groups) != (group_id in replayed.groups):
-            text = f"n{node_id}'s state of group {group_id} differs from __consumer_offsets-{partition}"
+            text = phrase("violations.group-differs", node_id=node_id, group_id=group_id, partition=partition)
             return Breach(text, f"log: {replayed.groups.get(group_id)}"[:400], f"live: {live.groups.get(group_id)}"[:400])
         in_memory, others = live.offsets(group_id), replayed.offsets(group_id)
         if in_memory != others:
@@ -149,6 +168,6 @@ def group_state_matches_log(partition: int, node_id: int, live: GroupState, repl
                 for topic_partition in dict.fromkeys((*in_memory, *others))
                 if in_memory.get(topic_partition) != others.get(topic_partition)
             ]
-            text = f"n{node_id}'s offset of group {group_id} for {differing[0]} differs from __consumer_offsets-{partition}"
+            text = phrase("violations.group-offset-differs", node_id=node_id, group_id=group_id, place=differing[0], partition=partition)
             return Breach(text, f"log: {others.get(differing[0])}", f"live: {in_memory.get(differing[0])}")
     return None

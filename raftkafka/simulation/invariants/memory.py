@@ -11,6 +11,7 @@ from typing import NamedTuple
 import attrs
 
 from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey
+from raftkafka.base.texts import named, phrase
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
 from raftkafka.metadata.topics import RECOVERING
 from raftkafka.raft.messages import Entry
@@ -39,11 +40,16 @@ class ReplicaView(NamedTuple):
     is_pending: bool = False
 
     def __str__(self) -> str:
-        role = "leader" if self.leads else "follower"
-        isr = f", isr {list(self.isr)} of at least {self.min_isr}, counts {sorted(self.maximal_isr)}" if self.leads else ""
-        offsets = f"log [{self.log_start_offset}, {self.log_end_offset}), high watermark {self.high_watermark}"
-        return (
-            f"n{self.node_id} {role} of {self.name} in epoch {self.leader_epoch} (partition epoch {self.partition_epoch}): {offsets}{isr}"
+        return phrase(
+            "violations.leader-replica" if self.leads else "violations.follower-replica",
+            who=self.node_id,
+            name=self.name,
+            epoch=self.leader_epoch,
+            partition_epoch=self.partition_epoch,
+            log=phrase("violations.replica-log", start=self.log_start_offset, end=self.log_end_offset, hw=self.high_watermark),
+            isr=list(self.isr),
+            min_isr=self.min_isr,
+            counted=sorted(self.maximal_isr),
         )
 
 
@@ -90,11 +96,18 @@ class RaftView(NamedTuple):
         return any(node_id == self.node_id and directory in (None, self.directory_id) for node_id, directory in self.voters)
 
     def __str__(self) -> str:
-        vote = f", voted for {self.voted_for}" if self.voted_for is not None else ""
-        log = f"log [{self.log_start_offset}, {self.log_end_offset}) to epoch {self.last_epoch}"
-        durable = f"durable to {self.durable_end_offset}, vote {self.durable_vote}"
+        offsets = {
+            "start": self.log_start_offset,
+            "end": self.log_end_offset,
+            "hw": self.high_watermark,
+            "durable": self.durable_end_offset,
+        }
+        log = phrase("violations.raft-log", **offsets, epoch=self.last_epoch, vote=self.durable_vote)
         role = type(self.role).__name__.lower()
-        return f"n{self.node_id} {role} in epoch {self.epoch}{vote}: {log}, committed {self.high_watermark}, {durable}"
+        message_id = "violations.raft-node" if self.voted_for is None else "violations.raft-voter"
+        return phrase(
+            message_id, who=self.node_id, role=named(f"violations.named.{role}", role), epoch=self.epoch, vote=self.voted_for, log=log
+        )
 
 
 @attrs.define(eq=False)

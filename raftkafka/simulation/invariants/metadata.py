@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from raftkafka.base.ids import NO_NODE, NodeId
+from raftkafka.base.texts import joined, phrase
 from raftkafka.metadata.image import BrokerRegistration, MetadataImage, PartitionRegistration
 from raftkafka.simulation.invariants.memory import ProcessMemory, ReplicaView, is_unclean
 from raftkafka.simulation.invariants.registry import Breach, invariant
@@ -17,10 +18,10 @@ def text_of(registration: PartitionRegistration | None) -> str:
     """Returns a short description of a partition's state."""
     if registration is None:
         return "no such partition"
-    epochs = f"epoch {registration.leader_epoch}, partition epoch {registration.partition_epoch}"
-    sets = f"replicas {list(registration.replicas)}, isr {list(registration.isr)}, elr {list(registration.elr)}"
-    recovering = ", leader may lack records" if is_unclean(registration) else ""
-    return f"leader {registration.leader} in {epochs}; {sets}, last leader {list(registration.last_known_elr)}{recovering}"
+    sets = phrase("violations.replica-sets", replicas=list(registration.replicas), isr=list(registration.isr), elr=list(registration.elr))
+    epochs = {"epoch": registration.leader_epoch, "partition_epoch": registration.partition_epoch}
+    text = phrase("violations.partition", leader=registration.leader, **epochs, sets=sets, last_leader=list(registration.last_known_elr))
+    return phrase("violations.may-lack-records", partition=text) if is_unclean(registration) else text
 
 
 @invariant("D8", "isr-and-elr-well-formed")
@@ -36,19 +37,19 @@ def isr_and_elr_well_formed(
     isr, elr = registration.isr, registration.elr
     fenced = [member for member in isr if member not in brokers or brokers[member].fenced]
     wrong = (
-        "an ISR or ELR member is not a replica"
+        phrase("violations.member-without-replica")
         if not {*isr, *elr} <= {*registration.replicas}
-        else "ISR and ELR overlap"
+        else phrase("violations.isr-elr-overlap")
         if {*isr} & {*elr}
-        else "the ELR is not empty although the ISR is large enough"
+        else phrase("violations.needless-elr")
         if elr and len(isr) >= min_isr
-        else f"the fenced brokers {fenced} are in the ISR"
+        else phrase("violations.fenced-in-isr", fenced=fenced)
         if fenced
-        else "the leader is not in the ISR"
+        else phrase("violations.leader-outside-isr")
         if registration.leader != NO_NODE and registration.leader not in isr
         else ""
     )
-    return Breach(f"{name}: {wrong}", f"min.insync.replicas {min_isr}", text_of(registration)) if wrong else None
+    return Breach(joined(": ", [name, wrong]), f"min.insync.replicas {min_isr}", text_of(registration)) if wrong else None
 
 
 @invariant("D9", "unclean-exclusion")
@@ -65,18 +66,18 @@ def unclean_exclusion(name: str, process: ProcessMemory, registration: Partition
     if is_unclean(registration):
         return None
     place = (
-        "the leader"
+        phrase("violations.the-leader")
         if registration.leader == node_id
-        else "in the ISR"
+        else phrase("violations.in-the-isr")
         if node_id in registration.isr
-        else "in the ELR"
+        else phrase("violations.in-the-elr")
         if node_id in registration.elr
         else ""
     )
     if not place:
         return None
-    text = f"{name}: n{node_id} has not caught up since its unclean shutdown, but is {place}"
-    return Breach(text, f"n{node_id} has incarnation id {process.incarnation_id.hex()}", text_of(registration))
+    text = phrase("violations.unclean-replica-trusted", name=name, node_id=node_id, place=place)
+    return Breach(text, phrase("violations.incarnation-id", node_id=node_id, hex=process.incarnation_id.hex()), text_of(registration))
 
 
 @invariant("D10", "epochs-monotonic")
@@ -88,17 +89,17 @@ def partition_epochs_monotonic(name: str, before: PartitionRegistration, after: 
     Source: KIP-101, KIP-497.
     """
     wrong = (
-        "the leader epoch decreased"
+        phrase("violations.leader-epoch-decreased")
         if after.leader_epoch < before.leader_epoch
-        else "the partition epoch decreased"
+        else phrase("violations.partition-epoch-decreased")
         if after.partition_epoch < before.partition_epoch
-        else "the leader epoch increased but the partition epoch did not"
+        else phrase("violations.partition-epoch-unchanged")
         if after.leader_epoch > before.leader_epoch and after.partition_epoch == before.partition_epoch
-        else "the leader changed but the leader epoch did not"
+        else phrase("violations.leader-epoch-unchanged")
         if after.leader != before.leader and after.leader_epoch == before.leader_epoch
         else ""
     )
-    return Breach(f"{name}: {wrong}", text_of(before), text_of(after)) if wrong else None
+    return Breach(joined(": ", [name, wrong]), text_of(before), text_of(after)) if wrong else None
 
 
 @invariant("D10a", "broker-epochs-monotonic")
@@ -112,7 +113,7 @@ def broker_epochs_monotonic(node_id: NodeId, before: BrokerRegistration, after: 
         return None
     if after.broker_epoch == before.broker_epoch and after.incarnation_id == before.incarnation_id:
         return None
-    text = f"broker {node_id} went from epoch {before.broker_epoch} to {after.broker_epoch}"
+    text = phrase("violations.wrong-broker-epoch", node_id=node_id, before=before.broker_epoch, after=after.broker_epoch)
     return Breach(text, f"process {before.incarnation_id.hex()}", f"process {after.incarnation_id.hex()}")
 
 
@@ -125,7 +126,7 @@ def replica_epochs_monotonic(before: ReplicaView, after: ReplicaView) -> Breach 
     """
     if after.leader_epoch >= before.leader_epoch and after.partition_epoch >= before.partition_epoch:
         return None
-    return Breach(f"{after.name}: the leader or partition epoch on n{after.node_id} decreased", str(before), str(after))
+    return Breach(phrase("violations.replica-epoch-decreased", name=after.name, who=after.node_id), str(before), str(after))
 
 
 @invariant("D14", "elr-keeps-min-isr")
@@ -144,7 +145,7 @@ def elr_keeps_min_isr(
     """
     members = {*after.isr, *after.elr}
     if not members and len(after.last_known_elr) != 1:
-        return Breach(f"{name}: no replica is eligible for election, and the last leader is unknown", text_of(before), text_of(after))
+        return Breach(phrase("violations.none-eligible", name=name), text_of(before), text_of(after))
     one_change = after.partition_epoch == before.partition_epoch + 1
     if not one_change or len(members) >= min(min_isr, len(after.replicas)) or is_unclean(after):
         return None
@@ -155,7 +156,7 @@ def elr_keeps_min_isr(
     ]
     if not lost:
         return None
-    text = f"{name}: {lost} lost eligibility despite having all committed records, leaving fewer than {min_isr} eligible replicas"
+    text = phrase("violations.eligibility-lost", name=name, lost=lost, min_isr=min_isr)
     return Breach(text, text_of(before), text_of(after))
 
 
@@ -174,7 +175,7 @@ def removal_keeps_min_isr(name: str, before: PartitionRegistration, after: Parti
     removed = sorted(complete.difference(after.replicas))
     if not removed or len(kept) >= min(min_isr, len(after.replicas)):
         return None
-    text = f"{name}: replicas {removed} were removed, leaving only {sorted(kept)} with all committed records"
+    text = phrase("violations.too-few-complete-replicas", name=name, removed=removed, kept=sorted(kept))
     return Breach(text, text_of(before), text_of(after))
 
 
@@ -188,7 +189,7 @@ def reassignment_well_formed(name: str, registration: PartitionRegistration) -> 
     replicas, adding, removing = registration.replicas, {*registration.adding_replicas}, {*registration.removing_replicas}
     if len({*replicas}) == len(replicas) and (adding | removing) <= {*replicas} and not adding & removing and removing != {*replicas}:
         return None
-    text = f"{name}: the reassignment is malformed"
+    text = phrase("violations.reassignment-malformed", name=name)
     return Breach(text, f"replicas {list(replicas)}", f"adding {sorted(adding)}, removing {sorted(removing)}")
 
 
@@ -207,7 +208,7 @@ def nothing_refers_to_a_removed_broker(node_id: NodeId, image: MetadataImage, vo
     ]
     found += ["it is registered"] if node_id in image.brokers else []
     found += [f"voters {list(voters)}"] if node_id in voters else []
-    return Breach(f"n{node_id} was decommissioned but is still referenced", "; ".join(found), f"offset {image.offset}") if found else None
+    return Breach(phrase("violations.still-referenced", node_id=node_id), "; ".join(found), f"offset {image.offset}") if found else None
 
 
 @invariant("D15", "metadata-is-a-prefix")
@@ -224,7 +225,7 @@ def metadata_is_a_prefix(node_id: NodeId, image: MetadataImage, other: MetadataI
         for part in ("epoch", "brokers", "topics", "configs", "features", "next_producer_id")
         if getattr(image, part) != getattr(other, part)
     ]
-    text = f"n{node_id}'s metadata at offset {image.offset} differs from another node's: {', '.join(differing)}"
+    text = phrase("violations.metadata-differs", node_id=node_id, offset=image.offset, what=", ".join(differing))
     return Breach(text, _at(other, differing), _at(image, differing))
 
 

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from crc32c import crc32c
 
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import CONTROL_FLAG, CRC_START, HEADER, HEADER_SIZE, LENGTH_OVERHEAD, MAGIC
@@ -28,7 +29,9 @@ class Batch(NamedTuple):
     crc: int
 
     def __str__(self) -> str:
-        return f"[{self.base_offset}, {self.next_offset}) of epoch {self.epoch}, checksum {self.crc:08x}"
+        return phrase(
+            "violations.batch", base_offset=self.base_offset, next_offset=self.next_offset, epoch=self.epoch, sum=f"{self.crc:08x}"
+        )
 
 
 class Producer(NamedTuple):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.invariants.registry import Breach, invariant
 from raftkafka.storage.record_batch import MAX_SEQUENCE, BatchHeader
 
@@ -18,7 +19,7 @@ class LastWrite(NamedTuple):
     coordinator_epoch: int
 
     def __str__(self) -> str:
-        return f"epoch {self.epoch}, sequence {self.last_sequence} at offset {self.last_offset}"
+        return phrase("violations.sequence-at-offset", epoch=self.epoch, sequence=self.last_sequence, offset=self.last_offset)
 
 
 @invariant("T1", "sequences-follow")
@@ -31,8 +32,15 @@ def sequences_follow(where: str, before: LastWrite, header: BatchHeader) -> Brea
     expected = (before.last_sequence + 1) & MAX_SEQUENCE if header.producer_epoch == before.epoch else 0
     if header.base_sequence == expected:
         return None
-    text = f"{where}: producer {header.producer_id} has sequence {header.base_sequence} at offset {header.base_offset}, not {expected}"
-    return Breach(text, str(before), f"epoch {header.producer_epoch}, sequence {header.base_sequence}")
+    text = phrase(
+        "violations.wrong-sequence",
+        where=where,
+        producer_id=header.producer_id,
+        sequence=header.base_sequence,
+        offset=header.base_offset,
+        expected=expected,
+    )
+    return Breach(text, str(before), phrase("violations.sequence", epoch=header.producer_epoch, sequence=header.base_sequence))
 
 
 @invariant("T2", "producer-epoch-monotonic")
@@ -44,8 +52,14 @@ def producer_epoch_monotonic(where: str, before: LastWrite, header: BatchHeader)
     """
     if header.producer_epoch >= before.epoch:
         return None
-    text = f"{where}: producer {header.producer_id} wrote with fenced epoch {header.producer_epoch} at offset {header.base_offset}"
-    return Breach(text, str(before), f"epoch {header.producer_epoch}")
+    text = phrase(
+        "violations.fenced-producer-wrote",
+        where=where,
+        producer_id=header.producer_id,
+        epoch=header.producer_epoch,
+        offset=header.base_offset,
+    )
+    return Breach(text, str(before), phrase("violations.epoch", epoch=header.producer_epoch))
 
 
 @invariant("T3", "new-producers-begin-at-zero")
@@ -59,8 +73,14 @@ def new_producers_begin_at_zero(where: str, header: BatchHeader) -> Breach | Non
     """
     if header.base_sequence == 0:
         return None
-    text = f"{where}: producer {header.producer_id} begins at offset {header.base_offset} with sequence {header.base_sequence}"
-    return Breach(text, "no earlier batch", f"epoch {header.producer_epoch}, sequence {header.base_sequence}")
+    text = phrase(
+        "violations.wrong-first-sequence",
+        where=where,
+        producer_id=header.producer_id,
+        offset=header.base_offset,
+        sequence=header.base_sequence,
+    )
+    return Breach(text, "no earlier batch", phrase("violations.sequence", epoch=header.producer_epoch, sequence=header.base_sequence))
 
 
 @invariant("T5", "coordinator-epoch-monotonic")
@@ -72,5 +92,9 @@ def coordinator_epoch_monotonic(where: str, before: LastWrite, header: BatchHead
     """
     if coordinator_epoch >= before.coordinator_epoch:
         return None
-    text = f"{where}: a deposed coordinator wrote a marker for producer {header.producer_id} at offset {header.base_offset}"
-    return Breach(text, f"coordinator epoch {before.coordinator_epoch}", f"coordinator epoch {coordinator_epoch}")
+    text = phrase("violations.stale-marker", where=where, producer_id=header.producer_id, offset=header.base_offset)
+    return Breach(
+        text,
+        phrase("violations.coordinator-epoch", epoch=before.coordinator_epoch),
+        phrase("violations.coordinator-epoch", epoch=coordinator_epoch),
+    )

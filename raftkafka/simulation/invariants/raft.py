@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.texts import phrase
 from raftkafka.raft.log import RaftLog
 from raftkafka.raft.messages import Entry
 from raftkafka.raft.roles import Candidate, Follower, Leader, Prospective
@@ -31,7 +32,9 @@ def election_safety(view: RaftView, memory: RaftMemory) -> Breach | None:
     if first == leader:
         return None
     return Breach(
-        f"epoch {view.epoch} of the quorum is led by n{first} and by n{leader}", str(memory.views.get(first, f"n{first}")), str(view)
+        phrase("violations.two-quorum-leaders", epoch=view.epoch, first=first, leader=leader),
+        str(memory.views.get(first, f"n{first}")),
+        str(view),
     )
 
 
@@ -47,7 +50,7 @@ def log_matching(view: RaftView, entries: Sequence[Entry], previous_epoch: int, 
     for entry in entries:
         known, known_previous = memory.entries.setdefault((entry.offset, entry.epoch), (entry, previous_epoch))
         if known_previous != previous_epoch or (known is not entry and known != entry):
-            text = f"two Raft logs differ at offset {entry.offset} in epoch {entry.epoch}"
+            text = phrase("violations.raft-logs-differ", offset=entry.offset, epoch=entry.epoch)
             return Breach(text, f"{known} after epoch {known_previous}", f"n{view.node_id}: {entry} after epoch {previous_epoch}")
         previous_epoch = entry.epoch
     return None
@@ -64,10 +67,10 @@ def leader_completeness(view: RaftView, log: RaftLog, memory: RaftMemory) -> Bre
     if not end_offset:
         return None
     if log.end_offset < end_offset:
-        return Breach("the new leader's log is shorter than the committed log", f"committed up to {end_offset}", str(view))
+        return Breach(phrase("violations.leader-log-too-short"), phrase("violations.committed-up-to", committed=end_offset), str(view))
     last = memory.committed[end_offset - 1]
     if last is not None and last.offset >= log.start_offset and log.epoch_at(last.offset) != last.epoch:
-        return Breach(f"the new leader lacks the committed entry at {last.offset}", f"committed {last}", str(view))
+        return Breach(phrase("violations.leader-lacks-entry", offset=last.offset), f"committed {last}", str(view))
     return None
 
 
@@ -80,7 +83,11 @@ def epoch_monotonic(before: tuple[int, NodeId | None], view: RaftView) -> Breach
     """
     if view.epoch >= before[0]:
         return None
-    return Breach(f"n{view.node_id} went from epoch {before[0]} back to {view.epoch}", f"epoch {before[0]}, vote {before[1]}", str(view))
+    return Breach(
+        phrase("violations.epoch-decreased", who=view.node_id, before=before[0], after=view.epoch),
+        phrase("violations.epoch-and-vote", before=before[0], other_before=before[1]),
+        str(view),
+    )
 
 
 @invariant("Q6", "high-watermark-monotonic")
@@ -92,7 +99,7 @@ def high_watermark_monotonic(before: RaftView, view: RaftView) -> Breach | None:
     """
     if view.high_watermark >= before.high_watermark:
         return None
-    return Breach(f"the high watermark of n{view.node_id} decreased", str(before), str(view))
+    return Breach(phrase("violations.raft-watermark-decreased", who=view.node_id), str(before), str(view))
 
 
 @invariant("Q7", "majority-holds-committed")
@@ -110,8 +117,8 @@ def majority_holds_committed(view: RaftView, memory: RaftMemory) -> Breach | Non
     if len(holding) >= memory.majority:
         return None
     ends = ", ".join(f"n{voter[0]} to {memory.durable_end(voter)}" for voter in memory.voters)
-    text = f"the {end_offset} committed entries are durable on only {len(holding)} voters"
-    return Breach(text, f"durable logs: {ends}", str(view))
+    text = phrase("violations.durable-on-minority", end_offset=end_offset, count=len(holding))
+    return Breach(text, phrase("violations.durable-logs", ends=ends), str(view))
 
 
 @invariant("Q7a", "durable-log-survives")
@@ -124,7 +131,7 @@ def durable_log_survives(view: RaftView, log: RaftLog, durable: tuple[int, int])
     end_offset, epoch = durable
     if log.end_offset >= end_offset and (end_offset <= log.start_offset or log.epoch_at(end_offset - 1) == epoch):
         return None
-    return Breach(f"n{view.node_id} has lost part of its durable log", f"durable up to {end_offset}, to epoch {epoch}", str(view))
+    return Breach(phrase("violations.durable-log-lost", who=view.node_id), f"durable up to {end_offset}, to epoch {epoch}", str(view))
 
 
 @invariant("Q8", "committed-never-changes")
@@ -143,7 +150,7 @@ def committed_never_changes(view: RaftView, entries: Sequence[Entry], memory: Ra
         elif committed[entry.offset] is None:
             committed[entry.offset] = entry
         elif committed[entry.offset] is not entry and committed[entry.offset] != entry:
-            text = f"n{view.node_id} committed a conflicting entry at offset {entry.offset}"
+            text = phrase("violations.conflicting-commit", who=view.node_id, offset=entry.offset)
             return Breach(text, str(committed[entry.offset]), str(entry))
     return None
 
@@ -156,9 +163,9 @@ def snapshot_at_log_start(view: RaftView, log: RaftLog, snapshot_end: int | None
     Source: KIP-630.
     """
     if log.start_offset > view.high_watermark or (snapshot_end is not None and snapshot_end > view.high_watermark):
-        return Breach(f"n{view.node_id} has uncommitted entries in its snapshot", f"snapshot to {snapshot_end}", str(view))
+        return Breach(phrase("violations.uncommitted-snapshot", who=view.node_id), f"snapshot to {snapshot_end}", str(view))
     if log.start_offset > 0 and snapshot_end != log.start_offset:
-        return Breach(f"n{view.node_id}'s log does not start at the end of its snapshot", f"snapshot to {snapshot_end}", str(view))
+        return Breach(phrase("violations.gap-after-snapshot", who=view.node_id), f"snapshot to {snapshot_end}", str(view))
     return None
 
 
@@ -171,7 +178,7 @@ def leader_appends_only(before: RaftView, view: RaftView) -> Breach | None:
     """
     if before.role is not view.role or not isinstance(view.role, Leader) or view.log_end_offset >= before.log_end_offset:
         return None
-    return Breach(f"the leader n{view.node_id} truncated its log", str(before), str(view))
+    return Breach(phrase("violations.leader-truncated-log", who=view.node_id), str(before), str(view))
 
 
 @invariant("Q11", "one-durable-vote")
@@ -187,13 +194,13 @@ def one_durable_vote(candidate: RaftView, voter: Voter, memory: RaftMemory) -> B
     node_id = disk[0]
     first = memory.votes.setdefault((disk, epoch), candidate.node_id)
     if first != candidate.node_id:
-        text = f"n{node_id} voted for n{first} and for n{candidate.node_id} in epoch {epoch}"
+        text = phrase("violations.voted-twice", node_id=node_id, first=first, other=candidate.node_id, epoch=epoch)
         return Breach(text, str(memory.views.get(node_id)), str(candidate))
     durable_epoch, durable_vote = memory.durable_votes.get(disk, (0, None))
     is_durable = durable_epoch > epoch or (durable_epoch == epoch and durable_vote == candidate.node_id)
     if is_durable or (len(candidate.voters) == 1 and node_id == candidate.node_id):
         return None
-    text = f"n{candidate.node_id} counted a vote from n{node_id} in epoch {epoch} that is not durable"
+    text = phrase("violations.vote-not-durable", who=candidate.node_id, node_id=node_id, epoch=epoch)
     return Breach(text, f"n{node_id}: durable vote {(durable_epoch, durable_vote)}", str(candidate))
 
 
@@ -212,7 +219,9 @@ def elected_by_durable_votes(view: RaftView, memory: RaftMemory) -> Breach | Non
         return None
     votes = ", ".join(f"n{node_id} {vote}" for node_id, vote in votes_of.items())
     return Breach(
-        f"n{view.node_id} leads epoch {view.epoch} with durable votes from only {supporters}", f"durable votes: {votes}", str(view)
+        phrase("violations.too-few-votes", who=view.node_id, epoch=view.epoch, supporters=supporters),
+        phrase("violations.durable-votes", votes=votes),
+        str(view),
     )
 
 
@@ -228,7 +237,7 @@ def commit_own_epoch(before: RaftView, view: RaftView) -> Breach | None:
         return None
     if view.high_watermark > role.start_offset:
         return None
-    text = f"n{view.node_id} committed up to offset {view.high_watermark} by counting, but its own epoch starts at {role.start_offset}"
+    text = phrase("violations.committed-old-epoch", who=view.node_id, end=view.high_watermark, start=role.start_offset)
     return Breach(text, str(before), str(view))
 
 
@@ -246,7 +255,7 @@ def vote_for_the_up_to_date(voter: RaftView, memory: RaftMemory) -> Breach | Non
     candidate_log = memory.candidates.get((voter.epoch, voter.voted_for))
     if candidate_log is None or candidate_log >= (voter.last_epoch, voter.log_end_offset):
         return None
-    text = f"n{voter.node_id} voted for n{voter.voted_for}, whose log is less up to date than its own"
+    text = phrase("violations.voted-for-older-log", who=voter.node_id, other=voter.voted_for)
     return Breach(text, f"n{voter.voted_for} requested votes with last epoch {candidate_log[0]}, end offset {candidate_log[1]}", str(voter))
 
 
@@ -265,7 +274,7 @@ def no_votes_while_a_leader_lives(before: RaftView, view: RaftView, now_ms: int,
     silent_ms = now_ms - role.contact_ms
     if role.leader_lost or silent_ms >= patience_ms or memory.transfers.get(view.epoch - 1) == view.voted_for:
         return None
-    text = f"n{view.node_id} voted for n{view.voted_for} although it heard from its leader n{role.leader_id} {silent_ms} ms ago"
+    text = phrase("violations.voted-despite-leader", who=view.node_id, other=view.voted_for, leader=role.leader_id, silent_ms=silent_ms)
     return Breach(text, str(before), str(view))
 
 
@@ -282,13 +291,13 @@ def pre_vote(before: RaftView, view: RaftView, memory: RaftMemory) -> Breach | N
         and view.role is before.role
         and view.epoch != before.epoch
     ):
-        return Breach(f"n{view.node_id} increased its epoch during a pre-vote", str(before), str(view))
+        return Breach(phrase("violations.pre-vote-increased-epoch", who=view.node_id), str(before), str(view))
     opened = view.epoch > before.epoch and view.voted_for == view.node_id
     if not opened or isinstance(before.role, Prospective) or len(view.voters) == 1:
         return None
     if memory.transfers.get(before.epoch) == view.node_id:
         return None
-    return Breach(f"n{view.node_id} started epoch {view.epoch} without a pre-vote", str(before), str(view))
+    return Breach(phrase("violations.no-pre-vote", who=view.node_id, epoch=view.epoch), str(before), str(view))
 
 
 @invariant("Q15", "check-quorum")
@@ -304,7 +313,9 @@ def check_quorum(view: RaftView, heard_ms: Sequence[int], now_ms: int, timeout_m
     if heard + view.is_voter >= view.majority:
         return None
     silent = ", ".join(f"{now_ms - contact_ms} ms" for contact_ms in heard_ms)
-    return Breach(f"n{view.node_id} still leads without hearing from a majority", f"last contact: {silent} ago", str(view))
+    return Breach(
+        phrase("violations.leads-without-majority", who=view.node_id), phrase("violations.last-contact", silent=silent), str(view)
+    )
 
 
 @invariant("Q17", "count-what-is-there")
@@ -321,7 +332,7 @@ def match_offsets_are_durable(view: RaftView, memory: RaftMemory) -> Breach | No
             continue
         durable = memory.durable_end((node_id, directory_of.get(node_id)))
         if match_offset > durable:
-            text = f"n{view.node_id} counted {match_offset} entries on n{node_id}, but only {durable} are durable there"
+            text = phrase("violations.wrong-match-offset", who=view.node_id, match_offset=match_offset, node_id=node_id, durable=durable)
             return Breach(text, str(other), str(view))
     return None
 
@@ -335,7 +346,11 @@ def applied_is_committed(view: RaftView, applied_end: int) -> Breach | None:
     """
     if applied_end <= view.high_watermark:
         return None
-    return Breach(f"n{view.node_id} has applied metadata up to {applied_end}", f"committed up to {view.high_watermark}", str(view))
+    return Breach(
+        phrase("violations.applied-metadata", who=view.node_id, applied_end=applied_end),
+        phrase("violations.committed-up-to", committed=view.high_watermark),
+        str(view),
+    )
 
 
 @invariant("Q18a", "controller-has-caught-up")
@@ -347,8 +362,8 @@ def controller_has_caught_up(view: RaftView, image_offset: int) -> Breach | None
     """
     if not isinstance(view.role, Leader) or image_offset >= view.role.start_offset:
         return None
-    text = f"the controller on n{view.node_id} is active but has applied metadata only up to offset {image_offset}"
-    return Breach(text, f"its epoch begins at {view.role.start_offset}", str(view))
+    text = phrase("violations.active-too-early", who=view.node_id, image_offset=image_offset)
+    return Breach(text, phrase("violations.epoch-begins", offset=view.role.start_offset), str(view))
 
 
 @invariant("Q18b", "answered-is-committed")
@@ -360,8 +375,8 @@ def broker_state_is_committed(name: str, node_id: NodeId, partition_epoch: int, 
     """
     if partition_epoch <= committed_epoch:
         return None
-    text = f"{name}: n{node_id} received partition epoch {partition_epoch}, which is not committed"
-    return Breach(text, f"committed: partition epoch {committed_epoch}", f"n{node_id}: {partition_epoch}")
+    text = phrase("violations.uncommitted-partition-epoch", name=name, node_id=node_id, partition_epoch=partition_epoch)
+    return Breach(text, phrase("violations.committed-partition-epoch", committed_epoch=committed_epoch), f"n{node_id}: {partition_epoch}")
 
 
 @invariant("Q19", "snapshot-install")
@@ -375,7 +390,11 @@ def snapshot_install(view: RaftView, log: RaftLog, memory: RaftMemory) -> Breach
     committed = memory.committed[start_offset - 1] if 0 < start_offset <= len(memory.committed) else None
     if committed is None or committed.epoch == log.start_epoch:
         return None
-    return Breach(f"n{view.node_id}'s snapshot has the wrong last epoch", str(committed), f"epoch {log.start_epoch}; {view}")
+    return Breach(
+        phrase("violations.wrong-snapshot-epoch", who=view.node_id),
+        str(committed),
+        phrase("violations.epoch-and-node", start_epoch=log.start_epoch, view=view),
+    )
 
 
 @invariant("Q20", "operations-are-atomic")
@@ -390,7 +409,7 @@ def operations_are_atomic(view: RaftView, log: RaftLog) -> Breach | None:
     end_offset = view.high_watermark
     if end_offset <= log.start_offset or log.entries(end_offset - 1, end_offset)[0].ends_batch:
         return None
-    return Breach(f"n{view.node_id} committed only part of a batch", f"high watermark {end_offset}", str(view))
+    return Breach(phrase("violations.partial-commit", who=view.node_id), f"high watermark {end_offset}", str(view))
 
 
 def has_requested_votes(view: RaftView) -> bool:

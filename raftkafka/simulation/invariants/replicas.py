@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from raftkafka.base.ids import NO_NODE, NodeId
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.invariants.memory import PartitionMemory, ReplicaView
 from raftkafka.simulation.invariants.mirror import Batch, LogMirror, Producer
 from raftkafka.simulation.invariants.registry import Breach, invariant
@@ -36,14 +37,18 @@ def leader_completeness(view: ReplicaView, memory: PartitionMemory) -> Breach | 
     if not _is_current_leader(view, memory):
         return None
     if view.log_end_offset < memory.true_high_watermark:
-        text = f"{view.name}: the leader's log ends at {view.log_end_offset}, but {memory.true_high_watermark} was committed"
-        return Breach(text, f"committed up to {memory.true_high_watermark}, last {memory.last_committed}", str(view))
+        text = phrase("violations.leader-lacks-records", name=view.name, end=view.log_end_offset, committed=memory.true_high_watermark)
+        return Breach(
+            text,
+            phrase("violations.last-committed-batch", true_high_watermark=memory.true_high_watermark, last_committed=memory.last_committed),
+            str(view),
+        )
     last = memory.last_committed
     mirror = memory.mirrors.get(view.node_id)
     is_held = mirror is None or last is None or memory.is_compacted or last.base_offset < view.log_start_offset or mirror.holds(last)
     if not is_held:
         assert last is not None and mirror is not None
-        text = f"{view.name}: the leader's batch at offset {last.base_offset} differs from the committed one"
+        text = phrase("violations.leader-has-wrong-batch", name=view.name, offset=last.base_offset)
         return Breach(text, f"committed {last}", f"{view}, holds {mirror.batch_at(last.base_offset)}")
     return None
 
@@ -63,11 +68,13 @@ def leader_candidate_completeness(view: ReplicaView, memory: PartitionMemory) ->
     if view.node_id not in registration.isr and view.node_id not in registration.elr:
         return None
     end_offset = memory.true_high_watermark
-    text = (
-        f"{view.name}: n{view.node_id} is eligible for election, but its log ends at {view.log_end_offset} and {end_offset} was committed"
+    text = phrase("violations.eligible-lacks-records", name=view.name, who=view.node_id, end=view.log_end_offset, end_offset=end_offset)
+    members = phrase(
+        "violations.isr-and-elr", isr=list(registration.isr), elr=list(registration.elr), partition_epoch=registration.partition_epoch
     )
-    members = f"isr {list(registration.isr)}, elr {list(registration.elr)} in partition epoch {registration.partition_epoch}"
-    return Breach(text, f"committed up to {memory.true_high_watermark}; {members}", str(view))
+    return Breach(
+        text, phrase("violations.committed-with-members", true_high_watermark=memory.true_high_watermark, members=members), str(view)
+    )
 
 
 @invariant("D3", "replication-quorum-superset")
@@ -83,15 +90,15 @@ def replication_quorum_superset(view: ReplicaView, memory: PartitionMemory) -> B
     if registration is None or not _is_current_leader(view, memory):
         return None
     if not view.is_pending and view.maximal_isr != frozenset(view.isr):
-        return Breach(f"{view.name}: the maximal ISR differs from the ISR with no change pending", f"isr {list(view.isr)}", str(view))
+        return Breach(phrase("violations.wrong-maximal-isr", name=view.name), f"isr {list(view.isr)}", str(view))
     if len(view.isr) < view.min_isr:
         return None
     electable = (*registration.isr, *registration.elr)
     missing = [member for member in electable if member not in view.maximal_isr]
     if not missing:
         return None
-    text = f"{view.name}: the leader does not wait for {missing}, which may be elected"
-    return Breach(text, f"isr {list(registration.isr)}, elr {list(registration.elr)} in the metadata", str(view))
+    text = phrase("violations.electable-not-awaited", name=view.name, missing=missing)
+    return Breach(text, phrase("violations.isr-in-metadata", isr=list(registration.isr), elr=list(registration.elr)), str(view))
 
 
 @invariant("D3a", "high-watermark-needs-the-isr")
@@ -105,7 +112,7 @@ def high_watermark_needs_the_isr(before: ReplicaView, view: ReplicaView, memory:
     if not (before.leads and view.leads and before.leader_epoch == view.leader_epoch and view.high_watermark > before.high_watermark):
         return None
     if len(view.isr) < view.min_isr and len(before.isr) < before.min_isr:
-        text = f"{view.name}: the high watermark moved with an ISR of {len(view.isr)}, below the minimum of {view.min_isr}"
+        text = phrase("violations.committed-below-min-isr", name=view.name, size=len(view.isr), min_isr=view.min_isr)
         return Breach(text, str(before), str(view))
     registration = memory.registration
     if registration is None or registration.leader_epoch != view.leader_epoch:
@@ -118,7 +125,9 @@ def high_watermark_needs_the_isr(before: ReplicaView, view: ReplicaView, memory:
             and other.log_end_offset < view.high_watermark
             and other.leader_epoch == view.leader_epoch
         ):
-            text = f"{view.name}: the high watermark is {view.high_watermark}, but ISR member n{member} ends at {other.log_end_offset}"
+            text = phrase(
+                "violations.watermark-passed-member", name=view.name, end=view.high_watermark, member=member, has=other.log_end_offset
+            )
             return Breach(text, str(other), str(view))
     return None
 
@@ -134,13 +143,13 @@ def log_matching(view: ReplicaView, new: Sequence[Batch], previous: Batch | None
     for batch in new:
         known = known_batches.setdefault((batch.base_offset, batch.epoch), (batch, previous))
         if known[0] != batch:
-            text = f"{view.name}: two logs have different batches at offset {batch.base_offset} of epoch {batch.epoch}"
+            text = phrase("violations.logs-differ", name=view.name, offset=batch.base_offset, epoch=batch.epoch)
             return Breach(text, str(known[0]), f"n{view.node_id}: {batch}")
         if previous is not None:
             if known[1] is None:
                 known_batches[batch.base_offset, batch.epoch] = (batch, previous)
             elif known[1] != previous:
-                text = f"{view.name}: two logs are the same at offset {batch.base_offset} of epoch {batch.epoch}, and differ before it"
+                text = phrase("violations.logs-differ-earlier", name=view.name, offset=batch.base_offset, epoch=batch.epoch)
                 return Breach(text, str(known[1]), f"n{view.node_id}: {previous}")
         previous = batch
     return None
@@ -159,10 +168,10 @@ def committed_prefix(view: ReplicaView, batches: Sequence[Batch], memory: Partit
         if known is None:
             last = memory.last_committed
             if last is not None and batch.base_offset < last.next_offset:
-                text = f"{view.name}: a replica has an uncommitted batch at offset {batch.base_offset}, below its high watermark"
+                text = phrase("violations.uncommitted-below-watermark", name=view.name, offset=batch.base_offset)
                 return Breach(text, f"committed {last}", f"{view}: {batch}")
         elif known != batch:
-            text = f"{view.name}: a replica has the wrong batch at offset {batch.base_offset}, below its high watermark"
+            text = phrase("violations.wrong-below-watermark", name=view.name, offset=batch.base_offset)
             return Breach(text, f"committed {known}", f"{view}: {batch}")
     return None
 
@@ -187,7 +196,7 @@ def no_global_loss(name: str, memory: PartitionMemory) -> Breach | None:
     if memory.is_compacted and any(mirror.end_offset >= wanted[0].next_offset for mirror in memory.mirrors.values()):
         return None
     logs = ", ".join(f"n{node_id} to {mirror.end_offset}" for node_id, mirror in memory.mirrors.items())
-    text = f"{name}: committed offset {wanted[0].base_offset} is lost on all replicas"
+    text = phrase("violations.lost-everywhere", name=name, offset=wanted[0].base_offset)
     return Breach(text, f"committed {wanted[0]}, {memory.losses} losses of unsynced bytes", f"logs: {logs}")
 
 
@@ -205,7 +214,9 @@ def high_watermark_monotonic(before: ReplicaView, view: ReplicaView, memory: Par
     """
     if view.high_watermark >= before.high_watermark or memory.unclean_epoch >= 0:
         return None
-    text = f"{view.name}: the high watermark of n{view.node_id} decreased from {before.high_watermark} to {view.high_watermark}"
+    text = phrase(
+        "violations.watermark-decreased", name=view.name, who=view.node_id, before=before.high_watermark, after=view.high_watermark
+    )
     return Breach(text, str(before), str(view))
 
 
@@ -221,8 +232,12 @@ def latest_never_goes_back(name: str, leader_epoch: int, end_offset: int, return
     """
     for epoch, returned in returned_before.items():
         if epoch <= leader_epoch and returned > end_offset:
-            text = f"{name}: ListOffsets returned end offset {returned} and later {end_offset}"
-            return Breach(text, f"epoch {epoch}: end {returned}", f"epoch {leader_epoch}: end {end_offset}")
+            text = phrase("violations.end-offset-decreased", name=name, returned=returned, end_offset=end_offset)
+            return Breach(
+                text,
+                phrase("violations.epoch-end", epoch=epoch, returned=returned),
+                phrase("violations.epoch-end", epoch=leader_epoch, returned=end_offset),
+            )
     return None
 
 
@@ -236,8 +251,8 @@ def one_leader_per_epoch(view: ReplicaView, memory: PartitionMemory) -> Breach |
     first = memory.leaders.setdefault(view.leader_epoch, view.node_id)
     if first == view.node_id:
         return None
-    text = f"{view.name}: n{first} and n{view.node_id} both lead epoch {view.leader_epoch}"
-    return Breach(text, str(memory.views.get(first, f"n{first}, whose process has exited")), str(view))
+    text = phrase("violations.two-leaders", name=view.name, first=first, other=view.node_id, epoch=view.leader_epoch)
+    return Breach(text, str(memory.views.get(first, phrase("violations.exited-node", first=first))), str(view))
 
 
 @invariant("D12", "sound-log")
@@ -250,7 +265,7 @@ def sound_log(
     Source: Apache Kafka's log format.
     """
     if damaged is not None:
-        text = f"{view.name}: the log of n{view.node_id} has a batch with an invalid checksum at offset {damaged.base_offset}"
+        text = phrase("violations.invalid-checksum", name=view.name, who=view.node_id, offset=damaged.base_offset)
         return Breach(text, str(previous), str(damaged))
     for batch in new:
         if previous is not None and (
@@ -258,12 +273,10 @@ def sound_log(
             or (is_dense and batch.base_offset > previous.next_offset)
             or batch.epoch < previous.epoch
         ):
-            text = (
-                f"{view.name}: in the log of n{view.node_id} a batch at {batch.base_offset} follows one that ends at {previous.next_offset}"
-            )
+            text = phrase("violations.offset-gap", name=view.name, who=view.node_id, offset=batch.base_offset, end=previous.next_offset)
             return Breach(text, str(previous), str(batch))
         if batch.next_offset <= batch.base_offset:
-            return Breach(f"{view.name}: a batch in the log of n{view.node_id} has no records", str(previous), str(batch))
+            return Breach(phrase("violations.empty-batch", name=view.name, who=view.node_id), str(previous), str(batch))
         previous = batch
     return None
 
@@ -278,7 +291,7 @@ def fetcher_sanity(view: ReplicaView, fetched_from: Sequence[NodeId]) -> Breach 
     wanted: tuple[int, ...] = () if view.leads or view.leader_id == NO_NODE else (view.leader_id,)
     if tuple(fetched_from) == wanted or not view.is_online:
         return None
-    text = f"{view.name}: n{view.node_id} fetches from {list(fetched_from)} instead of {list(wanted)}"
+    text = phrase("violations.wrong-fetch-source", name=view.name, who=view.node_id, fetched_from=list(fetched_from), wanted=list(wanted))
     return Breach(text, str(view), f"fetches from {list(fetched_from)}")
 
 
@@ -291,12 +304,12 @@ def producers_follow_from_the_log(view: ReplicaView, derived: Mapping[int, Produ
     """
     for producer_id, producer in derived.items():
         if known.get(producer_id) != producer:
-            text = f"{view.name}: the state of producer {producer_id} on the new leader n{view.node_id} does not match its log"
+            text = phrase("violations.producer-state-differs", name=view.name, producer_id=producer_id, who=view.node_id)
             return Breach(text, f"log: {producer}", f"leader: {known.get(producer_id)}")
     if view.log_start_offset == 0:
         for producer_id, producer in known.items():
             if producer_id not in derived:
-                text = f"{view.name}: the new leader n{view.node_id} has state for producer {producer_id}, which is not in its log"
+                text = phrase("violations.extra-producer-state", name=view.name, who=view.node_id, producer_id=producer_id)
                 return Breach(text, "log: nothing", f"leader: {producer}")
     return None
 
@@ -310,7 +323,7 @@ def deletion_was_requested(view: ReplicaView, memory: PartitionMemory) -> Breach
     """
     if view.log_start_offset <= memory.deletable_end or memory.unclean:
         return None
-    text = f"{view.name}: the log start offset of n{view.node_id} advanced to {view.log_start_offset} without a DeleteRecords request"
+    text = phrase("violations.unrequested-deletion", name=view.name, who=view.node_id, start=view.log_start_offset)
     return Breach(text, f"deletion requested up to {memory.deletable_end}", str(view))
 
 
@@ -323,15 +336,15 @@ def deleted_in_every_electable_log(offset: int, name: str, memory: PartitionMemo
     Source: KIP-107 ("the low watermark of all live replicas").
     """
     if offset > memory.true_high_watermark:
-        text = f"{name}: DeleteRecords succeeded up to offset {offset}, but the committed end offset is {memory.true_high_watermark}"
-        return Breach(text, f"committed up to {memory.true_high_watermark}", f"deleted up to {offset}")
+        text = phrase("violations.deleted-uncommitted", name=name, offset=offset, end=memory.true_high_watermark)
+        return Breach(text, phrase("violations.committed-up-to", committed=memory.true_high_watermark), f"deleted up to {offset}")
     registration = memory.registration
     if registration is None or memory.losses:
         return None
     late = [view for view in memory.views.values() if view.node_id in registration.isr and view.log_start_offset < offset]
     if not late:
         return None
-    text = f"{name}: DeleteRecords succeeded up to offset {offset}, but ISR member n{late[0].node_id} still has those records"
+    text = phrase("violations.deletion-not-replicated", name=name, offset=offset, who=late[0].node_id)
     return Breach(text, f"every log in the ISR {list(registration.isr)} starts at {offset} or later", str(late[0]))
 
 
@@ -346,4 +359,6 @@ def offsets_in_order(view: ReplicaView) -> Breach | None:
     """
     if view.log_start_offset <= view.high_watermark <= view.log_end_offset:
         return None
-    return Breach(f"{view.name}: the offsets of n{view.node_id} are out of order", "log start <= high watermark <= log end", str(view))
+    return Breach(
+        phrase("violations.offsets-out-of-order", name=view.name, who=view.node_id), "log start <= high watermark <= log end", str(view)
+    )

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from itertools import takewhile
 
 from raftkafka.base.disk import Buffer
+from raftkafka.base.texts import phrase
 from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.group.records import decode_offset, offset_record
 from raftkafka.share.state_records import ShareState, decode_state, state_record
@@ -35,9 +36,9 @@ def acknowledged_is_committed(name: str, base_offset: int, sent: Buffer, history
     committed = history.batch_at(base_offset)
     if committed is not None and _is_stored_form(sent, committed):
         return None
-    found = "no committed batch starts there" if committed is None else "another batch is committed there"
-    text = f"{name}: acks=all succeeded at offset {base_offset}, but {found}"
-    return Breach(text, f"committed: {_describe(committed)}", f"acknowledged: {_describe(sent)}")
+    found = phrase("violations.no-batch-there") if committed is None else phrase("violations.other-batch-there")
+    text = phrase("violations.acknowledged-uncommitted", name=name, base_offset=base_offset, found=found)
+    return Breach(text, phrase("violations.committed", committed=_describe(committed)), f"acknowledged: {_describe(sent)}")
 
 
 @invariant("D5", "consistent-read")
@@ -50,9 +51,9 @@ def consistent_read(name: str, base_offset: int, returned: Buffer, history: Comm
     committed = history.batch_at(base_offset)
     if committed is not None and (committed == returned or (is_compacted and _is_compacted_form(returned, committed))):
         return None
-    found = "no committed batch starts there" if committed is None else "another batch is committed there"
-    text = f"{name}: a consumer received offset {base_offset}, but {found}"
-    return Breach(text, f"committed: {_describe(committed)}", f"returned: {_describe(returned)}")
+    found = phrase("violations.no-batch-there") if committed is None else phrase("violations.other-batch-there")
+    text = phrase("violations.consumed-uncommitted", name=name, base_offset=base_offset, found=found)
+    return Breach(text, phrase("violations.committed", committed=_describe(committed)), f"returned: {_describe(returned)}")
 
 
 @invariant("C2a", "answered-commit-is-committed")
@@ -68,8 +69,8 @@ def acknowledged_commit_is_replicated(
     for record in takewhile(lambda record: record.offset >= since, history.newest_records()):
         if record.key == key and record.producer_id == producer_id and record.value and decode_offset(record.value).offset == offset:
             return None
-    text = f"{topic}-{partition}: the commit of offset {offset} was acknowledged but is not replicated"
-    return Breach(text, f"no such record of group {group_id} from offset {since} on", f"acknowledged {offset}")
+    text = phrase("violations.commit-not-replicated", topic=topic, partition=partition, offset=offset)
+    return Breach(text, f"no such record of group {group_id} from offset {since} on", phrase("violations.acknowledged", offset=offset))
 
 
 @invariant("T4b", "transaction-response-is-committed")
@@ -87,7 +88,11 @@ def transaction_response_is_committed(
     if any(is_proof(decode_transaction(value)) for value in history.values_since(key, since)):
         return None
     newest = next(map(decode_transaction, history.values_since(key, since)), None)
-    return Breach(f"{transactional_id}: {request} succeeded, but its result is not committed", f"committed: {newest}"[:400], request)
+    return Breach(
+        phrase("violations.result-not-committed", transactional_id=transactional_id, request=request),
+        phrase("violations.committed", committed=newest)[:400],
+        request,
+    )
 
 
 @invariant("T4c", "written-marker-is-committed")
@@ -101,7 +106,7 @@ def written_marker_is_committed(name: str, marker: Marker, history: CommittedHis
     """
     if offset_of_marker(marker, history, since=since) is not None:
         return None
-    text = f"{name}: the {marker} was reported as written, but is not committed"
+    text = phrase("violations.marker-not-committed", name=name, marker=marker)
     return Breach(text, f"no such marker from offset {since} on", str(marker))
 
 
@@ -117,8 +122,8 @@ def share_acknowledgement_is_committed(
     states = map(decode_state, history.values_since(state_record(share_key, None).key, since))
     if any(all(_is_final(state, offset) for offset in offsets) for state in states):
         return None
-    text = f"{name}: the acknowledgement of offsets {offsets[0]} to {offsets[-1]} succeeded, but is not committed"
-    return Breach(text, f"no such state of group {share_key.group_id}", f"acknowledged {list(offsets)}"[:400])
+    text = phrase("violations.share-state-not-committed", name=name, first=offsets[0], last=offsets[-1])
+    return Breach(text, f"no such state of group {share_key.group_id}", phrase("violations.acknowledged", offset=list(offsets))[:400])
 
 
 def offset_of_marker(marker: Marker, history: CommittedHistory, *, since: int) -> int | None:
@@ -163,4 +168,10 @@ def _describe(batch: Buffer | None) -> str:
     if batch is None:
         return "nothing"
     header = read_header(batch)
-    return f"{header.record_count} records of producer {header.producer_id}, sequence {header.base_sequence}, checksum {header.crc:08x}"
+    return phrase(
+        "violations.producer-batch",
+        count=header.record_count,
+        producer_id=header.producer_id,
+        base_sequence=header.base_sequence,
+        crc=f"{header.crc:08x}",
+    )

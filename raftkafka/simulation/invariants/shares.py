@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from raftkafka.base.texts import phrase
 from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.share.state_records import ShareState
 from raftkafka.simulation.events import US_PER_MS
@@ -25,7 +26,13 @@ def one_holder_of_a_record(offset: int, before: AcquiredRecords, acquired: Acqui
     same_leader = acquired.node_id == before.node_id and before.leadership == acquired.leadership == leadership != NO_LEADERSHIP
     if not same_leader or not before.is_surely_locked(now_us):
         return None
-    text = f"{partition_name(acquired.topic_partition)}: offset {offset} was delivered to {acquired.who} while {before.who} held its lock"
+    text = phrase(
+        "violations.delivered-while-locked",
+        topic_partition=partition_name(acquired.topic_partition),
+        offset=offset,
+        who=acquired.who,
+        other=before.who,
+    )
     left_ms = (before.locked_until_us - now_us) // US_PER_MS
     return Breach(text, f"{before.who} holds the lock for {left_ms} more ms", f"{acquired.who} got delivery {acquired.delivery_count}")
 
@@ -39,7 +46,9 @@ def no_redelivery_after_ack(offset: int, done_us: int, acquired: AcquiredRecords
     """
     if acquired.requested_us <= done_us:
         return None
-    text = f"{partition_name(acquired.topic_partition)}: offset {offset} was delivered to {acquired.who} after it had been acknowledged"
+    text = phrase(
+        "violations.delivered-after-acceptance", topic_partition=partition_name(acquired.topic_partition), offset=offset, who=acquired.who
+    )
     return Breach(text, f"acknowledged at {done_us} us", f"fetched at {acquired.requested_us} us, delivery {acquired.delivery_count}")
 
 
@@ -52,7 +61,7 @@ def everything_is_read(unread: Sequence[str]) -> Breach | None:
     """
     if not unread:
         return None
-    return Breach("the share group never accepted or rejected some records", "the partitions were read to their ends", ", ".join(unread))
+    return Breach(phrase("violations.records-never-settled"), "the partitions were read to their ends", ", ".join(unread))
 
 
 @invariant("S4", "every-delivery-counts")
@@ -70,7 +79,12 @@ def every_delivery_counts(offset: int, before: AcquiredRecords, acquired: Acquir
     same_leader = acquired.node_id == before.node_id and before.leadership == acquired.leadership == leadership != NO_LEADERSHIP
     if not same_leader or not before.is_connected:
         return None
-    text = f"{partition_name(acquired.topic_partition)}: offset {offset} was delivered twice with delivery count {acquired.delivery_count}"
+    text = phrase(
+        "violations.same-delivery-count",
+        topic_partition=partition_name(acquired.topic_partition),
+        offset=offset,
+        count=acquired.delivery_count,
+    )
     return Breach(
         text, f"to {before.who}, fetched at {before.requested_us} us", f"to {acquired.who}, fetched at {acquired.requested_us} us"
     )
@@ -87,6 +101,6 @@ def share_state_matches_log(
     """
     for key in dict.fromkeys((*live, *replayed)):
         if live.get(key) != replayed.get(key):
-            text = f"n{node_id}'s state of {key} differs from __share_group_state-{partition}"
+            text = phrase("violations.share-state-differs", node_id=node_id, key=key, partition=partition)
             return Breach(text, f"log: {replayed.get(key)}"[:400], f"live: {live.get(key)}"[:400])
     return None

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from raftkafka.base.ids import TopicPartition
+from raftkafka.base.texts import joined, phrase
 from raftkafka.simulation.invariants.registry import Breach, invariant
 from raftkafka.simulation.workload.transactions.intended import IntendedTransaction
 from raftkafka.storage.record_batch import BatchHeader
@@ -25,7 +26,12 @@ class Marker(NamedTuple):
     commits: bool
 
     def __str__(self) -> str:
-        return f"{'COMMIT' if self.commits else 'ABORT'} of producer {self.producer_id}/{self.producer_epoch}"
+        return phrase(
+            "violations.of-producer",
+            what="COMMIT" if self.commits else "ABORT",
+            producer_id=self.producer_id,
+            producer_epoch=self.producer_epoch,
+        )
 
 
 @invariant("T4", "decided-before-markers")
@@ -37,8 +43,8 @@ def decided_before_markers(where: str, offset: int, marker: Marker, decision: Ma
     """
     if not marker.commits or marker == decision:
         return None
-    text = f"{where}: the COMMIT marker at offset {offset} has no replicated commit decision"
-    return Breach(text, "no decision" if decision is None else f"last decision: {decision}", str(marker))
+    text = phrase("violations.marker-without-decision", where=where, offset=offset)
+    return Breach(text, phrase("violations.no-decision") if decision is None else f"last decision: {decision}", str(marker))
 
 
 @invariant("T4a", "acknowledged-commit-is-decided")
@@ -50,7 +56,7 @@ def acknowledged_commit_is_decided(intended: IntendedTransaction) -> Breach | No
     """
     if intended.is_committed:
         return None
-    return Breach(f"a {intended} was reported as committed but is not", "no decision in the log", "reported as committed")
+    return Breach(phrase("violations.commit-without-decision", intended=intended), "no decision in the log", "reported as committed")
 
 
 @invariant("T6", "committed-as-a-whole")
@@ -60,7 +66,7 @@ def committed_as_a_whole(wrong: Sequence[str]) -> Breach | None:
     Hazard: only half of a money transfer is applied, or an aborted transfer is paid.
     Source: KIP-98; Jepsen's "torn transactions".
     """
-    return Breach("; ".join(wrong[:3]), f"{len(wrong)} transactions are wrong", wrong[0]) if wrong else None
+    return Breach(joined("; ", wrong[:3]), phrase("violations.wrong-transactions", count=len(wrong)), wrong[0]) if wrong else None
 
 
 @invariant("T6a", "one-outcome")
@@ -72,7 +78,7 @@ def one_outcome(where: str, offset: int, marker: Marker, decision: Marker | None
     """
     if marker.commits or decision is None or not decision.commits or decision.producer_epoch != marker.producer_epoch:
         return None
-    return Breach(f"{where}: a committed transaction has an ABORT marker at offset {offset}", str(decision), str(marker))
+    return Breach(phrase("violations.commit-aborted", where=where, offset=offset), str(decision), str(marker))
 
 
 @invariant("T6b", "known-to-its-coordinator")
@@ -93,7 +99,7 @@ def known_to_its_coordinator(
             return None
     where, who = f"{place.topic}-{place.partition}", f"producer {header.producer_id}/{header.producer_epoch}"
     known = "unknown producer" if transaction is None else f"{transaction.status.display_name}, epoch {transaction.producer_epoch}"
-    return Breach(f"{where}: the batch at offset {header.base_offset} is in a transaction unknown to the coordinator", known, who)
+    return Breach(phrase("violations.unknown-transaction", where=where, offset=header.base_offset), known, who)
 
 
 @invariant("T7", "late-ends-end-nothing")
@@ -105,7 +111,7 @@ def commit_was_requested(transactional_id: str, intended: IntendedTransaction) -
     """
     if intended.is_commit_requested:
         return None
-    text = f"a {intended} ({transactional_id}) was committed before its producer requested it"
+    text = phrase("violations.unrequested-commit", intended=intended, transactional_id=transactional_id)
     return Breach(text, "no commit request", "committed")
 
 
@@ -118,7 +124,11 @@ def reads_are_repeatable(where: str, offset: int, first: int, then: int | None) 
     """
     if first == then:
         return None
-    return Breach(f"{where}: {first} was read as committed at offset {offset}, but later disappeared", f"first {first}", f"then {then}")
+    return Breach(
+        phrase("violations.committed-read-disappeared", where=where, first=first, offset=offset),
+        phrase("violations.first", first=first),
+        phrase("violations.then", then=then),
+    )
 
 
 @invariant("T8a", "held-at-open-transactions")
@@ -130,7 +140,7 @@ def held_at_open_transactions(where: str, offset: int, stable_end_offset: int) -
     """
     if offset < stable_end_offset:
         return None
-    text = f"{where}: a read_committed consumer received offset {offset}, but the last stable offset is {stable_end_offset}"
+    text = phrase("violations.unstable-read", where=where, offset=offset, stable_end_offset=stable_end_offset)
     return Breach(text, f"last stable offset {stable_end_offset}", f"received {offset}")
 
 
@@ -145,7 +155,11 @@ def transformed_once(where: str, source: Sequence[int], target: Sequence[int]) -
         return None
     twice = sorted({value for value in target if list(target).count(value) > 1})
     lost = [value for value in source if value not in target]
-    return Breach(f"{where}: {twice[:5]} were duplicated and {lost[:5]} were lost", f"{len(source)} records", f"{len(target)}")
+    return Breach(
+        phrase("violations.not-exactly-once", where=where, twice=twice[:5], lost=lost[:5]),
+        phrase("violations.records", count=len(source)),
+        f"{len(target)}",
+    )
 
 
 @invariant("T9a", "offsets-count-with-their-transaction")
@@ -157,8 +171,8 @@ def offsets_count_with_their_transaction(where: str, position: int, made_by: Seq
     """
     if any(intended.is_committed for intended in made_by):
         return None
-    text = f"{where}: OffsetFetch returned offset {position}, which no committed transaction wrote"
-    return Breach(text, f"{len(made_by)} transactions wrote this offset", f"returned {position}")
+    text = phrase("violations.aborted-offset-fetched", where=where, position=position)
+    return Breach(text, f"{len(made_by)} transactions wrote this offset", phrase("violations.returned", offset=position))
 
 
 @invariant("T11c", "transaction-state-matches-log")
@@ -171,6 +185,6 @@ def transaction_state_matches_log(partition: int, node_id: int, live: Transactio
     for transactional_id in dict.fromkeys((*live.transactions, *replayed.transactions)):
         in_memory, others = live.transactions.get(transactional_id), replayed.transactions.get(transactional_id)
         if in_memory != others:
-            text = f"n{node_id}'s state of {transactional_id} differs from __transaction_state-{partition}"
+            text = phrase("violations.transaction-state-differs", node_id=node_id, transactional_id=transactional_id, partition=partition)
             return Breach(text, f"log: {others}", f"live: {in_memory}")
     return None

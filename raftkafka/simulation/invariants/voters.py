@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from raftkafka.base.ids import NodeId
+from raftkafka.base.texts import phrase
 from raftkafka.raft.roles import Leader
 from raftkafka.simulation.invariants.memory import RaftView, Voter
 from raftkafka.simulation.invariants.registry import Breach, invariant
@@ -24,7 +25,7 @@ def one_voter_at_a_time(node_id: NodeId, offset: int, before: Sequence[Voter], a
     known = [(node_id, None if node_id in names_any else directory) for node_id, directory in after]
     if not before or len({*before} ^ {*known}) <= 1:
         return None
-    text = f"the entry at {offset} changes more than one voter"
+    text = phrase("violations.several-voters-changed", offset=offset)
     return Breach(text, f"voters {_names(before)}", f"n{node_id}: voters {_names(after)}")
 
 
@@ -40,7 +41,7 @@ def changes_wait_for_commit(before: RaftView, view: RaftView) -> Breach | None:
         return None
     if view.high_watermark > max(before.last_change, role.start_offset):
         return None
-    text = f"n{view.node_id} changed the voters at offset {view.last_change} but has committed only up to {view.high_watermark}"
+    text = phrase("violations.early-voter-change", who=view.node_id, offset=view.last_change, end=view.high_watermark)
     return Breach(text, f"previous change at {before.last_change}, epoch starts at {role.start_offset}", str(view))
 
 
@@ -53,7 +54,7 @@ def leader_is_a_voter(view: RaftView) -> Breach | None:
     """
     if view.is_voter or view.last_change >= view.high_watermark:
         return None
-    return Breach(f"n{view.node_id} was elected but is not a voter", f"voters {_names(view.voters)}", str(view))
+    return Breach(phrase("violations.non-voter-elected", who=view.node_id), f"voters {_names(view.voters)}", str(view))
 
 
 def _names(voters: Sequence[Voter]) -> str:

@@ -8,6 +8,7 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import PartitionKey
+from raftkafka.base.texts import phrase
 from raftkafka.coordinator.share_states import ShareKey
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
@@ -53,6 +54,7 @@ from raftkafka.simulation.workload.share.clients import ShareClients
 from raftkafka.simulation.workload.transactions.ledger_clients import LedgerClients
 from raftkafka.simulation.workload.transactions.upgrader import Upgrader
 from raftkafka.simulation.world import World
+from raftkafka.trace.phrases import error_text
 
 GROUP = "readers"
 TOPIC_NAMES = ("records", "orders", "events", "payments")
@@ -349,7 +351,7 @@ class Clients:
         ]
         if not self.group_is_stable():
             held = [sorted(map(partition_name, member.assigned)) for member in self.members]
-            found.append(f"the group's partitions do not each have exactly one owner: {held}")
+            found.append(phrase("violations.owners", held=held))
         if self.scaler is not None and not self.scaler.finished:
             found.append(f"a scaling step has not finished: {self.scaler.current_step}")
         return found
@@ -487,5 +489,5 @@ class Clients:
         except RequestLost:
             return False
         code = response.topics[0].error_code
-        self.recording.note(client.name, f"create topic {name}: {ErrorCode(code).name}")
+        self.recording.note(client.name, phrase("events.create-topic", name=name, error=error_text(ErrorCode(code).name)))
         return code in (ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS)

@@ -19,10 +19,12 @@ import attrs
 
 from jepsen_like.history import History, HistoryRecorder, OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import joined, named, phrase
 from raftkafka.simulation.events import EventHeap
 from raftkafka.simulation.trace import Trace
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.transactions.intended import IntendedTransactions
+from raftkafka.trace.phrases import error_text
 
 NS_PER_US = 1_000
 NEMESIS = "nemesis"
@@ -145,7 +147,8 @@ class Recording:
         self._recorder.complete(index, time_ns=self.heap.now_us * NS_PER_US, type=outcome, value=value, error=error)
         f = self._begun.pop(index)
         if text:
-            self._trace.line(who, f"{f} {text} {outcome.value}{f' {error}' if error else ''}")
+            parts = [named(f"events.named.{f}", f), text, phrase(f"events.outcome.{outcome.value}")]
+            self._trace.line(who, joined(" ", [*parts, error_text(error)] if error else parts))
         if self.on_operation is not None and outcome is OpType.OK:
             self.on_operation(f, value)
 
@@ -193,4 +196,4 @@ def error_name(code: int) -> str:
 
 def partitions_text(topic_partitions: Sequence[TopicAndPartition]) -> str:
     """Formats partitions for a line of the trace."""
-    return " ".join(map(partition_name, topic_partitions)) or "nothing"
+    return " ".join(map(partition_name, topic_partitions)) or phrase("events.nothing")

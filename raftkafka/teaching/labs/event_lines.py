@@ -8,7 +8,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.observed import ObservedEvent
-from raftkafka.base.texts import Phrase, catalogue, phrase, say, templates_of
+from raftkafka.base.texts import catalogue, phrase, say, templates_of
 from raftkafka.simulation.events import US_PER_MS, US_PER_SECOND
 from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.world import CLIENT_PORT
@@ -54,7 +54,7 @@ def fault_events(plan: FaultPlan, *, start_us: int, duration_ms: int) -> list[Ev
     return lines
 
 
-def fault_name(fault: Fault) -> Phrase:
+def fault_name(fault: Fault) -> str:
     """Returns the name of a fault in a student's words. A kind that only a lecturer's lab uses keeps the words of its plan."""
     key = f"labs.name-{_described_kind(fault)}"
     values = {"node": fault.node, "peer": fault.peer, "plan_line": " ".join(str(fault).split()[3:])}

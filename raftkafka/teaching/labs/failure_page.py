@@ -6,11 +6,12 @@ from typing import Any
 
 import attrs
 
-from raftkafka.base.texts import say, translate
+from raftkafka.base.texts import phrase, say, translate
 from raftkafka.simulation.faults import Fault
 from raftkafka.teaching.labs.cluster_runs import ClusterRun
 from raftkafka.teaching.labs.event_lines import fault_name
 from raftkafka.teaching.labs.report import damage_text, partition_of
+from raftkafka.trace.buffer import in_all_languages
 from raftkafka.trace.focus import Focus
 from raftkafka.trace.phrases import Category
 from raftkafka.trace.replica_states import QUORUM
@@ -33,7 +34,7 @@ def viewer_data(run: ClusterRun, *, title: str, language: str) -> dict[str, Any]
     content["verdict"] = f"BROKEN: {verdict}"
     content["violations"] = [{"invariant": verdict, "statement": "", "text": violation, "before": "", "after": ""}]
     content["faults"] = [[*row, translate(fault_name(Fault.parse(row[4])), language)] for row in content["faults"]]
-    return {**content, **_reworded_events(content, violation, language), "focus": focus.as_json()}
+    return in_all_languages({**content, **_reworded_events(content, violation, language), "focus": focus.as_json()})
 
 
 def _reworded_events(content: dict[str, Any], violation: str, language: str) -> dict[str, Any]:
@@ -46,8 +47,8 @@ def _reworded_events(content: dict[str, Any], violation: str, language: str) -> 
                 continue
             has_violation, text = True, violation
         elif category == Category.FAULT.value and text.startswith(("begins: ", "ends: ")):
-            phase, _, line = text.partition(": ")  # The viewer finds causes by the phase, and translates it.
-            text = f"{phase}: {translate(fault_name(Fault.parse(line)), language)}"
+            phase, _, line = text.partition(": ")  # The viewer finds causes by the phase.
+            text = phrase(f"events.fault-{phase}", fault=translate(fault_name(Fault.parse(line)), language))
         elif text.startswith(("pre vote rejected: ", "log truncated from " if subject == QUORUM else "log truncated: ")):
             continue  # No lab teaches the pre-vote, and another event reports the same truncation.
         if text == texts[row[4]]:

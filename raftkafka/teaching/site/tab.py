@@ -16,6 +16,7 @@ from raftkafka.simulation.script import parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
 from raftkafka.simulation.trace_recorder import RunRecorder, outcome_of, title_of
 from raftkafka.simulation.world import World
+from raftkafka.trace.buffer import in_all_languages
 
 SEND_INTERVAL_S = 0.3
 EVENTS_PER_CLOCK_READ = 200
@@ -30,7 +31,7 @@ def run(script: str, random_faults: bool, send: Callable[[str], None]) -> None:
     """
 
     def send_message(kind: str, **what: Any) -> None:
-        send(json.dumps({"kind": kind, **what}, separators=(",", ":")))
+        send(json.dumps({"kind": kind, **in_all_languages(what)}, separators=(",", ":")))
 
     try:
         given = parse_script(script)

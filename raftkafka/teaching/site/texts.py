@@ -16,6 +16,7 @@ from raftkafka.simulation.trace_recorder import describe_rule
 from raftkafka.teaching.director import play
 from raftkafka.teaching.lessons import Lesson, Part
 from raftkafka.teaching.source_links import SourceLink, source_link
+from raftkafka.trace.buffer import in_all_languages
 
 SOURCE_PAGE = """<!doctype html>
 <html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1"><link rel="icon" href="data:,">
@@ -30,7 +31,7 @@ mark {{ display: block; width: max-content; min-width: 100%; color: inherit; bac
 
 def page_data(lessons: Sequence[Lesson]) -> dict[str, Any]:
     """Returns the data in JSON-serializable form. Raises `LessonError` if a lesson does not match its run."""
-    return {"rules": [describe_rule(rule) for rule in Rule], "lessons": [_lesson(lesson) for lesson in lessons]}
+    return in_all_languages({"rules": [describe_rule(rule) for rule in Rule], "lessons": [_lesson(lesson) for lesson in lessons]})
 
 
 def source_pages(lessons: Sequence[Lesson]) -> dict[str, str]:

@@ -14,7 +14,7 @@ function fact(name, value) {
 function faultLabel({ kind, hosts, label }, name) {
   const peer = hosts.find((host) => host !== name);
   if (kind === "cut" && peer) return t("state.cut", { peer });
-  return kind === "isolate" || kind === "cut" ? t("state.isolated") : label ?? localize(kind) + (peer ? ` ${hosts.join(" → ")}` : "");
+  return kind === "isolate" || kind === "cut" ? t("state.isolated") : label ?? faultName(kind) + (peer ? ` ${hosts.join(" → ")}` : "");
 }
 
 /** Returns the frame that both views share: the node's name, what is wrong with it, and its roles. */

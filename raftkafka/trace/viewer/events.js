@@ -30,7 +30,7 @@ function listed() {
     listed.events = model.events.filter((event) => {
       if (event.at > state.limit) return false;
       if (!words.length) return subject === null ? state.marks[event.what] ?? true : isAbout(event, subject);
-      const text = `${event.who} ${event.what} ${event.where} ${event.text} ${localize(event.text)}`.toLowerCase();
+      const text = `${event.who} ${event.what} ${event.where} ${event.text} ${event.shown}`.toLowerCase();
       return words.every((word) => text.includes(word));
     });
   }
@@ -53,9 +53,9 @@ function showEvents() {
 }
 
 /** Returns the sentence of an event. The Raft view calls an epoch a term. */
-function eventText({ where, text }) {
+function eventText({ where, text, shown }) {
   const isRaft = shownFocus.view === "raft" && (where === QUORUM || text.startsWith("pre vote"));
-  return isRaft ? localize(text).replaceAll("epoch", "term").replaceAll("에포크", "임기") : localize(text);
+  return isRaft ? shown.replaceAll("epoch", "term").replaceAll("에포크", "임기") : shown;
 }
 
 function eventLine(event, index, next) {

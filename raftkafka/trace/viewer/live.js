@@ -28,6 +28,7 @@ class LiveTrace {
   constructor(nodes, kinds, title) {
     this.lanes = new StringTable();
     this.texts = new StringTable();
+    this.translations = {};
     this.subjects = new StringTable();
     for (const node of nodes) this.lanes.of(node);
     this.nodeCount = nodes.length;
@@ -57,8 +58,8 @@ class LiveTrace {
   addUpdate({ node, now, messages, arrived, events, replicas, earlier = [] }) {
     this.now = Math.max(this.now, this.time(now));
     if (!this.firstUpdates.has(node)) this.firstUpdates.set(node, now);
-    for (const [at, source, target, key, kind, isResponse, isIdle, name, text] of messages) {
-      const row = [this.time(at), key ? -1 : this.time(at), this.lanes.of(source), this.lanes.of(target), this.kinds.indexOf(kind), (isResponse ? 1 : 0) + (isIdle ? 2 : 0), this.texts.of(name), this.texts.of(text)];
+    for (const [at, source, target, key, kind, isResponse, isIdle, name, text, translations] of messages) {
+      const row = [this.time(at), key ? -1 : this.time(at), this.lanes.of(source), this.lanes.of(target), this.kinds.indexOf(kind), (isResponse ? 1 : 0) + (isIdle ? 2 : 0), this.texts.of(name), this.textIndex(text, translations)];
       this.messages.push(row);
       if (key) this.match(`${source} ${target} ${key}`, row, null);
     }
@@ -77,8 +78,15 @@ class LiveTrace {
     }
   }
 
-  addEvent(at, [who, what, where, text]) {
-    this.events.push([at, this.lanes.of(who), this.texts.of(what), this.subjects.of(where), this.texts.of(text)]);
+  addEvent(at, [who, what, where, text, translations]) {
+    this.events.push([at, this.lanes.of(who), this.texts.of(what), this.subjects.of(where), this.textIndex(text, translations)]);
+  }
+
+  /** Returns the index of a text, and stores its translations at the same index. A node of an older version sends none. */
+  textIndex(text, translations = {}) {
+    const index = this.texts.of(text);
+    for (const [name, translated] of Object.entries(translations)) (this.translations[name] ??= { texts: [] }).texts[index] = translated;
+    return index;
   }
 
   /** Pairs a sent message with its arrival, whichever is reported first. Identical messages are paired in order. */
@@ -119,7 +127,7 @@ class LiveTrace {
     return {
       live: true, origin_us: this.base, health: this.health, begin_us: begin, end_us: end, nodes: this.nodeCount, kinds: this.kinds, lanes: this.lanes.table, texts: this.texts.table, subjects: this.subjects.table,
       messages: this.messages.slice(0, lowerBound(this.messages.length, (place) => this.messages[place][0], end)), events: this.events, faults: this.faults, machines: this.machines,
-      replicas: [...this.replicas.values()], violations: [], title: this.title, verdict: "live", summary: "", command: "",
+      replicas: [...this.replicas.values()], translations: this.translations, violations: [], title: this.title, verdict: "live", summary: "", command: "",
     };
   }
 

@@ -129,8 +129,10 @@ function indexTrace(trace) {
     return best;
   }
 
+  // Queries use the English `text` of an event or a message, and the page displays `shown`.
+  const shownText = (index) => trace.translations?.[language]?.texts[index] ?? trace.texts[index];
   const events = trace.events.map(([at, lane, what, subject, text], index) => ({
-    index, at, who: trace.lanes[lane], what: trace.texts[what], where: trace.subjects[subject], text: trace.texts[text],
+    index, at, who: trace.lanes[lane], what: trace.texts[what], where: trace.subjects[subject], text: trace.texts[text], shown: shownText(text),
   }));
   for (const event of events) if (event.what === "client" && FAILED.test(event.text)) event.what = "failed";
   const violations = events.filter((event) => event.what === "VIOLATION");
@@ -155,7 +157,7 @@ function indexTrace(trace) {
     const [at, arrives, from, to, kind, flags, name, text] = trace.messages[index];
     return {
       at, arrives, from: trace.lanes[from], to: trace.lanes[to], kind: trace.kinds[kind],
-      isResponse: (flags & 1) !== 0, idle: (flags & 2) !== 0, name: trace.texts[name], text: trace.texts[text],
+      isResponse: (flags & 1) !== 0, idle: (flags & 2) !== 0, name: trace.texts[name], text: trace.texts[text], shown: shownText(text),
     };
   }
 

@@ -48,7 +48,7 @@ function logFacts({ subject, isRaft, leader, brokers, minIsr, clusterFaults }) {
   if (!subject) return [tag("span", {}, t("log.noPartitions"))];
   const item = (name, value, isBad) => tag("span", { class: isBad ? "bad" : undefined }, `${name} `, tag("b", {}, value));
   const controller = brokers.find((broker) => broker.controls === "current");
-  const faults = clusterFaults.map((fault) => badge("problem", localize(fault.kind)));
+  const faults = clusterFaults.map((fault) => badge("problem", faultName(fault.kind)));
   const leading = item(t(isRaft ? "raft.leader" : "leader.current"), leader?.name ?? t("log.none"), !leader);
   if (isRaft) return [tag("h3", {}, t("log.metadata")), leading, leader && item("term", leader.replica.epoch), faults, viewer.onMessage && tag("span", { class: "aside" }, t("lab.raftHint"))];
   return [

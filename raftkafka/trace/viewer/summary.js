@@ -2,15 +2,15 @@
 // The page's heading and the summary of a finished run.
 
 function buildHead() {
-  element("title").textContent = localize(trace.title);
+  element("title").textContent = localized(trace).title;
   element("command").textContent = element("command").title = trace.command;
   element("command").hidden = !trace.command;
   const verdict = element("verdict");
   const isBroken = trace.violations.length > 0;
   const lost = trace.figures?.lost ?? 0;
   const passed = lost ? t("verdict.lost", { lost }) : t("verdict.good");
-  verdict.textContent = isBroken ? t("verdict.broken") : trace.verdict === "good" ? passed : localize(trace.verdict);
-  verdict.title = localize(trace.summary);
+  verdict.textContent = isBroken ? t("verdict.broken") : trace.verdict === "good" ? passed : t(`verdict.${trace.verdict}`);
+  verdict.title = localized(trace).summary;
   verdict.className = isBroken ? "broken" : lost ? "lossy" : "";
   verdict.hidden = !trace.verdict;
 }
@@ -25,7 +25,7 @@ function sentence(head, text, className) {
 /** Formats a fault of a plan, such as `1200 ms +300 kill n2`, for display. A lab's trace gives the fault a `label` in its own words. */
 function faultText(from, text, label) {
   const [, lasts, what] = /^\d+ ms \+(\d+) (.*)$/.exec(text) || [null, 0, text];
-  return `${seconds(from, 1)} s  ${label ?? localize(what)}${Number(lasts) ? `, ${Number(lasts) / 1000} s` : ""}`;
+  return `${seconds(from, 1)} s  ${label ?? faultName(what)}${Number(lasts) ? `, ${Number(lasts) / 1000} s` : ""}`;
 }
 
 /** Builds the summary: the violation and the disabled safety rules, or the totals of a passing run, followed by the injected faults. */
@@ -33,16 +33,16 @@ function buildSummary() {
   const box = element("summary");
   box.hidden = !trace.figures;
   if (!trace.figures) return;
-  const [first] = trace.violations;
+  const { violations: [first], rules } = localized(trace);
   box.className = first ? "broken" : trace.figures.lost ? "lossy" : "";
   const parts = [textElement("h2", t(first ? "summary.broken" : trace.figures.lost ? "summary.lossy" : "summary.good"))];
-  for (const rule of trace.rules) {
-    parts.push(sentence(t("summary.rule"), localize(rule.sentence)), sentence(t("summary.hazard"), localize(rule.hazard)));
+  for (const rule of rules) {
+    parts.push(sentence(t("summary.rule"), rule.sentence), sentence(t("summary.hazard"), rule.hazard));
   }
   if (first) {
-    if (first.statement) parts.push(sentence(t("summary.promise"), localize(first.statement)));
-    parts.push(textElement("p", first.text.split("\n").slice(0, 2).map(localize).join(" "), "what"));
-    if (first.before || first.after) parts.push(sentence(`${t("summary.before")}:`, localize(first.before)), sentence(`${t("summary.after")}:`, localize(first.after)));
+    if (first.statement) parts.push(sentence(t("summary.promise"), first.statement));
+    parts.push(textElement("p", first.text.split("\n").slice(0, 2).join(" "), "what"));
+    if (first.before || first.after) parts.push(sentence(`${t("summary.before")}:`, first.before), sentence(`${t("summary.after")}:`, first.after));
     const violation = model.violations[0];
     const buttons = textElement("div", "", "buttons");
     buttons.append(actionButton(t("summary.moment"), showMoment, "primary"), actionButton(t("why"), () => violation && showWhy(violation)));

@@ -160,7 +160,7 @@ class Timeline {
     const { context } = this;
     const labels = new Map(); // host -> the right edge of the last label in each row of labels
     for (const [from, to, machines, named, , label] of trace.faults) {
-      const kind = label ?? localize(named);
+      const kind = label ?? faultName(named);
       const x = this.x(from);
       const width = Math.max(2, this.x(to) - x);
       if (x > this.width || x + width < GUTTER) continue;

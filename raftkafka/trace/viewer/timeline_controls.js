@@ -22,7 +22,7 @@ function tip(text, x, y) {
 }
 
 function textOf(mark) {
-  if (mark.event) return `${mark.event.who}  ${mark.event.where}\n${localize(mark.event.text)}\n${t("tip.at", { at: seconds(mark.event.at, 6) })}`;
+  if (mark.event) return `${mark.event.who}  ${mark.event.where}\n${mark.event.shown}\n${t("tip.at", { at: seconds(mark.event.at, 6) })}`;
   if (mark.leadership) {
     const { from, to } = mark.leadership;
     return `${t("tip.leads", { subject: mark.subject, ...mark.leadership })}\n${t("tip.span", { from: seconds(from, 3), to: seconds(to, 3) })}`;

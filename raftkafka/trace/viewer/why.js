@@ -280,7 +280,7 @@ function lastRequest(predicate, before) {
 function showWhy(event) {
   const list = element("why-list");
   const steps = [{ event }, ...causesOf(event)].map((step) => {
-    const [at, who, text] = step.event ? [step.event.at, step.event.who, `${step.event.where ? `${step.event.where} ` : ""}${localize(step.event.text)}`]
+    const [at, who, text] = step.event ? [step.event.at, step.event.who, `${step.event.where ? `${step.event.where} ` : ""}${step.event.shown}`]
       : step.message ? [step.message.at, step.message.from, t("why.message", { from: step.message.from, to: step.message.to, what: messageText(step.message) })]
       : [step.outage[0], step.who, t("why.outage", { who: step.who, state: t(`state.${step.outage[2]}`) })];
     const button = document.createElement("button");
@@ -307,6 +307,6 @@ function showWhy(event) {
 }
 
 /** Returns the label of a message. Messages of the Kafka protocol are not translated. */
-function messageText({ kind, name, isResponse, text }) {
-  return [name, isResponse && t("tip.reply"), kind === "raft" || kind === "control" ? localize(text) : text].filter(Boolean).join(" ");
+function messageText({ name, isResponse, shown }) {
+  return [name, isResponse && t("tip.reply"), shown].filter(Boolean).join(" ");
 }

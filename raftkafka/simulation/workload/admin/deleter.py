@@ -12,6 +12,7 @@ from collections.abc import Sequence
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.delete_records import DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
@@ -92,7 +93,7 @@ class Deleter:
             )
         except RequestLost as lost:
             self._metadata.invalidate(topic_partition)
-            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no response"
+            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, phrase("events.no-response")
         else:
             code = response.topics[0].partitions[0].error_code
             outcome = OpType.OK if code == ErrorCode.NONE else OpType.INFO if code in UNKNOWN_OUTCOME_ERRORS else OpType.FAIL

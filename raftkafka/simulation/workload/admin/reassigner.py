@@ -16,6 +16,7 @@ from typing import Any
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.texts import phrase
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.alter_partition_reassignments import (
@@ -121,7 +122,7 @@ class Reassigner:
         except RequestLost:
             return
         count = sum(len(topic.partition_result) for topic in response.replica_election_results)
-        self._recording.note(self._client.name, f"elect preferred leaders: {count} partitions {error_name(response.error_code)}")
+        self._recording.note(self._client.name, phrase("events.elect-preferred", count=count, error_code=error_name(response.error_code)))
 
     async def throttle(self) -> None:
         """Sets or removes one broker's replication throttle, and marks all replicas of the workload's topics as throttled."""

@@ -14,6 +14,7 @@ import attrs
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
@@ -238,7 +239,7 @@ class Admin:
         try:
             code = code_of(await self._client.call_any_broker(api_key, request))
         except RequestLost as lost:
-            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no response"
+            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, phrase("events.no-response")
         else:
             outcome = OpType.OK if code == ErrorCode.NONE else OpType.INFO if code in unsure else OpType.FAIL
             error = error_name(code) if code else None

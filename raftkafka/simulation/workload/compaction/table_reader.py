@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import joined
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
@@ -146,4 +147,4 @@ class TableReader:
         await self._client.retry_pause()
 
     def _problem(self, text: str) -> None:
-        self._recording.problem(f"{self._client.name}: {text}")
+        self._recording.problem(joined(": ", [self._client.name, text]))

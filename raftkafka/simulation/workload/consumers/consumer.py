@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from jepsen_like.history import OpType
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.workload.consumers.fetcher import EARLIEST, LATEST, Fetcher, Position
 from raftkafka.simulation.workload.metadata_cache import MetadataCache, TopicAndPartition, partition_name
@@ -96,7 +97,7 @@ class Consumer:
         own offsets.
         """
         name = self._client.name
-        self._recording.instant(self._process, "crash", None, who=name, text=f"process {self._process}")
+        self._recording.instant(self._process, "crash", None, who=name, text=phrase("events.process", process=self._process))
         positions = [
             Position(topic_partition=old.topic_partition, offset=old.consumed, epoch=old.epoch)
             if old.consumed >= 0

@@ -18,6 +18,7 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import RETRIABLE, ErrorCode
+from raftkafka.base.texts import joined, phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData, FetchResponseData
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
@@ -288,7 +289,7 @@ class Fetcher:
             self._buffered.append(_Fetched(position=position, records=records))
 
     def _problem(self, text: str) -> None:
-        self._recording.problem(f"{self._client.name}: {text}")
+        self._recording.problem(joined(": ", [self._client.name, text]))
 
     # Resolving and validating positions
 
@@ -353,7 +354,12 @@ class Fetcher:
     def _truncated(self, position: Position, end_offset: int) -> None:
         """Reports that records that the consumer had read were truncated, and rewinds the position."""
         self._problem(
-            f"{partition_name(position.topic_partition)} was read up to {position.offset} "
-            f"but ends at {end_offset} for epoch {position.epoch}"
+            phrase(
+                "violations.read-beyond-epoch-end",
+                where=partition_name(position.topic_partition),
+                end=position.offset,
+                end_offset=end_offset,
+                epoch=position.epoch,
+            )
         )
         position.offset = max(0, end_offset)

@@ -13,6 +13,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from raftkafka.base.errors import RETRIABLE, ErrorCode
+from raftkafka.base.texts import joined, phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
 from raftkafka.simulation.client import RequestLost, SimClient
@@ -71,8 +72,13 @@ class ListOffsetsClient:
                 found = await self._request_until_success(topic_partition, time)
                 if found != right:
                     self._problem(
-                        f"{partition_name(topic_partition)}: the first record at or after {time} is {right}, "
-                        f"but ListOffsets returned {found}"
+                        phrase(
+                            "violations.wrong-offset-for-time",
+                            topic_partition=partition_name(topic_partition),
+                            time=time,
+                            right=right,
+                            found=found,
+                        )
                     )
 
     async def _request_until_success(self, topic_partition: TopicAndPartition, timestamp: int) -> tuple[int, int]:
@@ -110,4 +116,4 @@ class ListOffsetsClient:
         return None
 
     def _problem(self, text: str) -> None:
-        self._recording.problem(f"{self._client.name}: {text}")
+        self._recording.problem(joined(": ", [self._client.name, text]))

@@ -15,6 +15,7 @@ import contextlib
 from collections.abc import Mapping, Sequence
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.heartbeat import HeartbeatRequest
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol, JoinGroupResponse
@@ -252,5 +253,5 @@ class GroupMember:
             identity = MemberIdentity(member_id=member.member_id)
             with contextlib.suppress(RequestLost):
                 await self._coordinator.call(ApiKey.LEAVE_GROUP, LeaveGroupRequest(group_id=self._coordinator.group, members=[identity]))
-            self._recording.note(self._client.name, f"left the group as {member.member_id}")
+            self._recording.note(self._client.name, phrase("events.left-group", who=member.member_id))
         member.forget()

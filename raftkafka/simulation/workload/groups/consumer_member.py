@@ -13,6 +13,7 @@ import uuid
 from collections.abc import Sequence
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, TopicPartitions
 from raftkafka.simulation.client import RequestLost, SimClient
@@ -187,5 +188,5 @@ class ConsumerMember:
             )
             with contextlib.suppress(RequestLost):
                 await self._coordinator.call(ApiKey.CONSUMER_GROUP_HEARTBEAT, request)
-            self._recording.note(self._client.name, f"left the group as {member.member_id}")
+            self._recording.note(self._client.name, phrase("events.left-group", who=member.member_id))
         self._reset()

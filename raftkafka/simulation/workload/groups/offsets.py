@@ -8,6 +8,7 @@ import attrs
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.offset_commit import (
     OffsetCommitRequest,
@@ -71,7 +72,7 @@ class GroupOffsets:
         try:
             response = await self._coordinator.call(ApiKey.OFFSET_COMMIT, self._commit_request(offsets, member))
         except RequestLost as lost:
-            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, "no response"
+            outcome, error = OpType.INFO if lost.sent else OpType.FAIL, phrase("events.no-response")
         else:
             codes = [partition.error_code for topic in response.topics for partition in topic.partitions]
             code = next(filter(None, codes), 0)
@@ -98,7 +99,7 @@ class GroupOffsets:
         try:
             response = await self._coordinator.call(ApiKey.OFFSET_FETCH, self._fetch_request(topic_partitions))
         except RequestLost:
-            error = "no response"
+            error = phrase("events.no-response")
         else:
             group = response.groups[0]
             codes = [group.error_code, *(partition.error_code for topic in group.topics for partition in topic.partitions)]

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 
 from jepsen_like.history import OpType
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.client import SimClient
 from raftkafka.simulation.workload.consumers.consumer import Records, record_poll
 from raftkafka.simulation.workload.consumers.fetcher import EARLIEST, Fetcher, Position
@@ -92,7 +93,7 @@ class GroupReader:
 
     def crash(self) -> None:
         """Simulates a crash and a restart, without notifying the coordinator."""
-        self._recording.instant(self._process, "crash", None, who=self._client.name, text=f"process {self._process}")
+        self._recording.instant(self._process, "crash", None, who=self._client.name, text=phrase("events.process", process=self._process))
         self._fetcher.restart()
         self.assigned = ()
         self._coordinator.forget()

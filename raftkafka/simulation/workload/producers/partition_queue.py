@@ -25,6 +25,7 @@ from collections.abc import Callable
 from typing import Any
 
 from raftkafka.base.errors import RETRIABLE, ErrorCode
+from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from raftkafka.simulation.client import RETRY_MS, Address, RequestLost, SimClient
@@ -246,7 +247,7 @@ class PartitionQueue:
             batch.unsure |= lost.sent
             batch.is_outcome_unknown = lost.sent
             self._metadata.invalidate(self._topic_partition)
-            self._retry_or_fail(batch, "no response")
+            self._retry_or_fail(batch, phrase("events.no-response"))
             return
         outcome = response.responses[0].partition_responses[0]
         code = outcome.error_code
@@ -299,7 +300,7 @@ class PartitionQueue:
         is_of_sequence = error in ("OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID")
         if is_final and batch.sequence >= 0 and is_of_sequence and not is_overtaken:
             who, key = self._client.name, partition_name(self._topic_partition)
-            self._recording.problem(f"{who}: {key} rejected sequence {batch.sequence}, the next one in order, with {error}")
+            self._recording.problem(phrase("violations.next-sequence-rejected", who=who, key=key, sequence=batch.sequence, error=error))
         self._in_flight.remove(batch)
         if self._style.idempotent:
             self._on_broken()  # must come first: finishing a batch may send the next one, which must not leave a gap

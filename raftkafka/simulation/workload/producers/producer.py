@@ -16,6 +16,7 @@ from collections.abc import Callable, Sequence
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.simulation.client import RequestLost, SimClient
@@ -169,9 +170,9 @@ class Producer:
 
     def _crash(self, process: int) -> None:
         """Simulates a crash and a restart. Batches in flight fail, and the producer obtains a new id."""
-        self._recording.instant(process, "crash", None, who=self._client.name, text=f"process {process}")
+        self._recording.instant(process, "crash", None, who=self._client.name, text=phrase("events.process", process=process))
         self._client.crash()
-        self._restart("the producer crashed", new_id=True)
+        self._restart(phrase("events.producer-crashed"), new_id=True)
 
     def _restart(self, error: str, *, new_id: bool) -> None:
         """Fails the batches in flight and starts a new incarnation, with a locally bumped epoch or with a new producer id."""

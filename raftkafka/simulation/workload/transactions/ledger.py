@@ -14,6 +14,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import attrs
 
+from raftkafka.base.texts import phrase
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 
 
@@ -39,7 +40,7 @@ class LedgerTransaction:
         values = " ".join(
             f"{partition_name(topic_partition)}={each[0]}..{each[-1]}" for topic_partition, each in self.values.items() if each
         )
-        return f"transaction {self.number} of {self.who} ({values or 'empty'})"
+        return phrase("events.transaction", number=self.number, who=self.who, values=values or "empty")
 
 
 class Ledger:
@@ -64,15 +65,15 @@ class Ledger:
         for topic_partition, count in counts.items():
             for value, times in count.items():
                 if times > 1:
-                    yield f"{partition_name(topic_partition)} has the committed value {value} {times} times"
+                    yield phrase("violations.duplicated-value", where=partition_name(topic_partition), value=value, times=times)
         for written in self.transactions:
             visible = [value for topic_partition, values in written.values.items() for value in values if value in counts[topic_partition]]
             missing = [
                 value for topic_partition, values in written.values.items() for value in values if value not in counts[topic_partition]
             ]
             if written.outcome in (Outcome.ABORTED, Outcome.OPEN) and visible:
-                yield f"{written} was not committed, but {visible} can be read"
+                yield phrase("violations.aborted-but-visible", written=written, visible=visible)
             elif written.outcome is Outcome.COMMITTED and missing:
-                yield f"{written} was committed, but {missing} cannot be read"
+                yield phrase("violations.committed-but-missing", written=written, missing=missing)
             elif written.outcome is Outcome.UNKNOWN and visible and missing:
-                yield f"{written} is torn: {visible} can be read, {missing} cannot"
+                yield phrase("violations.torn-transaction", written=written, visible=visible, missing=missing)

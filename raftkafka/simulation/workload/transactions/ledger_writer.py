@@ -11,6 +11,7 @@ from collections.abc import Sequence
 
 import attrs
 
+from raftkafka.base.texts import joined, phrase
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
@@ -86,10 +87,10 @@ class LedgerWriter:
                     is_replaced = True
                     self.start()
                     if rng.random() < 0.5:
-                        self._note(client.name, written, "its process crashes")
+                        self._note(client.name, written, phrase("events.process-crashes"))
                         client.crash()
                         break
-                    self._note(client.name, written, "its process is paused and replaced")
+                    self._note(client.name, written, phrase("events.process-replaced"))
                     await heap.sleep(rng.randrange(3_000))
                 await self._end(producer, written, commits=rng.random() >= self.settings.transaction_abort_share)
             except TransactionFailed as failure:
@@ -130,4 +131,4 @@ class LedgerWriter:
         return True
 
     def _note(self, who: str, written: LedgerTransaction, text: str) -> None:
-        self.recording.note(who, f"{written}: {text}")
+        self.recording.note(who, joined(": ", [written, text]))

@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from raftkafka.protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnTopic
@@ -196,7 +197,7 @@ class TransactionalClient:
                 raise TransactionFailed(error_name(code), is_fenced=False)
             self.metadata.invalidate(topic_partition)
             await self.client.retry_pause()
-        raise TransactionFailed("a batch was not acknowledged in time", is_fenced=False)
+        raise TransactionFailed(phrase("events.batch-timed-out"), is_fenced=False)
 
     async def commit_offsets(self, group: CoordinatorLink, offsets: Mapping[TopicAndPartition, int]) -> None:
         """Commits a group's offsets as part of the transaction."""
@@ -257,7 +258,7 @@ class TransactionalClient:
             if code in WRONG_COORDINATOR:
                 self._coordinator.forget()
             await self.client.retry_pause()
-        raise EndUnknown("no response")
+        raise EndUnknown(phrase("events.no-response"))
 
     @property
     def needs_new_epoch(self) -> bool:
@@ -278,7 +279,7 @@ class TransactionalClient:
                 elif code not in RETRIABLE_ERRORS:
                     raise TransactionFailed(error_name(code), is_fenced=code in FENCED)
             await self.client.retry_pause()
-        raise TransactionFailed("the coordinator did not accept the request in time", is_fenced=False)
+        raise TransactionFailed(phrase("events.coordinator-timed-out"), is_fenced=False)
 
     async def _request_once(self, api_key: int, request: object, link: CoordinatorLink | None = None) -> Any:
         try:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import attrs
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from raftkafka.simulation.client import RequestLost, SimClient
@@ -87,9 +88,20 @@ class Transformer:
                 await producer.end(commits=True)
                 position = next_position
                 self.position = max(self.position, position)
-                self.recording.note(client.name, f"transformed {partition_name(self.source)} to {position}: {len(values)} values")
+                self.recording.note(
+                    client.name, phrase("events.transformed", source=partition_name(self.source), position=position, count=len(values))
+                )
             except (TransactionFailed, EndUnknown) as failure:
-                self.recording.note(client.name, f"did not transform {partition_name(self.source)} {position}..{next_position}: {failure}")
+                self.recording.note(
+                    client.name,
+                    phrase(
+                        "events.not-transformed",
+                        source=partition_name(self.source),
+                        position=position,
+                        next_position=next_position,
+                        failure=failure,
+                    ),
+                )
                 if is_replaced:
                     break
                 await client.retry_pause()

@@ -48,7 +48,7 @@ function showSettings() {
   const signature = JSON.stringify(values);
   if (showSettings.trace === site.trace && showSettings.signature === signature) return;
   Object.assign(showSettings, { trace: site.trace, signature });
-  const rules = new Map([["", t("lab.noRule")], ...SITE.rules.map((each) => [each.name, localize(each.sentence)])]);
+  const rules = new Map([["", t("lab.noRule")], ...localized(SITE).rules.map((each) => [each.name, each.sentence])]);
   for (const [key, choices] of [...SETTINGS, [RULES_KEY, [...rules.keys()]]]) {
     const options = [...new Set([...choices, values[key]])].map((value) => new Option(rules.get(value) ?? value, value, false, value === values[key]));
     document.querySelector(`select[data-key="${key}"]`).replaceChildren(...options);

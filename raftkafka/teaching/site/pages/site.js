@@ -52,7 +52,16 @@ class GrowingTrace {
     this.states = new Map();
   }
 
+  /** Adds the translations of a message from the worker. */
+  addTranslations({ translations }) {
+    for (const [name, { texts, ...fields }] of Object.entries(translations)) {
+      const known = Object.assign((this.translations[name] ??= { texts: [] }), fields);
+      for (const each of texts) known.texts.push(each);
+    }
+  }
+
   add(more) {
+    this.addTranslations(more);
     for (const name of ["lanes", "texts", "subjects", "messages", "events"]) for (const each of more[name]) this[name].push(each);
     for (const [place, at] of more.arrivals) this.messages[place][1] = at;
     for (const { subject, who, states } of more.replicas) {
@@ -115,7 +124,7 @@ function onMessage(message) {
     fail(message.text);
   } else if (message.kind === "begin") {
     site.trace = new GrowingTrace(message, KINDS);
-    if (site.lesson) site.trace.title = site.lesson.lesson.title[language];
+    if (site.lesson) Object.assign(site.trace, { title: site.lesson.lesson.title[language], translations: {} });
   } else if (message.kind === "more") {
     site.trace.add(message);
     show();
@@ -152,7 +161,8 @@ function show() {
 }
 
 function onRunEnd(message) {
-  Object.assign(site.trace, message, { command: commandOf(site.run) });
+  site.trace.addTranslations(message);
+  Object.assign(site.trace, message, { command: commandOf(site.run), translations: site.trace.translations });
   busy("");
   show();
   buildSummary();

@@ -82,6 +82,10 @@ def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_f
         profile = with_settings(profile, script.settings)
     except UnknownSetting as error:
         raise click.UsageError(f"{plan_file}: {error}") from None
+    machines = [f"n{number}" for number in range(1, profile.node_count + profile.spare_count + 1)]
+    for fault in script.plan.faults:
+        if not set(fault.machines) <= set(machines):
+            raise click.UsageError(f"{plan_file}: '{fault}' names a machine that this run lacks. Its machines are {', '.join(machines)}.")
     chosen = seed if seed is not None else script.seed
     return RunInput(
         seed=DEFAULT_SEED if chosen is None else chosen,

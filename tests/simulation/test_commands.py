@@ -141,6 +141,12 @@ def test_trace_has_no_colors_without_a_terminal() -> None:
     assert "LEADS the quorum in epoch 1" in result.output
 
 
+def test_plan_that_names_a_missing_machine_is_a_usage_error(tmp_path: Path) -> None:
+    (tmp_path / "plan").write_text("200 ms +100 kill n7\n")
+    result = call("sim", "--plan", str(tmp_path / "plan"))
+    assert (result.exit_code, "Its machines are n1, n2, n3." in result.output) == (2, True)
+
+
 @pytest.mark.slow
 def test_summary_has_faults_elections_isr_changes_and_the_result() -> None:
     plan = short_plan()

@@ -16,9 +16,9 @@ from pathlib import Path
 import attrs
 
 from raftkafka.base.atomic_files import write_atomically
+from raftkafka.base.tables import table
 from raftkafka.cluster.layout import CLUSTER_FILE, OWN_HOME, ClusterLayout, CorruptLayout, clusters_home, load_layout
 from raftkafka.cluster.processes import ProcessState, all_node_processes, process_state
-from raftkafka.cluster.table import table
 
 
 @attrs.frozen(kw_only=True)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
+from raftkafka.base.tables import table
 from raftkafka.cluster.advertising import advertised_address
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterLayout, NodeLayout, NodeState
@@ -15,7 +16,6 @@ from raftkafka.cluster.processes import ProcessState
 from raftkafka.cluster.securing import how_to_connect, is_secured
 from raftkafka.cluster.settings import is_like_kafka
 from raftkafka.cluster.snapshot import ClusterView, best_view
-from raftkafka.cluster.table import table
 
 LIKE_KAFKA = "mode       like Apache Kafka: replacing a crashed leader takes about 9 s"
 

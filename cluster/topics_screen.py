@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 
+from raftkafka.base.tables import table
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.snapshot import PartitionView
-from raftkafka.cluster.table import table
 
 MAX_LINES = 12
 """The maximum number of partitions, or topics, that get a row of their own."""

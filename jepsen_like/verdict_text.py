@@ -119,11 +119,12 @@ def _by_kind(anomalies: Iterable[Anomaly], operations: Mapping[int, Op]) -> Iter
         for each in found[:SHOWN_OF_A_KIND]:
             yield f"    {each.text}"
             for index in each.operations[:SHOWN_OPERATIONS]:
-                yield f"      {_line(operations[index])}"
+                yield f"      {operation_line(operations[index])}"
         if len(found) > SHOWN_OF_A_KIND:
             yield f"    and {len(found) - SHOWN_OF_A_KIND} more"
 
 
-def _line(op: Op) -> str:
+def operation_line(op: Op, most: int = MAX_LINE) -> str:
+    """Returns the operation as it appears in the history file, shortened to `most` characters."""
     text = json.dumps(op_as_json(op))
-    return text if len(text) <= MAX_LINE else text[:MAX_LINE] + " …"
+    return text if len(text) <= most else text[:most] + " …"

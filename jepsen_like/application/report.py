@@ -62,8 +62,3 @@ def client_facts(section: ClientSection) -> list[tuple[str, str]]:
         *(("Note", note) for note in section.notes),
     ]
     return [(label, text) for label, text in lines if text]
-
-
-def printable(text: str) -> str:
-    """Escapes control characters. Clients choose their ids, and these must not reach a terminal or an XML file."""
-    return text if text.isprintable() else "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)

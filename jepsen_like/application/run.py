@@ -27,7 +27,7 @@ from jepsen_like.application.html_report import report_page
 from jepsen_like.application.observations import FaultSpan, Observations
 from jepsen_like.application.plan import SESSION_TIMEOUT_MS, first_faults, further_faults
 from jepsen_like.application.process import BOOTSTRAP_VARIABLE, Command
-from jepsen_like.application.report import Report, printable
+from jepsen_like.application.report import Report
 from jepsen_like.application.text_report import report_text
 from jepsen_like.chaos.nemesis import Nemesis
 from jepsen_like.chaos.reaper import Reaper
@@ -44,6 +44,7 @@ from jepsen_like.chaos.run import (
     start_nodes,
 )
 from jepsen_like.chaos.systems import make_cluster, version_of
+from jepsen_like.html_page import printable
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.capture_file import CAPTURE_DIR_KEY
 from raftkafka.cluster.faults.command import failover_s

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 
 from jepsen_like.application.analysis import LIMITS
 from jepsen_like.application.findings import Finding
-from jepsen_like.application.report import STALL_COLUMNS, Report, client_facts, printable
+from jepsen_like.application.report import STALL_COLUMNS, Report, client_facts
+from jepsen_like.html_page import printable
+from raftkafka.base.tables import table
 
 WIDTH = 120
 _LABEL_WIDTH = 12
@@ -22,7 +24,8 @@ def report_text(report: Report) -> str:
     for section in verdict.clients:
         lines += ["", f"Client {section.client}", *_labelled(client_facts(section), indent=2), *_findings(report, section.findings)]
         if section.stalls:
-            lines += ["", "  Longest stall after each leader change", *_table([STALL_COLUMNS, *report.stall_rows(section)])]
+            lines += ["", "  Longest stall after each leader change"]
+            lines += table([STALL_COLUMNS, *report.stall_rows(section)], indent=4).split("\n")
     lines += ["", "What a broker cannot know"]
     lines += [line for each in LIMITS for line in textwrap.wrap(each, WIDTH, initial_indent="  - ", subsequent_indent="    ")]
     lines += ["", f"Repeat it with: {report.command}", "", f"{verdict.result.value.upper()}. {verdict.reason}"]
@@ -46,9 +49,3 @@ def _labelled(lines: Iterable[tuple[str, str]], *, indent: int) -> Iterator[str]
     for label, text in lines:
         first = " " * indent + f"{label} ".ljust(_LABEL_WIDTH)
         yield from textwrap.wrap(printable(text), WIDTH, initial_indent=first, subsequent_indent=" " * len(first), break_on_hyphens=False)
-
-
-def _table(rows: Sequence[Sequence[str]]) -> Iterator[str]:
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    for row in rows:
-        yield "    " + "   ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()

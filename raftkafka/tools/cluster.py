@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 
+from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient, Unsupported
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.subcommands import CommandParser
-from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.errors import ToolError, UsageError
 from raftkafka.tools.java.errors import JavaError, raise_for_error
 
@@ -80,19 +80,14 @@ async def _list_endpoints(cluster: ClusterClient, endpoint_type: int, include_fe
     endpoints = sorted(response.brokers, key=lambda each: each.broker_id)
     if not endpoints:
         raise ToolError("The cluster reported no endpoints.")
-    host_width = max(len(each.host) for each in endpoints)
-    rack_width = max(10, *(len(str(_rack(each.rack))) for each in endpoints))
-    if endpoint_type == _CONTROLLERS:
-        widths: tuple[int, ...] = (10, host_width, 10, rack_width, 15)
-        print(padded(("ID", "HOST", "PORT", "RACK", "ENDPOINT_TYPE"), widths))
-        for each in endpoints:
-            print(padded((each.broker_id, each.host, each.port, _rack(each.rack), "controller"), widths))
-        return
-    widths = (10, host_width, 10, rack_width, 10, 15)
-    print(padded(("ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE"), widths))
-    for each in endpoints:
-        state = "fenced" if each.is_fenced else "unfenced"
-        print(padded((each.broker_id, each.host, each.port, _rack(each.rack), state, "broker"), widths))
+    is_controller = endpoint_type == _CONTROLLERS
+    kind = "controller" if is_controller else "broker"
+    rows = [
+        (each.broker_id, each.host, each.port, _rack(each.rack), "fenced" if each.is_fenced else "unfenced", kind) for each in endpoints
+    ]
+    widths = (10, widest(row[1] for row in rows), 10, widest((row[3] for row in rows), 10), 10, 15)
+    header = ("ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE")
+    print(*padded([header, *rows], widths, without=(4,) if is_controller else ()), sep="\n")
 
 
 async def _unregister(cluster: ClusterClient, broker_id: int) -> None:

@@ -7,11 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.list_groups import ListedGroup
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
-from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.groups import all_groups
 from raftkafka.tools.errors import ToolError, UsageError
 
@@ -69,7 +69,6 @@ def _is_wanted(group: ListedGroup, options: Options) -> bool:
 
 def _print(groups: Sequence[ListedGroup]) -> None:
     rows = [(group.group_id, TYPES.get(group.group_type.lower(), ""), group.protocol_type) for group in groups]
-    width = max([_LEAST_WIDTH, *(len(cell) for row in rows for cell in row)])
-    print(padded(("GROUP", "TYPE", "PROTOCOL"), (width, width, width)))
-    for row in rows:
-        print(padded(row, (width, width, width)) + " ")
+    width = widest((cell for row in rows for cell in row), _LEAST_WIDTH)
+    header, *lines = padded([("GROUP", "TYPE", "PROTOCOL"), *rows], (width, width, width))
+    print(header, *(line + " " for line in lines), sep="\n")

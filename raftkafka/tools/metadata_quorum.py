@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from raftkafka.base.ids import ZERO_ID, id_to_text
+from raftkafka.base.tables import aligned
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.add_raft_voter import AddRaftVoterRequest, Listener
 from raftkafka.protocol.messages.describe_quorum import (
@@ -29,7 +30,6 @@ from raftkafka.protocol.messages.remove_raft_voter import RemoveRaftVoterRequest
 from raftkafka.tools.admin import run_admin
 from raftkafka.tools.command_line.properties_file import read_properties
 from raftkafka.tools.command_line.subcommands import CommandParser
-from raftkafka.tools.command_line.tables import aligned
 from raftkafka.tools.controller_file import ControllerFile, read_controller_file
 from raftkafka.tools.errors import ToolError
 from raftkafka.tools.java.errors import errors_by_name, raise_for_error

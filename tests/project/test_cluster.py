@@ -18,6 +18,7 @@ import pytest
 import trio
 
 from raftkafka.base.ids import NodeId, id_from_text
+from raftkafka.base.tables import table
 from raftkafka.broker.bootstrap.formatting import required_identity
 from raftkafka.broker.config.loader import load_config
 from raftkafka.cli.main import main
@@ -47,7 +48,6 @@ from raftkafka.cluster.processes import ProcessState, process_state, running_pid
 from raftkafka.cluster.registry import remember
 from raftkafka.cluster.screen import nodes_table
 from raftkafka.cluster.snapshot import ClusterView, QuorumView, best_view
-from raftkafka.cluster.table import table
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.operating_system import ephemeral_ports
 from raftkafka.raft.store import RaftStore

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from raftkafka.base.tables import table
 from raftkafka.tools.balance.pages import BAR_WIDTH, HOT, WARM, Bar, Cell, Section
 
 if TYPE_CHECKING:
@@ -27,26 +28,19 @@ def rich_page(sections: Sequence[Section]) -> RenderableType:
         parts += [Text(""), Text(section.sentence, style="bold")]
         if not section.headings:
             continue
-        table = Table(box=None, pad_edge=False, header_style="dim")
+        grid = Table(box=None, pad_edge=False, header_style="dim")
         for heading in section.headings:
             last = heading == section.headings[-1]
-            table.add_column(heading, justify="right" if heading in section.right else "left", no_wrap=not last)
+            grid.add_column(heading, justify="right" if heading in section.right else "left", no_wrap=not last)
         for row in section.rows:
-            table.add_row(*(_rich_cell(cell) for cell in row))
-        parts.append(table)
+            grid.add_row(*(_rich_cell(cell) for cell in row))
+        parts.append(grid)
     return Group(*parts[1:])
 
 
 def _plain_table(section: Section) -> list[str]:
-    rows = [section.headings, *(tuple(_plain_cell(cell) for cell in row) for row in section.rows)] if section.headings else []
-    widths = [max(len(cell) for cell in column) for column in zip(*rows, strict=True)]
-    return [
-        "  ".join(
-            cell.rjust(width) if heading in section.right else cell.ljust(width)
-            for cell, width, heading in zip(row, widths, section.headings, strict=True)
-        ).rstrip()
-        for row in rows
-    ]
+    right = [column for column, heading in enumerate(section.headings) if heading in section.right]
+    return [table([section.headings, *(list(map(_plain_cell, row)) for row in section.rows)], right=right)] if section.headings else []
 
 
 def _plain_cell(cell: Cell) -> str:

@@ -6,11 +6,11 @@ from collections.abc import Mapping
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
+from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient, FindCoordinatorFailed
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic
 from raftkafka.tools.command_line.options import Options
-from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import print_error
 from raftkafka.tools.consumer_groups.groups import listed_groups
 from raftkafka.tools.consumer_groups.scopes import known_topics, split_topics
@@ -96,8 +96,7 @@ def _print_outcome(group_id: str, code: ErrorCode) -> None:
 
 
 def _print_rows(rows: Mapping[tuple[str, str], str]) -> None:
-    widths = [max([_WIDTH, *(len(topic) for topic, _ in rows)]), 10, _WIDTH]
-    print("\n" + padded(("TOPIC", "PARTITION", "STATUS"), widths))
-    for topic, partition in sorted(rows, key=lambda row: row[0] + ("-1" if row[1] == "-" else row[1])):
-        why = rows[topic, partition]
-        print(padded((topic, partition, f"Error: {why}" if why else "Successful"), widths))
+    ordered = sorted(rows, key=lambda row: row[0] + ("-1" if row[1] == "-" else row[1]))
+    cells = [(*row, f"Error: {rows[row]}" if rows[row] else "Successful") for row in ordered]
+    widths = [widest((topic for topic, _ in rows), _WIDTH), 10, _WIDTH]
+    print("", *padded([("TOPIC", "PARTITION", "STATUS"), *cells], widths), sep="\n")

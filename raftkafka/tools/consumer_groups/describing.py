@@ -8,10 +8,10 @@ from collections.abc import Iterable, Sequence
 import attrs
 
 from raftkafka.base.ids import TopicPartition
+from raftkafka.base.tables import Rows, padded, widest
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.find_coordinator import FindCoordinatorRequest
 from raftkafka.tools.command_line.options import Options
-from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import print_error, raise_for
 from raftkafka.tools.consumer_groups.groups import DEAD, EMPTY, Committed, Group, Member, committed_offsets, listed_groups, required_group
 from raftkafka.tools.consumer_groups.log_offsets import LATEST, leaderless_partitions, log_offsets
@@ -116,8 +116,8 @@ def print_offsets(group: Group, rows: Sequence[OffsetRow], *, verbose: bool) -> 
         ]
         for row in rows
     ]
-    widths = [*(_widest(cells, column) for column in (0, 1)), 10, *[_WIDTH] * 4, *(_widest(cells, column) for column in (7, 8))]
-    _print_table([header, *cells], widths, without=() if verbose else (3,))
+    widths = [*(column_width(cells, column) for column in (0, 1)), 10, *[_WIDTH] * 4, *(column_width(cells, column) for column in (7, 8))]
+    print_table([header, *cells], widths, without=() if verbose else (3,))
 
 
 # --- members
@@ -144,16 +144,16 @@ def print_members(group: Group, *, verbose: bool) -> None:
         for member in group.members
     ]
     widths = [
-        _widest(cells, 0),
-        _widest(cells, 1),
-        _widest(cells, 2, at_least=_INSTANCE_WIDTH),
-        _widest(cells, 3),
-        _widest(cells, 4),
+        column_width(cells, 0),
+        column_width(cells, 1),
+        column_width(cells, 2, at_least=_INSTANCE_WIDTH),
+        column_width(cells, 3),
+        column_width(cells, 4),
         _WIDTH,
         _WIDTH,
-        _widest(cells, 7, at_least=_ASSIGNMENT_WIDTH),
+        column_width(cells, 7, at_least=_ASSIGNMENT_WIDTH),
         _WIDTH,
-        _widest(cells, 9, at_least=_ASSIGNMENT_WIDTH),
+        column_width(cells, 9, at_least=_ASSIGNMENT_WIDTH),
     ]
     migrates = {member.is_upgraded for member in group.members} >= {True, False}
     hidden: tuple[int, ...] = () if any(member.instance_id for member in group.members) else (2,)
@@ -161,11 +161,9 @@ def print_members(group: Group, *, verbose: bool) -> None:
         hidden += (6, 7, 8, 9, 10)
     elif not migrates:
         hidden += (10,)
-    lines = _lines([header, *cells], widths, without=hidden)
-    trailing = "" if verbose else " "
     print()
-    for line in lines:
-        print(line + trailing)
+    for line in padded([header, *cells], widths, without=hidden):
+        print(line if verbose else line + " ")
 
 
 def _assignment_text(partitions: Sequence[TopicPartition]) -> str:
@@ -200,7 +198,7 @@ def print_state(group: Group, coordinator: str, *, verbose: bool) -> None:
         len(group.members),
     ]
     widths = [max(_WIDTH, len(group.group_id)), max(_COORDINATOR_WIDTH, len(coordinator)), 20, 20, _WIDTH, 25]
-    _print_table([header, cells], widths, without=() if verbose else (4, 5))
+    print_table([header, cells], widths, without=() if verbose else (4, 5))
 
 
 # --- tables
@@ -210,14 +208,9 @@ def _or_missing(value: object | None) -> str:
     return MISSING if value is None else str(value)
 
 
-def _widest(cells: Sequence[Sequence[object]], column: int, *, at_least: int = _WIDTH) -> int:
-    return max([at_least, *(len(str(row[column])) for row in cells)])
+def column_width(cells: Rows, column: int, *, at_least: int = _WIDTH) -> int:
+    return widest((row[column] for row in cells), at_least)
 
 
-def _print_table(rows: Sequence[Sequence[object]], widths: Sequence[int], *, without: Sequence[int]) -> None:
-    print("\n" + "\n".join(_lines(rows, widths, without=without)))
-
-
-def _lines(rows: Sequence[Sequence[object]], widths: Sequence[int], *, without: Sequence[int]) -> list[str]:
-    shown = [column for column in range(len(rows[0])) if column not in without]
-    return [padded([row[column] for column in shown], [widths[column] for column in shown if column < len(widths)]) for row in rows]
+def print_table(rows: Rows, widths: Sequence[int], *, without: Sequence[int]) -> None:
+    print("", *padded(rows, widths, without=without), sep="\n")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import attrs
 
+from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.tools.command_line.options import Options
-from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.groups import listed_groups
 from raftkafka.tools.errors import UsageError
 
@@ -42,14 +42,13 @@ async def list_groups(cluster: ClusterClient, wanted: ListFilter) -> None:
         for group in groups:
             print(group.group_id)
         return
-    widths = [max([_NAME_WIDTH, *(len(group.group_id) for group in groups)]) + _NAME_ROOM, _COLUMN_WIDTH, _COLUMN_WIDTH]
+    widths = [widest((group.group_id for group in groups), _NAME_WIDTH) + _NAME_ROOM, _COLUMN_WIDTH, _COLUMN_WIDTH]
     rows = [
         ("GROUP", "TYPE", "STATE"),
         *((group.group_id, (group.group_type or "unknown").capitalize(), group.group_state) for group in groups),
     ]
-    shown = [index for index, is_shown in enumerate((True, wanted.with_type, wanted.with_state)) if is_shown]
-    for row in rows:
-        print(padded([row[index] for index in shown], [widths[index] for index in shown]))
+    hidden = [column for column, is_shown in enumerate((True, wanted.with_type, wanted.with_state)) if not is_shown]
+    print(*padded(rows, widths, without=hidden), sep="\n")
 
 
 def _chosen(text: str | None, known: tuple[str, ...], what: str) -> tuple[str, ...]:

@@ -12,10 +12,10 @@ import trio
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
+from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import BACKOFF_S, ClusterClient
 from raftkafka.protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic
 from raftkafka.tools.command_line.options import Options
-from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import print_error, request_failure
 from raftkafka.tools.consumer_groups.groups import EMPTY, Committed, committed_offsets, described_group, listed_groups
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, log_offsets
@@ -181,9 +181,5 @@ async def commit_offsets(cluster: ClusterClient, group_id: str, plan: Plan) -> N
 
 def _print_plans(plans: Mapping[str, Plan]) -> None:
     rows = [(group_id, each.topic, each.partition, offset) for group_id, plan in plans.items() for each, offset in plan.items()]
-    widths = [max([_WIDTH, *(len(row[0]) for row in rows)]), max([_WIDTH, *(len(row[1]) for row in rows)]), 10]
-    if plans:
-        print("\n" + padded(("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"), widths), end="")
-    for row in rows:
-        print("\n" + padded(row, widths), end="")
-    print()
+    widths = [widest((row[0] for row in rows), _WIDTH), widest((row[1] for row in rows), _WIDTH), 10]
+    print("", *padded([("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"), *rows] if plans else [], widths), sep="\n")

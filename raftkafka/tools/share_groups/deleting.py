@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic
 from raftkafka.tools.command_line.options import Options
-from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import print_error
 from raftkafka.tools.java.errors import default_message, response_error
 from raftkafka.tools.java.order import in_hash_map_order, string_hash
@@ -52,10 +52,7 @@ async def delete_offsets(cluster: ClusterClient, options: Options) -> None:
         print_error(response.error_message or default_message(response.error_code))
     for topic in response.responses:
         rows[topic.topic_name] = _failure(topic.error_code, topic.error_message)
-    width = max([WIDTH, *map(len, rows)])
-    print("\n" + padded(("TOPIC", "STATUS"), (width,)))
-    for name in sorted(rows):
-        print(padded((name, rows[name]), (width,)))
+    print("", *padded([("TOPIC", "STATUS"), *sorted(rows.items())], [widest(rows, WIDTH)]), sep="\n")
 
 
 def _failure(code: int, message: str | None) -> str:

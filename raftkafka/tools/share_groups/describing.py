@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.describe_share_group_offsets import (
@@ -13,11 +12,10 @@ from raftkafka.protocol.messages.describe_share_group_offsets import (
 )
 from raftkafka.protocol.messages.share_group_describe import DescribedGroup
 from raftkafka.tools.command_line.options import Options
-from raftkafka.tools.command_line.tables import padded
+from raftkafka.tools.consumer_groups.describing import MISSING, column_width, print_table
 from raftkafka.tools.consumer_groups.failure import raise_for
 from raftkafka.tools.share_groups.groups import EMPTY, WIDTH, described_group, share_groups
 
-MISSING = "-"
 _COORDINATOR_WIDTH = 25
 
 
@@ -71,7 +69,7 @@ def _print_offsets(group_id: str, found: DescribeShareGroupOffsetsResponseGroup,
     ]
     if rows:
         header = ["GROUP", "TOPIC", "PARTITION", "LEADER-EPOCH", "START-OFFSET", "LAG"]
-        _print([header, *rows], [_widest(rows, 0), _widest(rows, 1), 10, 13, 13], without=() if verbose else (3,))
+        print_table([header, *rows], [column_width(rows, 0), column_width(rows, 1), 10, 13, 13], without=() if verbose else (3,))
 
 
 def _print_members(group: DescribedGroup, *, verbose: bool) -> None:
@@ -91,26 +89,15 @@ def _print_members(group: DescribedGroup, *, verbose: bool) -> None:
         for member in group.members
     ]
     header = ["GROUP", "CONSUMER-ID", "HOST", "CLIENT-ID", "#PARTITIONS", "MEMBER-EPOCH", "ASSIGNMENT"]
-    _print([header, *rows], [*(_widest(rows, column) for column in range(4)), 12, 13], without=() if verbose else (5,))
+    print_table([header, *rows], [*(column_width(rows, column) for column in range(4)), 12, 13], without=() if verbose else (5,))
 
 
 def _print_state(group: DescribedGroup, coordinator: str, *, verbose: bool) -> None:
     header = ["GROUP", "COORDINATOR (ID)", "STATE", "GROUP-EPOCH", "ASSIGNMENT-EPOCH", "#MEMBERS"]
     row = [group.group_id, coordinator, group.group_state, group.group_epoch, group.assignment_epoch, len(group.members)]
-    widths = [_widest([row], 0), max(_COORDINATOR_WIDTH, len(coordinator)), WIDTH, 12, 17]
-    _print([header, row], widths, without=() if verbose else (3, 4))
+    widths = [column_width([row], 0), max(_COORDINATOR_WIDTH, len(coordinator)), WIDTH, 12, 17]
+    print_table([header, row], widths, without=() if verbose else (3, 4))
 
 
 def _or_missing(number: int) -> str:
     return MISSING if number < 0 else str(number)
-
-
-def _widest(rows: Sequence[Sequence[object]], column: int) -> int:
-    return max([WIDTH, *(len(str(row[column])) for row in rows)])
-
-
-def _print(rows: Sequence[Sequence[object]], widths: Sequence[int], *, without: Sequence[int]) -> None:
-    shown = [column for column in range(len(rows[0])) if column not in without]
-    print()
-    for row in rows:
-        print(padded([row[column] for column in shown], [widths[column] for column in shown if column < len(widths)]))

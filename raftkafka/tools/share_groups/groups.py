@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.list_groups import ListedGroup
 from raftkafka.protocol.messages.share_group_describe import DescribedGroup, ShareGroupDescribeRequest
 from raftkafka.tools.command_line.options import Options
-from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import raise_for
 from raftkafka.tools.consumer_groups.groups import all_groups
 from raftkafka.tools.errors import UsageError
@@ -48,6 +48,5 @@ async def list_groups(cluster: ClusterClient, states: Sequence[str], *, with_sta
         for group in groups:
             print(group.group_id)
         return
-    width = max([WIDTH, *(len(group.group_id) for group in groups)])
-    for row in (("GROUP", "STATE"), *((group.group_id, group.group_state) for group in groups)):
-        print(padded(row, (width,)))
+    rows = [(group.group_id, group.group_state) for group in groups]
+    print(*padded([("GROUP", "STATE"), *rows], [widest((name for name, _ in rows), WIDTH)]), sep="\n")

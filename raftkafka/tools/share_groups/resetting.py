@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
+from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsRequest,
@@ -13,7 +14,6 @@ from raftkafka.protocol.messages.alter_share_group_offsets import (
     AlterShareGroupOffsetsRequestTopic,
 )
 from raftkafka.tools.command_line.options import Options
-from raftkafka.tools.command_line.tables import padded
 from raftkafka.tools.consumer_groups.failure import raise_for
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, log_offsets
 from raftkafka.tools.consumer_groups.scopes import named_partitions
@@ -42,10 +42,9 @@ async def reset_offsets(cluster: ClusterClient, options: Options) -> None:
     plan = await _planned(cluster, options, partitions)
     if options.has("execute"):
         await _alter(cluster, group_id, plan)
-    widths = [max(WIDTH, len(group_id)), max([WIDTH, *(len(each.topic) for each in plan)]), 10]
-    print("\n" + padded(("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"), widths))
-    for partition, offset in plan.items():
-        print(padded((group_id, partition.topic, partition.partition, offset), widths))
+    rows = [(group_id, each.topic, each.partition, offset) for each, offset in plan.items()]
+    widths = [widest([group_id], WIDTH), widest((each.topic for each in plan), WIDTH), 10]
+    print("", *padded([("GROUP", "TOPIC", "PARTITION", "NEW-OFFSET"), *rows], widths), sep="\n")
 
 
 async def _planned(cluster: ClusterClient, options: Options, partitions: list[TopicPartition]) -> dict[TopicPartition, int]:

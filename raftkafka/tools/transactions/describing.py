@@ -6,8 +6,8 @@ import time
 from collections.abc import Sequence
 
 from raftkafka.base.ids import TopicPartition
+from raftkafka.base.tables import aligned
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.tools.command_line.tables import aligned
 from raftkafka.tools.java.order import in_hash_map_order, partition_hash
 from raftkafka.tools.transactions.queries import list_by_coordinator, on_failure, producers_of, transaction_state_of
 

@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from confluent_kafka import AcknowledgeType, KafkaError, Message, ShareConsumer
 
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
-from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, read_untrimmed_properties, resolved
-from raftkafka.tools.console_consumer.command_line import FORMATTER_PROPERTIES
+from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, resolved
+from raftkafka.tools.console_consumer.command_line import FORMATTER_PROPERTIES, SHARED_OPTIONS, formatter_properties
 from raftkafka.tools.console_consumer.errors import FormatError
 from raftkafka.tools.console_consumer.formatters import DEFAULT_FORMATTER, Formatter, make_formatter
 from raftkafka.tools.errors import UsageError
@@ -35,25 +35,14 @@ PARSER = OptionParser(
         "kafka-console-share-consumer.sh --bootstrap-server localhost:9092 --topic jobs --group workers --release",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
-        value("command-config", "A properties file with consumer configs. --command-property overrides it.", argument="config file"),
-        value("command-property", "A consumer config, as key=value. May be repeated.", argument="consumer_prop"),
+        *SHARED_OPTIONS,
         value("consumer-config", "(DEPRECATED) Use --command-config.", argument="config file"),
-        value("consumer-property", "(DEPRECATED) Use --command-property.", argument="consumer_prop"),
-        flag("enable-systest-events", "Also print shutdown_complete on exit, for system tests."),
-        value("formatter", "The class that formats records for display.", argument="class", default=DEFAULT_FORMATTER),
-        value("formatter-config", "A file with formatter properties. --formatter-property overrides it.", argument="config file"),
         value("formatter-property", f"{FORMATTER_PROPERTIES}\n print.delivery=true: print the delivery count", argument="prop"),
         value("group", "The share group to join.", argument="share group id", default=DEFAULT_GROUP),
-        value("key-deserializer", "The class that deserializes keys.", argument="deserializer for keys"),
-        value("max-messages", "Exit after this many records.", argument="num_messages"),
-        value("property", "(DEPRECATED) Use --formatter-property.", argument="prop"),
         flag("reject", "Reject each record after printing it, so that it is not redelivered."),
         flag("reject-message-on-error", "Reject a record that cannot be formatted instead of exiting."),
         flag("release", "Release each record after printing it, so that it is redelivered."),
-        value("timeout-ms", "Exit after this many milliseconds without a record.", argument="timeout_ms"),
         value("topic", "REQUIRED: The topic to consume.", argument="topic"),
-        value("value-deserializer", "The class that deserializes values.", argument="deserializer for values"),
     ),
 )
 
@@ -68,7 +57,7 @@ def main(arguments: Sequence[str]) -> int:
         raise UsageError("At most one of --reject and --release may be specified.")
     settings, topic = _settings(options), options.required("topic")
     try:
-        formatter = make_formatter(options.text("formatter") or DEFAULT_FORMATTER, _formatter_properties(options))
+        formatter = make_formatter(options.text("formatter") or DEFAULT_FORMATTER, formatter_properties(options))
     except KeyError:
         raise UsageError(f"{options.text('formatter')}: this tool supports only Kafka's built-in formatters.") from None
     check_bootstrap(settings["bootstrap.servers"])
@@ -167,12 +156,3 @@ def _settings(options: Options) -> dict[str, str]:
     settings["share.acknowledgement.mode"] = "explicit"
     settings.setdefault("client.id", "console-share-consumer")
     return resolved(settings)
-
-
-def _formatter_properties(options: Options) -> dict[str, str]:
-    path = options.text("formatter-config")
-    properties = read_untrimmed_properties(path) if path is not None else {}
-    for option, key in (("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")):
-        if options.text(option):
-            properties[key] = options.text(option) or ""
-    return properties | parse_settings([*options.texts("property"), *options.texts("formatter-property")])

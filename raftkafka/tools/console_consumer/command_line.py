@@ -17,6 +17,22 @@ FORMATTER_PROPERTIES = """A formatter property, as key=value. The properties are
  key.separator, line.separator, headers.separator, null.literal: text
  key.deserializer, value.deserializer, headers.deserializer: a built-in Kafka class"""
 
+SHARED_OPTIONS = (
+    value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+    value("command-config", "A properties file with consumer configs. --command-property overrides it.", argument="config file"),
+    value("command-property", "A consumer config, as key=value. May be repeated.", argument="consumer_prop"),
+    value("consumer-property", "(DEPRECATED) Use --command-property.", argument="consumer_prop"),
+    flag("enable-systest-events", "Also print shutdown_complete on exit, for system tests."),
+    value("formatter", "The class that formats records for display.", argument="class", default=DEFAULT_FORMATTER),
+    value("formatter-config", "A file with formatter properties. --formatter-property overrides it.", argument="config file"),
+    value("key-deserializer", "The class that deserializes keys.", argument="deserializer for keys"),
+    value("max-messages", "Exit after this many records.", argument="num_messages"),
+    value("property", "(DEPRECATED) Use --formatter-property.", argument="prop"),
+    value("timeout-ms", "Exit after this many milliseconds without a record.", argument="timeout_ms"),
+    value("value-deserializer", "The class that deserializes values.", argument="deserializer for values"),
+)
+"""The options that `kafka-console-share-consumer` has too."""
+
 PARSER = OptionParser(
     script="kafka-console-consumer",
     summary="Consume records from topics and print them to standard output.",
@@ -26,21 +42,13 @@ PARSER = OptionParser(
         " --formatter-property print.key=true --formatter-property key.separator=:",
     ),
     options=(
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
-        value("command-config", "A properties file with consumer configs. --command-property overrides it.", argument="config file"),
-        value("command-property", "A consumer config, as key=value. May be repeated.", argument="consumer_prop"),
-        value("consumer-property", "(DEPRECATED) Use --command-property.", argument="consumer_prop"),
+        *SHARED_OPTIONS,
         value("consumer.config", "(DEPRECATED) Use --command-config.", argument="config file"),
-        flag("enable-systest-events", "Also print shutdown_complete on exit, for system tests."),
-        value("formatter", "The class that formats records for display.", argument="class", default=DEFAULT_FORMATTER),
-        value("formatter-config", "A file with formatter properties. --formatter-property overrides it.", argument="config file"),
         value("formatter-property", FORMATTER_PROPERTIES, argument="prop"),
         flag("from-beginning", "Start at the earliest offset if the group has no committed offset."),
         value("group", "The consumer group to join.", argument="consumer group id"),
         value("include", "Consume all topics that match this regular expression.", argument="regex"),
         value("isolation-level", "read_committed or read_uncommitted.", argument="level", default="read_uncommitted"),
-        value("key-deserializer", "The class that deserializes keys.", argument="deserializer for keys"),
-        value("max-messages", "Exit after this many records.", argument="num_messages"),
         value(
             "offset",
             "With --partition, the offset to start at: a number, 'earliest' or 'latest'.",
@@ -48,11 +56,8 @@ PARSER = OptionParser(
             default="latest",
         ),
         value("partition", "Consume only this partition, by default from its latest offset.", argument="partition"),
-        value("property", "(DEPRECATED) Use --formatter-property.", argument="prop"),
         flag("skip-message-on-error", "Skip a record that cannot be formatted instead of exiting."),
-        value("timeout-ms", "Exit after this many milliseconds without a record.", argument="timeout_ms"),
         value("topic", "The topic to consume.", argument="topic"),
-        value("value-deserializer", "The class that deserializes values.", argument="deserializer for values"),
     ),
 )
 
@@ -99,7 +104,7 @@ def read_command_line(options: Options) -> CommandLine:
         offset=offset,
         settings=settings,
         formatter=options.text("formatter") or DEFAULT_FORMATTER,
-        formatter_properties=_formatter_properties(options),
+        formatter_properties=_checked_formatter_properties(options),
         max_messages=None if max_messages is None or max_messages == -1 else max_messages,
         timeout_ms=None if timeout_ms is None or timeout_ms < 0 else timeout_ms,
         skip_on_error=options.has("skip-message-on-error"),
@@ -174,11 +179,16 @@ def _offset(options: Options) -> int:
     return int(text)
 
 
-def _formatter_properties(options: Options) -> dict[str, str]:
+def _checked_formatter_properties(options: Options) -> dict[str, str]:
     if options.has("property") and options.has("formatter-property"):
         raise UsageError("Options --property and --formatter-property cannot be specified together.")
     if options.has("property"):
         print("Option --property is deprecated and will be removed in a future version. Use --formatter-property instead.")
+    return formatter_properties(options)
+
+
+def formatter_properties(options: Options) -> dict[str, str]:
+    """Returns the properties of --formatter-config, overridden by the other options."""
     path = options.text("formatter-config")
     properties = read_untrimmed_properties(path) if path is not None else {}
     for option, key in (("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")):

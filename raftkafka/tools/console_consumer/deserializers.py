@@ -27,24 +27,13 @@ def _string(data: bytes) -> bytes:
     return data.decode(errors="replace").encode()
 
 
-def _number(name: str, format: str) -> Deserializer:
+def _number(name: str, format: str, show: Callable[[float], str] = str) -> Deserializer:
     size = struct.calcsize(format)
 
     def decode(data: bytes) -> bytes:
         if len(data) != size:
             raise SerializationError(f"Size of data received by {name} is not {size}")
-        return str(struct.unpack(format, data)[0]).encode()
-
-    return decode
-
-
-def _real(name: str, format: str, digits: int) -> Deserializer:
-    size = struct.calcsize(format)
-
-    def decode(data: bytes) -> bytes:
-        if len(data) != size:
-            raise SerializationError(f"Size of data received by {name} is not {size}")
-        return _java_real(struct.unpack(format, data)[0], digits).encode()
+        return show(struct.unpack(format, data)[0]).encode()
 
     return decode
 
@@ -104,8 +93,8 @@ _DESERIALIZERS: Mapping[str, Deserializer] = {
     "ShortDeserializer": _number("ShortDeserializer", ">h"),
     "IntegerDeserializer": _number("IntegerDeserializer", ">i"),
     "LongDeserializer": _number("LongDeserializer", ">q"),
-    "FloatDeserializer": _real("FloatDeserializer", ">f", 9),
-    "DoubleDeserializer": _real("DoubleDeserializer", ">d", 17),
+    "FloatDeserializer": _number("FloatDeserializer", ">f", lambda number: _java_real(number, 9)),
+    "DoubleDeserializer": _number("DoubleDeserializer", ">d", lambda number: _java_real(number, 17)),
     "BooleanDeserializer": _boolean,
     "UUIDDeserializer": _uuid,
     "VoidDeserializer": _void,

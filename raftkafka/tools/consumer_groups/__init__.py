@@ -27,7 +27,7 @@ from raftkafka.tools.consumer_groups.options import PARSER, check, long_value
 from raftkafka.tools.consumer_groups.regex import describe_regex
 from raftkafka.tools.consumer_groups.resetting import reset_offsets
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java.errors import as_java_error
+from raftkafka.tools.java.errors import java_text
 
 
 def main(arguments: Sequence[str]) -> int:
@@ -40,16 +40,9 @@ def main(arguments: Sequence[str]) -> int:
     try:
         settings = command_config(options.text("command-config"))
         settings["default.api.timeout.ms"] = str(long_value(options, "timeout"))
-
-        async def work(cluster: ClusterClient) -> None:
-            await _run(cluster, options)
-
-        run_admin(options.required("bootstrap-server"), settings, work)
-    except CommandFailed as error:
-        print_error(f"Executing consumer group command failed due to {error}")
-    except (ToolError, PeerError, RequestFailed) as error:
-        known = as_java_error(error)
-        print_error(f"Executing consumer group command failed due to {known.named if known is not None else error}")
+        run_admin(options.required("bootstrap-server"), settings, lambda cluster: _run(cluster, options))
+    except (CommandFailed, ToolError, PeerError, RequestFailed) as error:
+        print_error(f"Executing consumer group command failed due to {java_text(error)}")
     return 0
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
@@ -43,15 +43,20 @@ async def delete_groups(cluster: ClusterClient, options: Options) -> None:
         result = response.results[0]
         if result.error_code != ErrorCode.NONE:
             failed[name] = response_error(result.error_code, result.error_message).named
+    print_deletions("consumer", names, failed)
+
+
+def print_deletions(kind: str, names: Sequence[str], failed: Mapping[str, str]) -> None:
+    """Reports the deletion of "consumer" or "share" groups. `failed` has the reason for each group that remains."""
     deleted = ", ".join(f"'{name}'" for name in in_hash_map_order(names, string_hash) if name not in failed)
     if not failed:
-        print(f"Deletion of requested consumer groups ({deleted}) was successful.")
+        print(f"Deletion of requested {kind} groups ({deleted}) was successful.")
         return
-    print_error("Deletion of some consumer groups failed:")
+    print_error(f"Deletion of some {kind} groups failed:")
     for name, why in failed.items():
         print(f"* Group '{name}' could not be deleted due to: {why}")
     if deleted:
-        print(f"\nThese consumer groups were deleted successfully: {deleted}")
+        print(f"\nThese {kind} groups were deleted successfully: {deleted}")
 
 
 async def delete_offsets(cluster: ClusterClient, options: Options) -> None:

@@ -28,8 +28,8 @@ class ListFilter:
 def list_filter(options: Options) -> ListFilter:
     """Parses the options of --list. Raises `UsageError` for an unknown state or type."""
     return ListFilter(
-        states=_chosen(options.text("state"), _STATES, "state list"),
-        types=_chosen(options.text("type"), _TYPES, "types list"),
+        states=chosen(options.text("state"), _STATES, "state list"),
+        types=chosen(options.text("type"), _TYPES, "types list"),
         with_state=options.has("state"),
         with_type=options.has("type"),
     )
@@ -51,7 +51,8 @@ async def list_groups(cluster: ClusterClient, wanted: ListFilter) -> None:
     print(*padded(rows, widths, without=hidden), sep="\n")
 
 
-def _chosen(text: str | None, known: tuple[str, ...], what: str) -> tuple[str, ...]:
+def chosen(text: str | None, known: tuple[str, ...], what: str) -> tuple[str, ...]:
+    """Returns the known names in a comma-separated list, ignoring case. Raises `UsageError` for any other."""
     if not text:
         return ()
     by_lower = {name.lower(): name for name in known}

@@ -92,7 +92,7 @@ def check(options: Options) -> None:
         return
     options.require("bootstrap-server")
     if options.has("describe"):
-        _check_describe(options)
+        check_describe(options)
     if options.has("delete"):
         _check_groups(options, "delete")
         if options.has("topic"):
@@ -133,7 +133,8 @@ def _check_groups(options: Options, action: str) -> None:
         raise UsageError(f"Option [{action}] takes one of these options: [all-groups], [group]")
 
 
-def _check_describe(options: Options) -> None:
+def check_describe(options: Options) -> None:
+    """Raises `UsageError` for options that --describe cannot take."""
     _check_groups(options, "describe")
     if sum(options.has(name) for name in ("members", "offsets", "state")) > 1:
         raise UsageError("Option [describe] takes at most one of these options: [members], [offsets], [state]")

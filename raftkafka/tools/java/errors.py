@@ -69,6 +69,12 @@ def as_java_error(error: Exception) -> JavaError | None:
             return None
 
 
+def java_text(error: Exception) -> str:
+    """Returns the class name and the message of the equivalent Java exception, or only the message if there is none."""
+    known = as_java_error(error)
+    return known.named if known is not None else str(error)
+
+
 @contextlib.contextmanager
 def errors_by_name() -> Iterator[None]:
     """Converts request failures to a `ToolError` whose message starts with the Java class name."""
@@ -78,8 +84,7 @@ def errors_by_name() -> Iterator[None]:
     try:
         yield
     except (JavaError, PeerError, RequestFailed) as error:
-        known = as_java_error(error)
-        raise ToolError(known.named if known is not None else str(error)) from None
+        raise ToolError(java_text(error)) from None
 
 
 def exception_name(code: int) -> str:

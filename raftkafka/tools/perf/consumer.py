@@ -11,7 +11,7 @@ from __future__ import annotations
 import random
 import re
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 
 import attrs
@@ -27,51 +27,60 @@ from raftkafka.tools.perf.metrics_table import LastStatistics
 
 BATCH_RECORDS = 10_000
 POLL_S = 0.1
-PREFETCHED_RECORDS = 1_000_000
-PREFETCHED_KIBIBYTES = 256 << 10
-_MEBIBYTE = 1024.0 * 1024.0
+MEBIBYTE = 1024.0 * 1024.0
+_DEFAULTS = {
+    "client.id": "perf-consumer-client",
+    "enable.auto.offset.store": "true",
+    "queued.min.messages": "1000000",
+    "queued.max.messages.kbytes": str(256 << 10),
+}
 _TRANSIENT_ERRORS = frozenset(
     {KafkaError._UNKNOWN_TOPIC, KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._ALL_BROKERS_DOWN, KafkaError._TRANSPORT}
 )
+
+SHARED_OPTIONS = (
+    value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
+    value("command-config", "A properties file with consumer configs.", argument="config file"),
+    value("command-property", "A consumer config, as key=value. It overrides --command-config.", argument="prop1=val1"),
+    value("consumer.config", "(DEPRECATED) Use --command-config.", argument="config file"),
+    value(
+        "date-format",
+        "The format of times, as a java.text.SimpleDateFormat pattern.",
+        argument="date format",
+        default="yyyy-MM-dd HH:mm:ss:SSS",
+    ),
+    value("fetch-size", "The fetch size per partition in bytes (max.partition.fetch.bytes).", argument="size", default=1 << 20),
+    flag("hide-header", "Do not print the header line."),
+    value("messages", "(DEPRECATED) Use --num-records.", argument="count"),
+    value("num-records", "REQUIRED: Stop after this many records.", argument="count"),
+    flag("print-metrics", "Print the client's metrics at the end."),
+    value(
+        "reporting-interval",
+        "The time between reports of --show-detailed-stats, in milliseconds.",
+        argument="interval_ms",
+        default=5000,
+    ),
+    flag("show-detailed-stats", "Print statistics for every reporting interval."),
+    value("socket-buffer-size", "The size of the socket's receive buffer (receive.buffer.bytes).", argument="size", default=2 << 20),
+    value(
+        "timeout",
+        "Stop after this many milliseconds without a record.",
+        argument="milliseconds",
+        default=10_000,
+        optional_argument=True,
+    ),
+)
+"""The options that `kafka-share-consumer-perf-test` has too."""
 
 PARSER = OptionParser(
     script="kafka-consumer-perf-test",
     summary="Measure consumer throughput.",
     examples=("kafka-consumer-perf-test.sh --bootstrap-server localhost:9092 --topic perf --num-records 100000",),
     options=(
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
-        value("command-config", "A properties file with consumer configs.", argument="config file"),
-        value("command-property", "A consumer config, as key=value. It overrides --command-config.", argument="prop1=val1"),
-        value("consumer.config", "(DEPRECATED) Use --command-config.", argument="config file"),
-        value(
-            "date-format",
-            "The format of times, as a java.text.SimpleDateFormat pattern.",
-            argument="date format",
-            default="yyyy-MM-dd HH:mm:ss:SSS",
-        ),
-        value("fetch-size", "The fetch size per partition in bytes (max.partition.fetch.bytes).", argument="size", default=1 << 20),
+        *SHARED_OPTIONS,
         flag("from-latest", "Start at the latest offset if the group has no committed offset."),
         value("group", "The consumer group to join. Default: a random group id.", argument="gid"),
-        flag("hide-header", "Do not print the header line."),
         value("include", "Consume all topics that match this regular expression.", argument="regex"),
-        value("messages", "(DEPRECATED) Use --num-records.", argument="count"),
-        value("num-records", "REQUIRED: Stop after this many records.", argument="count"),
-        flag("print-metrics", "Print the client's metrics at the end."),
-        value(
-            "reporting-interval",
-            "The time between reports of --show-detailed-stats, in milliseconds.",
-            argument="interval_ms",
-            default=5000,
-        ),
-        flag("show-detailed-stats", "Print statistics for every reporting interval."),
-        value("socket-buffer-size", "The size of the socket's receive buffer (receive.buffer.bytes).", argument="size", default=2 << 20),
-        value(
-            "timeout",
-            "Stop after this many milliseconds without a record.",
-            argument="milliseconds",
-            default=10_000,
-            optional_argument=True,
-        ),
         value("topic", "The topic to consume.", argument="topic"),
     ),
 )
@@ -102,10 +111,7 @@ def main(arguments: Sequence[str]) -> int:
         )
     if params.interval_ms <= 0:
         raise ToolError("Reporting interval must be greater than 0.")
-    check_bootstrap(params.settings["bootstrap.servers"])
-    startup_failure = startup_error(params.settings, None if options.has("include") else params.topic)
-    if startup_failure is not None:
-        raise ToolError(startup_failure)
+    check_start(params.settings, None if options.has("include") else params.topic)
     statistics = LastStatistics()
     consumer = open_consumer(params.settings, on_statistics=statistics.keep if options.has("print-metrics") else None)
     run = _Run(params)
@@ -148,10 +154,7 @@ class _Run:
                 self._report(now)
         self._ended = time.time()
         if self._records < params.num_records:
-            print(
-                f"WARNING: Exiting before consuming the expected number of records: timeout ({params.timeout_ms} ms) exceeded."
-                " You can use the --timeout option to increase the timeout."
-            )
+            warn_of_timeout(params.timeout_ms)
 
     def print_total(self) -> None:
         """Prints the summary, unless --show-detailed-stats printed each interval."""
@@ -159,7 +162,7 @@ class _Run:
             return
         elapsed_ms = round((self._ended - self._started) * 1000)
         fetching_ms = elapsed_ms - self._joining_ms
-        mebibytes = self._bytes / _MEBIBYTE
+        mebibytes = self._bytes / MEBIBYTE
         times = f"{self._params.show_time(self._started)}, {self._params.show_time(self._ended)}"
         rates = f"{mebibytes:.4f}, {_rate(mebibytes, elapsed_ms)}, {self._records}, {_rate(self._records, elapsed_ms)}"
         fetching = f"{_rate(mebibytes, fetching_ms)}, {_rate(self._records, fetching_ms)}"
@@ -183,11 +186,11 @@ class _Run:
         if self._params.detailed:
             elapsed_ms = (now - self._reported) * 1000
             fetching_ms = round(elapsed_ms) - self._round_joining_ms
-            mebibytes = (self._bytes - self._reported_bytes) / _MEBIBYTE
+            mebibytes = (self._bytes - self._reported_bytes) / MEBIBYTE
             records = self._records - self._reported_records
             fetching = f"{_rate(mebibytes, fetching_ms)}, {_rate(records, fetching_ms)}" if fetching_ms > 0 else "0.0000, 0.0000"
             print(
-                f"{self._params.show_time(now)}, 0, {self._bytes / _MEBIBYTE:.4f}, {_rate(mebibytes, elapsed_ms)}, {self._records},"
+                f"{self._params.show_time(now)}, 0, {self._bytes / MEBIBYTE:.4f}, {_rate(mebibytes, elapsed_ms)}, {self._records},"
                 f" {_rate(records, elapsed_ms)}, {self._round_joining_ms}, {fetching_ms}, {fetching}",
                 flush=True,
             )
@@ -237,20 +240,34 @@ def _params(options: Options) -> PerfOptions:
 
 
 def _settings(options: Options) -> dict[str, str]:
+    group = options.text("group") or f"perf-consumer-{random.SystemRandom().randrange(100_000)}"
+    return perf_settings(options, group, _DEFAULTS) | {"auto.offset.reset": "latest" if options.has("from-latest") else "earliest"}
+
+
+def perf_settings(options: Options, group: str, defaults: Mapping[str, str]) -> dict[str, str]:
+    """Returns the consumer configs. The options override --command-property, which overrides --command-config and `defaults`."""
     path = options.text("command-config") or options.text("consumer.config")
-    settings = read_properties(path) if path is not None else {}
-    settings |= parse_settings(options.texts("command-property"))
+    settings = {**defaults, **(read_properties(path) if path is not None else {}), **parse_settings(options.texts("command-property"))}
     settings["bootstrap.servers"] = options.required("bootstrap-server")
-    settings["group.id"] = options.text("group") or f"perf-consumer-{random.SystemRandom().randrange(100_000)}"
+    settings["group.id"] = group
     settings["receive.buffer.bytes"] = str(options.number("socket-buffer-size"))
     settings["max.partition.fetch.bytes"] = str(options.number("fetch-size"))
-    settings["auto.offset.reset"] = "latest" if options.has("from-latest") else "earliest"
     settings["check.crcs"] = "false"
-    settings.setdefault("client.id", "perf-consumer-client")
-    settings.setdefault("enable.auto.offset.store", "true")
-    settings.setdefault("queued.min.messages", str(PREFETCHED_RECORDS))
-    settings.setdefault("queued.max.messages.kbytes", str(PREFETCHED_KIBIBYTES))
     return resolved(settings)
+
+
+def check_start(settings: Mapping[str, str], topic: str | None) -> None:
+    """Raises the error with which a Java consumer would fail at startup."""
+    check_bootstrap(settings["bootstrap.servers"])
+    if (failure := startup_error(settings, topic)) is not None:
+        raise ToolError(failure)
+
+
+def warn_of_timeout(timeout_ms: int) -> None:
+    print(
+        f"WARNING: Exiting before consuming the expected number of records: timeout ({timeout_ms} ms) exceeded."
+        " You can use the --timeout option to increase the timeout."
+    )
 
 
 _DATE_LETTERS = {"y": "%Y", "M": "%m", "d": "%d", "H": "%H", "h": "%I", "m": "%M", "s": "%S", "a": "%p", "E": "%a", "Z": "%z", "D": "%j"}

@@ -13,54 +13,23 @@ import attrs
 from confluent_kafka import Message, ShareConsumer
 
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
-from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, resolved
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.librdkafka.clients import check_bootstrap, java_error, open_share_consumer, startup_error
-from raftkafka.tools.perf.consumer import date_format
+from raftkafka.tools.librdkafka.clients import java_error, open_share_consumer
+from raftkafka.tools.perf.consumer import MEBIBYTE, POLL_S, SHARED_OPTIONS, check_start, date_format, perf_settings, warn_of_timeout
 from raftkafka.tools.perf.metrics_table import LastStatistics
 
-POLL_S = 0.1
 DEFAULT_GROUP = "perf-share-consumer"
-_MEBIBYTE = 1024.0 * 1024.0
+_DEFAULTS = {"client.id": "perf-share-consumer-client"}
 
 PARSER = OptionParser(
     script="kafka-share-consumer-perf-test",
     summary="Measure share consumer throughput.",
     examples=("kafka-share-consumer-perf-test.sh --bootstrap-server localhost:9092 --topic jobs --num-records 100000",),
     options=(
-        value("bootstrap-server", "REQUIRED: The brokers to connect to, as host:port,host:port.", argument="server to connect to"),
-        value("command-config", "A properties file with consumer configs.", argument="config file"),
-        value("command-property", "A consumer config, as key=value. It overrides --command-config.", argument="prop1=val1"),
-        value("consumer.config", "(DEPRECATED) Use --command-config.", argument="config file"),
-        value(
-            "date-format",
-            "The format of times, as a java.text.SimpleDateFormat pattern.",
-            argument="date format",
-            default="yyyy-MM-dd HH:mm:ss:SSS",
-        ),
-        value("fetch-size", "The fetch size per partition in bytes (max.partition.fetch.bytes).", argument="size", default=1 << 20),
+        *SHARED_OPTIONS,
         value("group", "The share group to join.", argument="gid", default=DEFAULT_GROUP),
-        flag("hide-header", "Do not print the header line."),
-        value("messages", "(DEPRECATED) Use --num-records.", argument="count"),
-        value("num-records", "REQUIRED: Stop after this many records.", argument="count"),
-        flag("print-metrics", "Print the client's metrics at the end."),
-        value(
-            "reporting-interval",
-            "The time between reports of --show-detailed-stats, in milliseconds.",
-            argument="interval_ms",
-            default=5000,
-        ),
         flag("show-consumer-stats", "Also print statistics for each share consumer."),
-        flag("show-detailed-stats", "Print statistics for every reporting interval."),
-        value("socket-buffer-size", "The size of the socket's receive buffer (receive.buffer.bytes).", argument="size", default=2 << 20),
         value("threads", "How many share consumers to run.", argument="count", default=1),
-        value(
-            "timeout",
-            "Stop after this many milliseconds without a record.",
-            argument="milliseconds",
-            default=10_000,
-            optional_argument=True,
-        ),
         value("topic", "REQUIRED: The topic to consume.", argument="topic"),
     ),
 )
@@ -108,20 +77,15 @@ class _Consumer:
 def main(arguments: Sequence[str]) -> int:
     """Consumes until the record count is reached, or no record arrives within the timeout."""
     options = PARSER.parse(arguments)
-    if not options.has("topic"):
-        raise UsageError('Missing required argument "[topic]"')
-    options.require("bootstrap-server")
+    options.require("topic", "bootstrap-server")
     if options.has("messages") == options.has("num-records"):
         raise UsageError("Exactly one of the following arguments is required: [messages], [num-records]")
     wanted = options.number("num-records" if options.has("num-records") else "messages", bits=64) or 0
-    settings, topic = _settings(options), options.required("topic")
+    settings, topic = perf_settings(options, options.text("group") or DEFAULT_GROUP, _DEFAULTS), options.required("topic")
     show_time = date_format(options.required("date-format"))
     if not options.has("hide-header"):
         print("start.time, end.time, data.consumed.in.MB, MB.sec, nMsg.sec, data.consumed.in.nMsg, fetch.time.ms")
-    check_bootstrap(settings["bootstrap.servers"])
-    startup_failure = startup_error(settings, topic)
-    if startup_failure is not None:
-        raise ToolError(startup_failure)
+    check_start(settings, topic)
     statistics = LastStatistics() if options.has("print-metrics") else None
     consumers, started = [], time.time()
     for number in range(1, (options.number("threads") or 1) + 1):
@@ -159,30 +123,14 @@ def _consume(consumers: Sequence[_Consumer], wanted: int, options: Options) -> N
             for reader in consumers:
                 reader.report(now)
         if now - last_received >= timeout_ms / 1000:
-            print(
-                "WARNING: Exiting before consuming the expected number of records: timeout"
-                f" ({timeout_ms} ms) exceeded. You can use the --timeout option to increase the timeout."
-            )
+            warn_of_timeout(timeout_ms)
             return
-
-
-def _settings(options: Options) -> dict[str, str]:
-    path = options.text("command-config") or options.text("consumer.config")
-    settings = read_properties(path) if path is not None else {}
-    settings |= parse_settings(options.texts("command-property"))
-    settings["bootstrap.servers"] = options.required("bootstrap-server")
-    settings["group.id"] = options.text("group") or DEFAULT_GROUP
-    settings["receive.buffer.bytes"] = str(options.number("socket-buffer-size"))
-    settings["max.partition.fetch.bytes"] = str(options.number("fetch-size"))
-    settings["check.crcs"] = "false"
-    settings.setdefault("client.id", "perf-share-consumer-client")
-    return resolved(settings)
 
 
 def _row(show_time: Callable[[float], str], start: float, end: float, total: _Amount, new: _Amount) -> str:
     """Formats one report line. `total` counts the whole run up to `end`, and `new` counts the interval since `start`."""
     elapsed_s = max(end - start, 0.001)
     return (
-        f"{show_time(start)}, {show_time(end)}, {total.size_bytes / _MEBIBYTE:.4f}, {new.size_bytes / _MEBIBYTE / elapsed_s:.4f},"
+        f"{show_time(start)}, {show_time(end)}, {total.size_bytes / MEBIBYTE:.4f}, {new.size_bytes / MEBIBYTE / elapsed_s:.4f},"
         f" {new.records / elapsed_s:.4f}, {total.records}, {round(elapsed_s * 1000)}"
     )

@@ -21,7 +21,7 @@ from raftkafka.client.connection import RequestFailed
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java.errors import as_java_error
+from raftkafka.tools.java.errors import java_text
 from raftkafka.tools.reassign_partitions.cancelling import cancel
 from raftkafka.tools.reassign_partitions.executing import execute
 from raftkafka.tools.reassign_partitions.failure import Failed, Terse
@@ -44,19 +44,12 @@ def main(arguments: Sequence[str]) -> int:
     options = PARSER.parse(arguments)
     action = check(options)
     bootstrap = options.text("bootstrap-server") or options.text("bootstrap-controller") or ""
-
-    async def work(cluster: ClusterClient) -> None:
-        await _ACTIONS[action](cluster, options)
-
     try:
-        run_admin(bootstrap, command_config(options.text("command-config")), work)
+        run_admin(bootstrap, command_config(options.text("command-config")), lambda cluster: _ACTIONS[action](cluster, options))
     except Terse as error:
         print(error)
-    except Failed as error:
-        print(f"Error: {error}")
-    except (ToolError, PeerError, RequestFailed) as error:
-        known = as_java_error(error)
-        print(f"Error: {known.named if known is not None else error}")
+    except (Failed, ToolError, PeerError, RequestFailed) as error:
+        print(f"Error: {java_text(error)}")
     else:
         return 0
     return 1

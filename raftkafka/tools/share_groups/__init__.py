@@ -19,11 +19,12 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.consumer_groups.failure import CommandFailed, print_error
+from raftkafka.tools.consumer_groups.listing import chosen
 from raftkafka.tools.errors import ToolError
-from raftkafka.tools.java.errors import as_java_error
+from raftkafka.tools.java.errors import java_text
 from raftkafka.tools.share_groups.deleting import delete_groups, delete_offsets
 from raftkafka.tools.share_groups.describing import describe
-from raftkafka.tools.share_groups.groups import list_groups, wanted_states
+from raftkafka.tools.share_groups.groups import STATES, list_groups
 from raftkafka.tools.share_groups.options import PARSER, check
 from raftkafka.tools.share_groups.resetting import GroupHasMembers, reset_offsets
 
@@ -32,8 +33,7 @@ def main(arguments: Sequence[str]) -> int:
     """Runs the tool; returns its exit code."""
     options = PARSER.parse(arguments)
     check(options)
-    states = wanted_states(options)
-    failed = "Executing share group command failed due to"
+    states = chosen(options.text("state") if options.has("list") else None, STATES, "state list")
     try:
         settings = command_config(options.text("command-config"))
         settings["default.api.timeout.ms"] = str(options.number("timeout", bits=64))
@@ -53,9 +53,6 @@ def main(arguments: Sequence[str]) -> int:
         run_admin(options.required("bootstrap-server"), settings, work)
     except GroupHasMembers as error:
         raise ToolError(str(error)) from None
-    except CommandFailed as error:
-        print_error(f"{failed} {error}")
-    except (ToolError, PeerError, RequestFailed) as error:
-        known = as_java_error(error)
-        print_error(f"{failed} {known.named if known is not None else error}")
+    except (CommandFailed, ToolError, PeerError, RequestFailed) as error:
+        print_error(f"Executing share group command failed due to {java_text(error)}")
     return 0

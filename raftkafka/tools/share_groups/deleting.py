@@ -8,6 +8,7 @@ from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest
 from raftkafka.protocol.messages.delete_share_group_offsets import DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic
 from raftkafka.tools.command_line.options import Options
+from raftkafka.tools.consumer_groups.deleting import print_deletions
 from raftkafka.tools.consumer_groups.failure import print_error
 from raftkafka.tools.java.errors import default_message, response_error
 from raftkafka.tools.java.order import in_hash_map_order, string_hash
@@ -29,15 +30,7 @@ async def delete_groups(cluster: ClusterClient, options: Options) -> None:
             result = response.results[0]
             if result.error_code != ErrorCode.NONE:
                 failed[name] = response_error(result.error_code, result.error_message).named
-    deleted = ", ".join(f"'{name}'" for name in in_hash_map_order(names, string_hash) if name not in failed)
-    if not failed:
-        print(f"Deletion of requested share groups ({deleted}) was successful.")
-        return
-    print_error("Deletion of some share groups failed:")
-    for name, why in failed.items():
-        print(f"* Group '{name}' could not be deleted due to: {why}")
-    if deleted:
-        print(f"\nThese share groups were deleted successfully: {deleted}")
+    print_deletions("share", names, failed)
 
 
 async def delete_offsets(cluster: ClusterClient, options: Options) -> None:

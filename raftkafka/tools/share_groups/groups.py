@@ -8,10 +8,8 @@ from raftkafka.base.tables import padded, widest
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.protocol.messages.list_groups import ListedGroup
 from raftkafka.protocol.messages.share_group_describe import DescribedGroup, ShareGroupDescribeRequest
-from raftkafka.tools.command_line.options import Options
 from raftkafka.tools.consumer_groups.failure import raise_for
 from raftkafka.tools.consumer_groups.groups import all_groups
-from raftkafka.tools.errors import UsageError
 
 EMPTY = "Empty"
 STATES = ("Stable", "Empty", "Dead")
@@ -29,16 +27,6 @@ async def described_group(cluster: ClusterClient, group_id: str) -> DescribedGro
     group: DescribedGroup = response.groups[0]
     raise_for(group.error_code, group.error_message)
     return group
-
-
-def wanted_states(options: Options) -> list[str]:
-    """Returns the state filter of --list. Raises `UsageError` for an unknown state."""
-    text = options.text("state") if options.has("list") else None
-    by_lower = {state.lower(): state for state in STATES}
-    given = [part.strip().lower() for part in text.split(",")] if text else []
-    if any(part not in by_lower for part in given):
-        raise UsageError(f"Invalid state list '{text}'. Valid states are: {', '.join(STATES)}")
-    return [by_lower[part] for part in given]
 
 
 async def list_groups(cluster: ClusterClient, states: Sequence[str], *, with_state: bool) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
+from raftkafka.tools.consumer_groups.options import check_describe
 from raftkafka.tools.errors import UsageError
 
 ACTIONS = ("list", "describe", "delete", "reset-offsets", "delete-offsets")
@@ -64,16 +65,10 @@ def check(options: Options) -> None:
     options.require("bootstrap-server")
     if sum(options.has(action) for action in ACTIONS) != 1 and not options.has("list"):
         raise UsageError(f"Command must include exactly one action: {', '.join(f'--{action}' for action in ACTIONS)}.")
-    has_groups = options.has("group") or options.has("all-groups")
     if options.has("describe"):
-        if not has_groups:
-            raise UsageError("Option [describe] takes one of these options: [all-groups], [group]")
-        if sum(options.has(name) for name in ("members", "offsets", "state")) > 1:
-            raise UsageError("Option [describe] takes at most one of these options: [members], [offsets], [state]")
-        if options.has("state") and options.text("state") is not None:
-            raise UsageError("Option [describe] does not take a value for [state]")
+        check_describe(options)
     if options.has("delete"):
-        if not has_groups:
+        if not options.has("group") and not options.has("all-groups"):
             raise UsageError("Option [delete] takes the options [group] or [all-groups]")
         if options.has("topic"):
             raise UsageError("The consumer does not support topic-specific offset deletion from a share group.")

@@ -82,6 +82,8 @@ def test_unknown_formatter_is_rejected() -> None:
         ("DoubleDeserializer", struct.pack(">d", 1e-5), "1.0E-5"),
         ("FloatDeserializer", struct.pack(">f", 0.1), "0.1"),
         ("FloatDeserializer", struct.pack(">f", 100.0), "100.0"),
+        ("FloatDeserializer", struct.pack(">f", 3.8907556e24), "3.8907556E24"),
+        ("FloatDeserializer", struct.pack(">f", 3.4028235e38), "3.4028235E38"),
         ("BooleanDeserializer", b"\1", "true"),
         ("UUIDDeserializer", b"00112233-4455-6677-8899-aabbccddeeff", "00112233-4455-6677-8899-aabbccddeeff"),
     ],

@@ -9,6 +9,8 @@ import struct
 import uuid
 from collections.abc import Callable, Mapping
 
+from raftkafka.tools.java.numbers import double_text
+
 PACKAGE = "org.apache.kafka.common.serialization."
 
 Deserializer = Callable[[bytes], bytes]
@@ -38,34 +40,6 @@ def _number(name: str, format: str, show: Callable[[float], str] = str) -> Deser
     return decode
 
 
-def _java_real(value: float, digits: int) -> str:
-    """Formats a floating-point number like Java: in plain notation from 0.001 to 10,000,000, otherwise with an exponent."""
-    if value != value or value in (float("inf"), float("-inf")):
-        return {"nan": "NaN", "inf": "Infinity", "-inf": "-Infinity"}[str(value)]
-    if value == 0 or 1e-3 <= abs(value) < 1e7:
-        return repr(value) if digits == 17 else _shortest(value, "f")
-    mantissa, _, exponent = (f"{value:e}" if digits != 17 else _scientific(value)).partition("e")
-    mantissa = mantissa.rstrip("0")
-    return f"{mantissa}{'0' if mantissa.endswith('.') else ''}E{int(exponent)}"
-
-
-def _scientific(value: float) -> str:
-    for digits in range(1, 18):
-        text = f"{value:.{digits}e}"
-        if float(text) == value:
-            return text
-    return f"{value:e}"
-
-
-def _shortest(value: float, kind: str) -> str:
-    """Returns the shortest decimal text that parses to the same 32-bit float."""
-    for digits in range(1, 10):
-        text = f"{value:.{digits}{kind}}"
-        if struct.pack(">f", float(text)) == struct.pack(">f", value):
-            return text
-    return f"{value:{kind}}"
-
-
 def _boolean(data: bytes) -> bytes:
     if len(data) != 1:
         raise SerializationError("Size of data received by BooleanDeserializer is not 1")
@@ -93,8 +67,8 @@ _DESERIALIZERS: Mapping[str, Deserializer] = {
     "ShortDeserializer": _number("ShortDeserializer", ">h"),
     "IntegerDeserializer": _number("IntegerDeserializer", ">i"),
     "LongDeserializer": _number("LongDeserializer", ">q"),
-    "FloatDeserializer": _number("FloatDeserializer", ">f", lambda number: _java_real(number, 9)),
-    "DoubleDeserializer": _number("DoubleDeserializer", ">d", lambda number: _java_real(number, 17)),
+    "FloatDeserializer": _number("FloatDeserializer", ">f", lambda number: double_text(number, typecode="f")),
+    "DoubleDeserializer": _number("DoubleDeserializer", ">d", double_text),
     "BooleanDeserializer": _boolean,
     "UUIDDeserializer": _uuid,
     "VoidDeserializer": _void,

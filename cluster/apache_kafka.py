@@ -163,13 +163,6 @@ def run_tool(tool: str, *arguments: str, stdin: str = "", timeout_s: float = TOO
     return ToolResult(exit_code=done.returncode, stdout=done.stdout, stderr=done.stderr)
 
 
-def start_tool(tool: str, *arguments: str) -> subprocess.Popen[str]:
-    """Starts a tool in the background. The caller must stop it."""
-    return subprocess.Popen(
-        java_command(tool, *arguments), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-    )
-
-
 def _home() -> Path:
     root = os.environ.get("RAFTKAFKA_JAVA_CACHE") or Path.home() / ".cache" / "raftkafka"
     return Path(root) / f"apache-kafka-{KAFKA_VERSION}"

@@ -8,7 +8,7 @@ when it loses leadership.
 
 Invariants
 - An image and its contents are never modified. A new image shares all unchanged parts with the previous one.
-- The same records produce an equal image however they are batched (D15), and `from_snapshot(to_snapshot(i)) == i`.
+- The same records produce an equal image however they are batched (D15), and a snapshot recreates an equal image.
 - Replay does not validate. An inconsistent record is a bug, and fails an assertion or a lookup.
 
 Sources: KIP-500, KIP-631 (records and image), KIP-868 (atomic decisions).
@@ -47,7 +47,6 @@ from raftkafka.metadata.records import (
     ScramRecord,
     TopicRecord,
     UnregisterBrokerRecord,
-    encode,
     join_records,
     read_batch,
 )
@@ -64,12 +63,10 @@ __all__ = [
     "PartitionRegistration",
     "TopicImage",
     "TopicsImage",
-    "from_snapshot",
     "join_snapshot",
     "open_snapshot",
     "read_snapshot",
     "records_of",
-    "to_snapshot",
 ]
 
 _SNAPSHOT_VERSION = 0
@@ -89,13 +86,11 @@ class MetadataDelta:
 
     changed_partitions: Mapping[PartitionKey, None]
     """The partitions that were created or changed and still exist."""
-    created_topics: Mapping[TopicId, TopicImage]
     removed_topics: Mapping[TopicId, TopicImage]
     """The deleted topics, as they were in the previous image."""
     changed_brokers: Mapping[NodeId, None]
     """The brokers whose registration was added, removed or changed."""
     changed_configs: Mapping[ConfigResource, None]
-    features_changed: bool
     quotas_changed: bool = False
 
 
@@ -210,32 +205,18 @@ class ImageReplay:
         )
         delta = MetadataDelta(
             changed_partitions=self._topics.changed_partitions,
-            created_topics={topic_id: image.topics.by_id[topic_id] for topic_id in self._topics.created},
             removed_topics={topic_id: base.topics.by_id[topic_id] for topic_id in self._topics.removed},
             changed_brokers=self._brokers.changed,
             changed_configs=self._configs.changed,
-            features_changed=self._features is not None,
             quotas_changed=image.quotas is not base.quotas,
         )
         return image, delta
 
 
-def to_snapshot(image: MetadataImage) -> bytes:
-    """Serializes the image: a format version, its offset and epoch, the cluster id, and the records that recreate it."""
-    return join_snapshot(image, [encode(record) for record in records_of(image)])
-
-
 def join_snapshot(image: MetadataImage, encoded: Sequence[bytes]) -> bytes:
-    """Builds a snapshot from the image's records, which the caller has already encoded."""
+    """Builds a snapshot: a format version, the offset and epoch, the cluster id, and the encoded records that recreate the image."""
     data: bytes = msgpack.packb([_SNAPSHOT_VERSION, image.offset, image.epoch, image.cluster_id, join_records(encoded)])
     return data
-
-
-def from_snapshot(data: Buffer) -> MetadataImage:
-    """Returns the image in a snapshot. Raises `DecodeError` or `NewerFormat`."""
-    empty, records = open_snapshot(data)
-    image, _ = empty.apply(list(records), empty.offset, empty.epoch)
-    return image
 
 
 class SnapshotContent(NamedTuple):

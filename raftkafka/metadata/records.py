@@ -244,14 +244,6 @@ def encode(record: Record) -> bytes:
     return data
 
 
-def decode(data: Buffer) -> Record:
-    """Decodes one record. Raises `DecodeError` if it is malformed, or if this node does not know its type or version."""
-    try:
-        return _from_list(msgpack.unpackb(data, use_list=False))
-    except (ValueError, msgpack.exceptions.UnpackException) as error:
-        raise DecodeError(f"metadata record is not msgpack: {error}") from None
-
-
 def encode_batch(records: Sequence[Record]) -> bytes:
     """Encodes the records of one decision as one Raft entry."""
     return join_records([encode(record) for record in records])

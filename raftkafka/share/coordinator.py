@@ -236,8 +236,3 @@ class ShareCoordinator:
 
 def _error_result(error: ApiError) -> ShareStateResult:
     return ShareStateResult(error_code=client_error(error), error_message=error.message or None)
-
-
-def error_results(state_requests: ShareStateRequests, error: ApiError) -> Mapping[PartitionKey, ShareStateResult]:
-    """Returns the same error response for every share-partition of a request."""
-    return dict.fromkeys(state_requests, _error_result(error))

@@ -5,10 +5,9 @@ Sources: KIP-98: a producer's batches are dropped from the first offset that the
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 
 from raftkafka.base.disk import Buffer
-from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.record_batch import ControlType, Record, batches, decode_records, read_end_transaction_marker
 
 
@@ -35,12 +34,3 @@ def committed_records(buffers: Iterable[Buffer], aborted: Iterable[tuple[int, in
                 found += [record for record in decode_records(data, at) if record.offset >= position]
             position = header.next_offset
     return found, position
-
-
-def read_committed(log: PartitionLog, high_watermark: int, *, max_bytes: int) -> Iterator[Record]:
-    """Yields the records that a `read_committed` consumer would get from this replica, in fetches of `max_bytes`."""
-    position, end_offset = log.log_start_offset, log.last_stable_offset(high_watermark)
-    while (read := log.read(position, max_bytes=max_bytes, end_offset=end_offset)).size_bytes:
-        aborted = [(each.producer_id, each.first_offset) for each in log.aborted_transactions(position, read.next_offset)]
-        records, position = committed_records(read.records, aborted, position)
-        yield from records

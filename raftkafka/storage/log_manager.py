@@ -409,10 +409,6 @@ class LogManager:
             self.failure = f"cannot remove the clean shutdown marker: {error}"
         self.cleaner.persist_failed(token, error)
 
-    def clean_shutdown(self, broker_epoch: int) -> None:
-        """Runs `closing` synchronously."""
-        run_to_completion(self.closing(broker_epoch))
-
     def closing(self, broker_epoch: int) -> Generator[int, None, None]:
         """Closes all logs permanently, in steps. Each directory is flushed, and then its clean shutdown marker is written.
 

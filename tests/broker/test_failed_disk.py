@@ -6,6 +6,7 @@ import pytest
 
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import CorruptRecord, DiskError
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.broker.effects import Flush, Halt, NodeEffect
 from raftkafka.protocol.framing import encode_request
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataResponse
@@ -78,7 +79,7 @@ def test_graceful_shutdown_completes_despite_a_disk_failure() -> None:
     node.create_topic("orders", flush_messages="1")
     produce(node)
     manager = node.node.components.logs
-    manager.clean_shutdown(1)
+    run_to_completion(manager.closing(1))
     (persist,) = [output for output in manager.drain() if isinstance(output, Persist)]
     manager.persist_failed(persist.token, DiskError("data/orders-0", "input/output error"))
     assert manager.failure is None

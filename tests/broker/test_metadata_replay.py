@@ -12,12 +12,13 @@ from raftkafka.base import scheduler
 from raftkafka.base.ids import NodeId, TopicId
 from raftkafka.base.scheduler import STEP_US, run_to_completion
 from raftkafka.broker.quorum.metadata_replay import load_snapshot, replay_entries, write_snapshot
-from raftkafka.metadata.image import ImageEntry, MetadataImage, to_snapshot
+from raftkafka.metadata.image import ImageEntry, MetadataImage
 from raftkafka.metadata.records import PartitionRecord, Record, TopicRecord, encode_batch
 from raftkafka.raft.driver import RaftDriver
 from raftkafka.raft.effects import Committed, SnapshotLoaded
 from raftkafka.raft.messages import Entry, EntryKind
 from tests.broker.one_node import OneNode
+from tests.metadata.snapshots import to_snapshot
 
 Result = TypeVar("Result")
 ONE = (NodeId(1),)

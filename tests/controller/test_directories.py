@@ -7,12 +7,12 @@ import pytest
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_DIRECTORY_ID, NO_NODE, NO_TOPIC_ID, DirectoryId, NodeId
 from raftkafka.metadata.control_messages import AssignedReplica, AssignReplicas, AssignReplicasReply, RegisterBroker
-from raftkafka.metadata.image import from_snapshot, to_snapshot
 from raftkafka.metadata.records import PartitionChangeRecord
 from raftkafka.metadata.topics import PartitionRegistration
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from tests.controller.world import CLUSTER_ID, World
+from tests.metadata.snapshots import from_snapshot, to_snapshot
 
 
 def directory(node_id: int, number: int) -> DirectoryId:

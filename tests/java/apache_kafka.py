@@ -37,5 +37,6 @@ def run_tool(tool: str, *arguments: str, stdin: str = "", timeout_s: float = TOO
 
 def start_tool(tool: str, *arguments: str) -> subprocess.Popen[str]:
     """Starts a tool in the background. The caller must terminate it."""
-    kafka_home()
-    return apache_kafka.start_tool(tool, *arguments)
+    return subprocess.Popen(
+        java_command(tool, *arguments), stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+    )

@@ -13,7 +13,7 @@ from raftkafka.base.errors import DecodeError
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
 from raftkafka.metadata.configs import ResourceType
-from raftkafka.metadata.image import ImageEntry, MetadataImage, from_snapshot, to_snapshot
+from raftkafka.metadata.image import ImageEntry, MetadataImage
 from raftkafka.metadata.records import (
     BrokerRegistrationChangeRecord,
     ClientQuotaRecord,
@@ -28,11 +28,12 @@ from raftkafka.metadata.records import (
     RemoveTopicRecord,
     TopicRecord,
     UnregisterBrokerRecord,
-    decode,
     decode_batch,
     encode,
     encode_batch,
+    join_records,
 )
+from tests.metadata.snapshots import from_snapshot, to_snapshot
 
 EMPTY = MetadataImage(cluster_id="c")
 
@@ -125,14 +126,12 @@ def test_delta_lists_the_differences(seed: int) -> None:
     history = random_history(seed, 20)
     before, _ = EMPTY.apply_entries([ImageEntry(offset, 1, records) for offset, records in enumerate(history[:12])])
     after, delta = before.apply_entries([ImageEntry(offset, 1, records) for offset, records in enumerate(history[12:], start=12)])
-    assert set(delta.created_topics) == set(after.topics.by_id) - set(before.topics.by_id)
     assert set(delta.removed_topics) == set(before.topics.by_id) - set(after.topics.by_id)
     differing = {key for key, partition in after.topics.partitions() if before.partition(key) != partition}
     assert differing <= set(delta.changed_partitions) <= {key for key, _ in after.topics.partitions()}
     assert {n for n in (*before.brokers, *after.brokers) if before.brokers.get(n) != after.brokers.get(n)} <= set(delta.changed_brokers)
     resources = {*before.configs.by_resource, *after.configs.by_resource}
     assert {r for r in resources if before.configs.get(*r) != after.configs.get(*r)} <= set(delta.changed_configs)
-    assert before.features == after.features or delta.features_changed
     assert before.quotas == after.quotas or delta.quotas_changed
 
 
@@ -140,7 +139,7 @@ def test_delta_lists_the_differences(seed: int) -> None:
 def test_records_round_trip(seed: int) -> None:
     for records in random_history(seed, 10):
         assert decode_batch(encode_batch(records)) == records
-        assert [decode(encode(record)) for record in records] == records
+        assert decode_batch(join_records([encode(record) for record in records])) == records
 
 
 def test_apply_does_not_modify_the_base_image() -> None:
@@ -170,7 +169,7 @@ def test_topic_created_and_removed_in_one_step_leaves_no_trace() -> None:
     ]
     image, delta = EMPTY.apply([*created, RemoveTopicRecord(topic_id=topic_id(1))], 0, 1)
     assert image.topics == EMPTY.topics
-    assert (dict(delta.changed_partitions), dict(delta.created_topics), dict(delta.removed_topics)) == ({}, {}, {})
+    assert (dict(delta.changed_partitions), dict(delta.removed_topics)) == ({}, {})
 
 
 def test_topic_recreated_in_one_step_is_another_topic() -> None:
@@ -178,7 +177,7 @@ def test_topic_recreated_in_one_step_is_another_topic() -> None:
     after, delta = before.apply([RemoveTopicRecord(topic_id=topic_id(1)), TopicRecord(name="t", topic_id=topic_id(2))], 1, 1)
     assert after.topics.by_name["t"].topic_id == topic_id(2)
     assert list(after.topics.by_id) == [topic_id(2)]
-    assert (list(delta.removed_topics), list(delta.created_topics)) == ([topic_id(1)], [topic_id(2)])
+    assert list(delta.removed_topics) == [topic_id(1)]
 
 
 def test_setting_leader_bumps_leader_epoch_and_every_change_bumps_partition_epoch() -> None:

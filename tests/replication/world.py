@@ -66,11 +66,9 @@ def everything(image: MetadataImage) -> MetadataDelta:
     """Returns the first delta that a broker applies, in which the whole image is new."""
     return MetadataDelta(
         changed_partitions={key: None for key, _ in image.topics.partitions()},
-        created_topics=image.topics.by_id,
         removed_topics={},
         changed_brokers=dict.fromkeys(image.brokers),
         changed_configs={},
-        features_changed=True,
     )
 
 

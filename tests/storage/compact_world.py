@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from raftkafka.base.disk import Buffer, DiskFile, Persist
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
-from raftkafka.simulation.read_committed import read_committed
+from raftkafka.simulation.read_committed import committed_records
 from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.partition_log import AppendResult, PartitionLog
@@ -233,7 +234,7 @@ class CompactWorld:
         self.manager.high_watermark_of = lambda key: self.log.log_end_offset if self.high_watermark is None else self.high_watermark
 
     def shut_down_cleanly(self) -> None:
-        self.manager.clean_shutdown(5)
+        run_to_completion(self.manager.closing(5))
         self.process_pending()
         self.restart()
 
@@ -244,3 +245,12 @@ class CompactWorld:
 
     def files(self) -> list[str]:
         return self.disk.list_dir("data/events-0")
+
+
+def read_committed(log: PartitionLog, high_watermark: int, *, max_bytes: int) -> Iterator[Record]:
+    """Yields the records that a `read_committed` consumer would get from this replica, in fetches of `max_bytes`."""
+    position, end_offset = log.log_start_offset, log.last_stable_offset(high_watermark)
+    while (read := log.read(position, max_bytes=max_bytes, end_offset=end_offset)).size_bytes:
+        aborted = [(each.producer_id, each.first_offset) for each in log.aborted_transactions(position, read.next_offset)]
+        records, position = committed_records(read.records, aborted, position)
+        yield from records

@@ -8,6 +8,7 @@ from raftkafka.base.disk import Persist
 from raftkafka.base.errors import DiskError
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.observed import ObservedEvent
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.log_manager import LogManager
@@ -117,7 +118,7 @@ class LogWorld:
         self.process_pending()
 
     def shut_down_cleanly(self, broker_epoch: int = 5) -> None:
-        self.manager.clean_shutdown(broker_epoch)
+        run_to_completion(self.manager.closing(broker_epoch))
         self.process_pending()
 
     def restart(self) -> None:

@@ -9,6 +9,7 @@ from itertools import count, islice
 import pytest
 
 from raftkafka.base.disk import Persist
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.log_manager import LogManager
 from tests.storage.test_log_moves import CONFIG, PLACE, World, finish_move
 
@@ -62,7 +63,7 @@ def test_cancelling_a_move_after_any_step_loses_nothing(cancellation: str) -> No
         if cancellation == "move back":
             world.manager.move(PLACE, source)
         elif cancellation == "graceful shutdown":
-            world.manager.clean_shutdown(1)
+            run_to_completion(world.manager.closing(1))
         if cancellation != "kill":
             for persist in pending:
                 complete(world, persist)
@@ -86,7 +87,7 @@ def test_cancelling_the_start_that_resumes_a_move_after_any_step_loses_nothing(m
         world.manager = LogManager(disk=world.disk, log_dirs=["a", "b"], default_config=CONFIG, rng=random.Random(99))
         world.manager.identify()
         done = len(list(islice(world.manager.loading(), limit)))
-        world.manager.clean_shutdown(1)
+        run_to_completion(world.manager.closing(1))
         world.process_pending()
         world.disk.kill()
         world.start()

@@ -165,7 +165,7 @@ def after_power_failure_without_checkpoints() -> CompactWorld:
 
 def after_shutdown() -> CompactWorld:
     world = durable_log()
-    world.manager.clean_shutdown(5)
+    run_to_completion(world.manager.closing(5))
     world.process_pending()
     return world
 

@@ -6,6 +6,7 @@ import pytest
 
 from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import LOST_DIRECTORY_ID, DirectoryId, NodeId, PartitionKey, TopicPartition
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.directories.meta_properties import MetaProperties, write_meta_properties
 from raftkafka.storage.log_manager import LogManager
@@ -122,7 +123,7 @@ def test_clean_shutdown_marks_only_online_directories() -> None:
     node.disk.failing = ("b",)
     with pytest.raises(ApiError):
         next(log for log in node.manager if log.directory[0] == "b").append_as_leader(bytearray(produced(b"v")), leader_epoch=0, wall_ms=1)
-    node.manager.clean_shutdown(node.broker_epoch)
+    run_to_completion(node.manager.closing(node.broker_epoch))
     for _ in range(2):
         for persist in persists(node.manager):
             node.disk.persist(persist)

@@ -9,6 +9,7 @@ from raftkafka.base.disk import DiskFile, Persist
 from raftkafka.base.errors import ApiError, CorruptRecord, DiskError
 from raftkafka.base.formats import NewerFormat
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey, TopicId, TopicPartition
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.topic import LogConfig
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.checkpoints import checkpoint_line, decode_offsets, encode_checkpoint_lines
@@ -160,7 +161,7 @@ def test_shutdown_during_loading_keeps_the_previous_clean_state() -> None:
         next(loading)
     assert not manager.ready
     manager.tick(100_000, 100_000)
-    manager.clean_shutdown(broker_epoch=9)
+    run_to_completion(manager.closing(broker_epoch=9))
     assert len(list(loading)) <= 1  # Loading ends early.
     execute_effects(manager, world.disk, [])
     assert manager.shut_down
@@ -322,7 +323,7 @@ def test_meta_properties() -> None:
 def test_clean_shutdown_flushes_the_data_and_then_the_marker() -> None:
     world = LogWorld()
     world.append(b"a")
-    world.manager.clean_shutdown(5)
+    run_to_completion(world.manager.closing(5))
     (data,) = persists(world.manager)
     assert "data/events-0/00000000000000000000.log" in data.syncs
     world.manager.persisted(data.token)
@@ -353,7 +354,7 @@ def test_clean_shutdown_makes_everything_durable() -> None:
 def test_nothing_is_appended_after_a_clean_shutdown_begins() -> None:
     world = LogWorld()
     world.append(b"a")
-    world.manager.clean_shutdown(5)
+    run_to_completion(world.manager.closing(5))
     with pytest.raises(ApiError, match="KAFKA_STORAGE_ERROR"):
         world.append(b"after the last flush")
     with pytest.raises(ApiError, match="KAFKA_STORAGE_ERROR"):
@@ -367,7 +368,7 @@ def test_nothing_is_appended_after_a_clean_shutdown_begins() -> None:
 def test_failed_flush_prevents_the_clean_shutdown_marker() -> None:
     world = LogWorld()
     world.append(b"a")
-    world.manager.clean_shutdown(5)
+    run_to_completion(world.manager.closing(5))
     (data,) = persists(world.manager)
     world.manager.persist_failed(data.token, DiskError("data/events-0", "I/O error"))
     assert world.manager.shut_down
@@ -380,7 +381,7 @@ def test_log_that_fails_to_close_prevents_the_marker_but_not_other_flushes(monke
     other = world.manager.create(OTHER_KEY, "other", SMALL, 0)
     other.append_as_leader(bytearray(produced(b"b")), leader_epoch=0, wall_ms=1000)
     fail_writes(world, monkeypatch, "data/events-0/")
-    world.manager.clean_shutdown(5)
+    run_to_completion(world.manager.closing(5))
     (data,) = persists(world.manager)
     assert "data/other-0/00000000000000000000.log" in data.syncs
     world.manager.persisted(data.token)

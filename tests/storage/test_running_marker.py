@@ -11,6 +11,7 @@ import pytest
 from raftkafka.base.disk import Persist
 from raftkafka.base.errors import DiskError
 from raftkafka.base.rules import NO_RULES, Rule, Rules
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.log_manager import LogManager
@@ -95,7 +96,7 @@ def test_data_loss_is_remembered_across_two_restarts(damage: str) -> None:
 def test_failed_sync_is_a_loss() -> None:
     """The kernel may have dropped the pages that it could not write, so the next process would not see them."""
     world = running()
-    world.manager.clean_shutdown(17)
+    run_to_completion(world.manager.closing(17))
     for output in world.manager.drain():
         if isinstance(output, Persist):
             world.manager.persist_failed(output.token, DiskError(DIRECTORY, "input/output error"))

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from raftkafka.base.disk import Persist
 from raftkafka.base.ids import PartitionKey, TopicId
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.topic import LogConfig
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.batches.compression import Compression
@@ -65,7 +66,7 @@ def write_log(
                 producer_id=9, producer_epoch=1, control_type=ControlType.ABORT, coordinator_epoch=0, timestamp=TIME + index
             )
             log.append_as_leader(marker, leader_epoch=index // 30, wall_ms=TIME, origin=AppendOrigin.COORDINATOR)
-    manager.clean_shutdown(1)
+    run_to_completion(manager.closing(1))
     for output in manager.drain():
         if isinstance(output, Persist):
             disk.persist(output)

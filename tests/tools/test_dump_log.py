@@ -12,7 +12,7 @@ from raftkafka.base.ids import DirectoryId, NodeId, TopicId
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import TIMEOUT_S
 from raftkafka.group.records import CommittedOffset, GroupMetadata, MemberMetadata, group_record, offset_record
-from raftkafka.metadata.image import MetadataImage, to_snapshot
+from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import PartitionRecord, TopicRecord, encode_batch
 from raftkafka.protocol.framing import write_message, write_versioned
 from raftkafka.protocol.messages.consumer_group_records import (
@@ -36,6 +36,7 @@ from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.record_batch import Record, build_batch
 from raftkafka.tools.run import run_tool
 from tests.java.tool_server import run_tool as run_apaches
+from tests.metadata.snapshots import to_snapshot
 from tests.tools.compare import significant_lines, without_times
 from tests.tools.segments import NAME, TIME, write_damaged, write_log
 

@@ -259,9 +259,7 @@ class MetadataPublisher:
         self._components.emit(observed("metadata-snapshot", end_offset=image.offset + 1))
 
 
-EMPTY_DELTA = MetadataDelta(
-    changed_partitions={}, created_topics={}, removed_topics={}, changed_brokers={}, changed_configs={}, features_changed=False
-)
+EMPTY_DELTA = MetadataDelta(changed_partitions={}, removed_topics={}, changed_brokers={}, changed_configs={})
 
 
 def full_delta(image: MetadataImage) -> MetadataDelta:
@@ -273,11 +271,9 @@ def full_delta_without_partitions(image: MetadataImage) -> MetadataDelta:
     """Returns the same delta as `full_delta` without the partitions, of which there may be very many."""
     return MetadataDelta(
         changed_partitions={},
-        created_topics=image.topics.by_id,
         removed_topics={},
         changed_brokers=dict.fromkeys(image.brokers),
         changed_configs=dict.fromkeys(image.configs.by_resource),
-        features_changed=True,
         quotas_changed=True,
     )
 
@@ -287,11 +283,9 @@ def snapshot_delta(before: MetadataImage, after: MetadataImage) -> MetadataDelta
     whole = full_delta(after)
     return MetadataDelta(
         changed_partitions=whole.changed_partitions,
-        created_topics={topic_id: topic for topic_id, topic in after.topics.by_id.items() if topic_id not in before.topics.by_id},
         removed_topics={topic_id: topic for topic_id, topic in before.topics.by_id.items() if topic_id not in after.topics.by_id},
         changed_brokers=dict.fromkeys((*before.brokers, *after.brokers)),
         changed_configs=dict.fromkeys((*before.configs.by_resource, *after.configs.by_resource)),
-        features_changed=True,
         quotas_changed=True,
     )
 

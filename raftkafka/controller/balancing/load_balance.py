@@ -111,14 +111,13 @@ class BalanceLimits:
 
 @attrs.frozen(kw_only=True)
 class LeaderMove:
-    """One leader move, with the loads of both brokers before and after its step."""
+    """One leader move, with the load of its source before its step, and the loads of both brokers after it."""
 
     key: PartitionKey
     name: str
     source: NodeId
     target: NodeId
     source_load: float
-    target_load: float
     source_load_after: float
     target_load_after: float
 
@@ -247,7 +246,6 @@ class _PlannerState:
                 source=source,
                 target=target,
                 source_load=before[source],
-                target_load=before[target],
                 source_load_after=self.loads[source],
                 target_load_after=self.loads[target],
             )

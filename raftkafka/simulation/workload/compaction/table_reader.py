@@ -24,7 +24,6 @@ from raftkafka.simulation.workload.recording import Recording
 from raftkafka.storage.record_batch import batches, decode_records, validate
 
 EARLIEST, LATEST = -2, -1
-FIRST_TOPIC_ID_VERSION = 13
 MAX_WAIT_MS = 300
 MAX_BYTES = 4_096
 """Fetches are small, so that producers and the log cleaner run between them."""

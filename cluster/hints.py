@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from raftkafka.base.advice import suggested_command
 
 DEFAULT_NAME = "dev"
@@ -16,3 +18,8 @@ def unusable(error: OSError) -> str:
     """Returns the error message for a cluster file or directory that cannot be accessed."""
     where = f"{error.filename}: " if error.filename else ""
     return f"{where}{error.strerror or error}. Clusters are kept in .raftkafka here; RAFTKAFKA_HOME=<folder> keeps them elsewhere."
+
+
+def short_path(path: Path) -> str:
+    """Returns the path relative to the current directory if it is inside it, else unchanged."""
+    return str(path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path)

@@ -41,6 +41,14 @@ def command_line_of(pid: int) -> str:
     return ""
 
 
+def is_alive(process: psutil.Process) -> bool:
+    """psutil compares the start time too, so a new process with the same pid does not count."""
+    try:
+        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
+    except psutil.Error:
+        return False
+
+
 def own_command_lines() -> Iterator[str]:
     """The command lines of this user's processes."""
     return map(_command_line, _own_processes())

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from pathlib import Path
 
 from raftkafka.base.tables import table
 from raftkafka.cluster.advertising import advertised_address
-from raftkafka.cluster.hints import advise
+from raftkafka.cluster.hints import advise, short_path
 from raftkafka.cluster.layout import ClusterLayout, NodeLayout, NodeState
 from raftkafka.cluster.log_causes import cause_of, has_listened
 from raftkafka.cluster.node_files import http_address, settings_of
@@ -64,8 +63,8 @@ def welcome(layout: ClusterLayout, *, nodes: str, version: str, ready_s: float |
             *([LIKE_KAFKA] if is_like_kafka(settings_of(layout.nodes[0])) else []),
             *(how_to_connect(layout) if is_secured(layout.directory) else ()),
             *([f"metrics    {metrics}"] if metrics else []),
-            f"data       {_short(layout.directory)}/node*/data   (kept by `{down}`, deleted by `{clean}`)",
-            f"logs       {_short(layout.directory)}/node*/broker.log   settings in node*/server.properties",
+            f"data       {short_path(layout.directory)}/node*/data   (kept by `{down}`, deleted by `{clean}`)",
+            f"logs       {short_path(layout.directory)}/node*/broker.log   settings in node*/server.properties",
             f"try        {advise(layout.name, 'kill', NODE=layout.nodes[0].node_id)}; {advise(layout.name, 'cluster-status')}",
             ready,
         ]
@@ -95,7 +94,7 @@ def failures_report(layout: ClusterLayout, views: Mapping[int, ClusterView | Non
     """Returns a line for each node that has contained unexpected errors, or an empty string."""
     return "\n".join(
         f"node {node.node_id}: {view.failure_count} x unexpected error ({view.last_failure}); "
-        f"see {_short(layout.directory)}/node{node.node_id}/broker.log"
+        f"see {short_path(layout.directory)}/node{node.node_id}/broker.log"
         for node in layout.nodes
         if (view := views.get(node.node_id)) is not None and view.failure_count
     )
@@ -129,10 +128,3 @@ def _quorum_role(node: NodeLayout, process: ProcessState, view: ClusterView | No
     if view.quorum.leader_id == node.node_id:
         return "leader"
     return "follower" if node.node_id in view.quorum.end_offsets or not view.quorum.end_offsets else "observer"
-
-
-def _short(path: Path) -> str:
-    try:
-        return str(path.relative_to(Path.cwd()))
-    except ValueError:
-        return str(path)

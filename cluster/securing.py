@@ -28,7 +28,7 @@ import attrs
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.java_properties import read_properties_text
 from raftkafka.broker.config.properties import parse_properties, path_value
-from raftkafka.cluster.hints import advise
+from raftkafka.cluster.hints import advise, short_path
 from raftkafka.cluster.layout import FORMAT_VERSION, ClusterError, ClusterLayout, NodeLayout, cluster_id_in
 
 if TYPE_CHECKING:
@@ -214,9 +214,9 @@ def how_to_connect(layout: ClusterLayout) -> Sequence[str]:
     password = password_in(folder / USER)
     return (
         f"secured    {USER_NAME} may use all topics and groups, {ADMIN_NAME} is a super user, and the login for the console and metrics",
-        f"java       --command-config {_short(folder / USER)}   (or {ADMIN}, which has {ADMIN_NAME}'s password)",
+        f"java       --command-config {short_path(folder / USER)}   (or {ADMIN}, which has {ADMIN_NAME}'s password)",
         "python     {" + f"'security.protocol': 'SASL_SSL', 'sasl.mechanism': 'PLAIN', 'sasl.username': '{USER_NAME}',",
-        f"            'sasl.password': '{password}', 'ssl.ca.location': '{_short(folder / TRUSTED)}'" + "}",
+        f"            'sasl.password': '{password}', 'ssl.ca.location': '{short_path(folder / TRUSTED)}'" + "}",
     )
 
 
@@ -270,10 +270,3 @@ def _write_secret(path: Path, data: bytes) -> None:
     with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600), "wb") as file:
         file.write(data)
     temporary.replace(path)
-
-
-def _short(path: Path) -> str:
-    try:
-        return str(path.relative_to(Path.cwd()))
-    except ValueError:
-        return str(path)

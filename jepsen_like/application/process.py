@@ -18,6 +18,8 @@ from pathlib import Path
 
 import psutil
 
+from raftkafka.cluster.process_table import is_alive
+
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
 _POLL_S = 0.1
 _SCAN_S = 1.0
@@ -54,7 +56,7 @@ class Command:
     def is_running(self) -> bool:
         """Whether any of the command's processes runs. Call it regularly, so that it finds those that leave the process group."""
         has_exited = self.exit_code is not None
-        self._members = set(filter(_is_alive, self._members))
+        self._members = set(filter(is_alive, self._members))
         if time.monotonic() - self._scanned_s > _SCAN_S or (has_exited and not self._members):
             self._scan()
         return not has_exited or bool(self._members)
@@ -100,7 +102,7 @@ class Command:
         """Finds the processes of the command's session, and all their descendants."""
         self._scanned_s = time.monotonic()
         children: dict[int, list[psutil.Process]] = {}
-        found = list(filter(_is_alive, self._members))
+        found = list(filter(is_alive, self._members))
         for each in psutil.process_iter():
             with contextlib.suppress(psutil.Error, OSError):
                 children.setdefault(each.ppid(), []).append(each)
@@ -108,15 +110,8 @@ class Command:
                     found.append(each)
         for each in found:
             found += children.pop(each.pid, [])
-        for each in set(filter(_is_alive, found)) - self._members:
+        for each in set(filter(is_alive, found)) - self._members:
             self._members.add(each)
             with contextlib.suppress(OSError):
                 if os.getpgid(each.pid) == each.pid != self._shell.pid:
                     self._watch(each.pid)
-
-
-def _is_alive(process: psutil.Process) -> bool:
-    try:
-        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
-    except psutil.Error:
-        return False

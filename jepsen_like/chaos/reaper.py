@@ -23,6 +23,7 @@ from types import TracebackType
 import psutil
 
 from raftkafka.base.program import module
+from raftkafka.cluster.process_table import is_alive
 
 _EXIT_TIMEOUT_S = 5.0
 
@@ -75,16 +76,9 @@ def _reap(directory: str) -> None:
         if process.is_running() or not psutil.pid_exists(process.pid):  # A group can outlive its first process.
             kill_group(process.pid)
     deadline = time.monotonic() + _EXIT_TIMEOUT_S
-    while any(map(_is_alive, watched)) and time.monotonic() < deadline:  # A node that still runs could create files again.
+    while any(map(is_alive, watched)) and time.monotonic() < deadline:  # A node that still runs could create files again.
         time.sleep(0.01)
     shutil.rmtree(directory, ignore_errors=True)
-
-
-def _is_alive(process: psutil.Process) -> bool:
-    try:
-        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
-    except psutil.NoSuchProcess:
-        return False
 
 
 if __name__ == "__main__":

@@ -13,6 +13,7 @@ from raftkafka.base.advice import suggested_command
 from raftkafka.base.data_files import COUNTEREXAMPLES
 from raftkafka.base.rule_texts import RULE_TEXTS, Area
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule, UnknownRule, rule_named
+from raftkafka.cluster.hints import short_path
 
 WIDTH = 110
 BREAKS = "# Breaks: "
@@ -111,7 +112,7 @@ def _rule_lines(rule: Rule) -> Iterator[str]:
         yield "No counter-example is stored. Look for one with"
         yield f"  {suggested_command('sim-many', BREAK=rule.value)}"
         return
-    shown = _shown(path)
+    shown = short_path(path)
     yield ""
     yield "The smallest stored counter-example:"
     yield ""
@@ -119,14 +120,6 @@ def _rule_lines(rule: Rule) -> Iterator[str]:
     yield ""
     yield "Repeat it with"
     yield f"  {suggested_command('sim', PLAN=shown)}"
-
-
-def _shown(path: Path) -> str:
-    """Returns the path relative to the current directory if it is inside it, else unchanged."""
-    try:
-        return str(path.relative_to(Path.cwd()))
-    except ValueError:
-        return str(path)
 
 
 def _counterexample(rule: Rule) -> Path:

@@ -19,6 +19,7 @@ import trio
 
 from raftkafka.cluster.layout import HOST, ClusterError
 from raftkafka.cluster.ports import listen
+from raftkafka.cluster.process_table import is_alive
 from raftkafka.testing.cluster import Cluster
 from raftkafka.testing.http_api.session import Session
 
@@ -41,7 +42,7 @@ def run_disposable(cluster: Cluster, *, with_api: bool, parent_pid: int, output:
 
 async def _serve(session: Session, with_api: bool, parent: psutil.Process, output: Callable[[str], None]) -> None:
     async def until_the_end() -> None:
-        while not session.closing.is_set() and _is_alive(parent):  # noqa: ASYNC110 (another process has no event to wait for)
+        while not session.closing.is_set() and is_alive(parent):  # noqa: ASYNC110 (another process has no event to wait for)
             await trio.sleep(_POLL_S)
 
     description = {**session.describe(), "pid": os.getpid()}
@@ -65,11 +66,3 @@ async def _serve(session: Session, with_api: bool, parent: psutil.Process, outpu
     output(json.dumps({**description, "api_url": url, "api_token": token}))
     app = application(session, token=token)
     await serve(app, config, shutdown_trigger=until_the_end, mode="asgi")  # type: ignore[arg-type]  # hypercorn has its own ASGI types
-
-
-def _is_alive(process: psutil.Process) -> bool:
-    """psutil compares the start time too, so a new process with the same pid does not count."""
-    try:
-        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
-    except psutil.NoSuchProcess:
-        return False

@@ -111,8 +111,7 @@ def log_time() -> str:
 
 def log_warning(message: str, logger: str) -> None:
     """Logs a warning to stderr like Apache Kafka's tools, with the time, the message and the logger."""
-    now = datetime.now().astimezone()
-    print(f"[{now:%Y-%m-%d %H:%M:%S},{now.microsecond // 1000:03d}] WARN {message} ({logger})", file=sys.stderr)
+    print(f"{log_time()} WARN {message} ({logger})", file=sys.stderr)
 
 
 def _row(code: int) -> tuple[str, str]:

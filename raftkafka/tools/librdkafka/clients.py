@@ -18,7 +18,6 @@ import socket
 import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from datetime import datetime
 from types import FrameType
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -28,7 +27,7 @@ from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.tools.command_line.properties_file import librdkafka_settings, resolved
 from raftkafka.tools.errors import ToolError, UsageError
-from raftkafka.tools.java.errors import PACKAGE, default_message, exception_name
+from raftkafka.tools.java.errors import PACKAGE, default_message, exception_name, log_time
 from raftkafka.tools.java.settings import check_producer, check_values, may_be_idempotent
 
 if TYPE_CHECKING:
@@ -193,8 +192,7 @@ def end_on_sigterm() -> None:
 
 def log(level: str, text: str, logger: str, error: str = "") -> None:
     """Logs a line to stderr in the format of Apache Kafka's tools. `error` is printed on its own line, like a Java exception."""
-    now = datetime.now().astimezone()
-    print(f"[{now:%Y-%m-%d %H:%M:%S},{now.microsecond // 1000:03d}] {level} {text} ({logger})", file=sys.stderr)
+    print(f"{log_time()} {level} {text} ({logger})", file=sys.stderr)
     if error:
         print(error, file=sys.stderr)
 

@@ -90,3 +90,23 @@ def _values(skipped: list[int]) -> str:
     shown = ", ".join(map(str, skipped[:SHOWN]))
     noun = "value" if len(skipped) == 1 else "values"
     return f"{noun} {shown}" + (f" and {len(skipped) - SHOWN} more" if len(skipped) > SHOWN else "")
+
+
+def pipelined_sends(indexed: HistoryIndex) -> Iterator[Anomaly]:
+    """Compares each send that names its producer with that producer's previous send to the same key.
+
+    `external_sends` and `realtime` compare only sends that did not overlap. This check also covers those that were in flight together.
+    """
+    last: dict[tuple[int | None, str], tuple[int, int, Completion]] = {}
+    for each in sorted((each for each in indexed.completions if each.producer is not None), key=lambda each: each.invoke_index):
+        for key, offset, value in each.sends:
+            if offset is None:
+                continue
+            before = last.get((each.producer, key))
+            if before is not None and before[2] is not each and offset <= before[0]:
+                text = (
+                    f"producer {each.producer} sent {before[1]} to {key} and later {value}, "
+                    f"but {value} got offset {offset} and {before[1]} got offset {before[0]}"
+                )
+                yield Anomaly(kind="nonmonotonic-pipelined-send", key=key, text=text, operations=(*before[2].operations, *each.operations))
+            last[each.producer, key] = (offset, value, each)

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from jepsen_like.checker.availability import availability
 from jepsen_like.checker.consumption import consume_counts
 from jepsen_like.checker.cycles import cycles
-from jepsen_like.checker.external_order import external_polls, external_sends
+from jepsen_like.checker.external_order import external_polls, external_sends, pipelined_sends
 from jepsen_like.checker.group_offsets import group_offset_anomalies
 from jepsen_like.checker.group_reads import not_consumed
 from jepsen_like.checker.internal_order import internal_polls, internal_sends
@@ -25,7 +25,6 @@ from jepsen_like.checker.leaders import acknowledging_nodes, two_leaders
 from jepsen_like.checker.lost_writes import lost_writes
 from jepsen_like.checker.operations import HistoryIndex, index_history
 from jepsen_like.checker.outages import outages
-from jepsen_like.checker.pipelined_order import pipelined_sends
 from jepsen_like.checker.processing import processing_anomalies
 from jepsen_like.checker.read_values import aborted_reads, invented_reads, precommitted_reads
 from jepsen_like.checker.realtime import nonmonotonic_realtime, realtime_lags

@@ -1,4 +1,4 @@
-"""`raftkafka chaos`, which `make chaos` calls. Exit codes: 0 passed, 1 failed, 2 bad input, 3 unknown."""
+"""`raftkafka chaos`, which `make chaos` calls, and `raftkafka check`. Exit codes: 0 passed, 1 failed, 2 bad input, 3 unknown."""
 
 from __future__ import annotations
 
@@ -226,3 +226,22 @@ def _command_line(context: click.Context) -> str:
         else:
             words += [parameter.opts[0]] if isinstance(value, bool) else [parameter.opts[0], shlex.quote(str(value))]
     return " ".join(words)
+
+
+@click.command("check")
+@click.argument("history", type=click.Path(path_type=Path))
+@click.option(
+    "--out", type=click.Path(path_type=Path), callback=writable_folder, metavar="DIRECTORY", help="Also write SVG plots to this directory."
+)
+def check(history: Path, out: Path | None) -> None:
+    """Check a recorded client history for consistency.
+
+    HISTORY is a file of JSON lines with the operations of the clients and their results.
+
+    Exit codes: 0 valid, 1 invalid, 2 bad input, 3 unknown (no record was produced, or none was consumed).
+    """
+    from jepsen_like.command import BAD_INPUT, check_command
+
+    code, text = check_command(history, out)
+    click.echo(text, nl=False, err=code == BAD_INPUT)
+    sys.exit(code)

@@ -11,8 +11,7 @@ from pathlib import Path
 import click
 
 from raftkafka.cli.balance_command import balance
-from raftkafka.cli.chaos_commands import chaos
-from raftkafka.cli.check_command import check
+from raftkafka.cli.chaos_commands import chaos, check
 from raftkafka.cli.cluster_commands import cluster_group
 from raftkafka.cli.console_command import console
 from raftkafka.cli.elastic_commands import roll, scale_in, scale_out, secure, wipe

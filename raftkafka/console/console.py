@@ -5,16 +5,20 @@ Each feature has its own module (`topics`, `groups`, ...) with a function `route
 
 from __future__ import annotations
 
+import shlex
+import shutil
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from importlib import metadata
+from pathlib import Path
 from typing import Any
 
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 
+from raftkafka.base.program import program
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.console.commands import command_prefixes
 from raftkafka.console.handlers import json_handler, read_json_body
 from raftkafka.console.polling.event_log import EventLog
 from raftkafka.console.polling.health import effective_min_isr, node_state, partition_state, serving_nodes
@@ -160,3 +164,20 @@ class Console:
 def event_stream(events: AsyncIterator[str]) -> Response:
     """Returns a response that streams server-sent events until the page closes the connection."""
     return StreamingResponse(events, 200, {"cache-control": "no-store"}, "text/event-stream")
+
+
+def command_prefixes() -> dict[str, str]:
+    """Returns `program`, the shell words that run `raftkafka`, and `tools`, the folder with Kafka's scripts if this is a checkout.
+
+    The page uses them to show commands that can be pasted into a terminal.
+    """
+    return {"program": _program(), "tools": "bin/" if Path("bin/kafka-topics.sh").exists() else ""}
+
+
+def _program() -> str:
+    if shutil.which("raftkafka"):
+        return "raftkafka"
+    script = Path(sys.executable).with_name("raftkafka")
+    if not script.exists():
+        return shlex.join(program())
+    return shlex.quote(str(script.relative_to(Path.cwd()) if Path.cwd() in script.parent.parents else script))

@@ -16,7 +16,7 @@ from confluent_kafka import AcknowledgeType, KafkaError, Message, ShareConsumer
 from raftkafka.tools.command_line.options import OptionParser, Options, flag, value
 from raftkafka.tools.command_line.properties_file import parse_settings, read_properties, resolved
 from raftkafka.tools.console_consumer.command_line import FORMATTER_PROPERTIES, SHARED_OPTIONS, formatter_properties
-from raftkafka.tools.console_consumer.errors import FormatError
+from raftkafka.tools.console_consumer.deserializers import FormatError
 from raftkafka.tools.console_consumer.formatters import DEFAULT_FORMATTER, Formatter, make_formatter
 from raftkafka.tools.errors import UsageError
 from raftkafka.tools.librdkafka.clients import check_bootstrap, end_on_sigterm, java_error, log, open_share_consumer, startup_error

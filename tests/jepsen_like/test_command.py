@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from jepsen_like.__main__ import main
 from jepsen_like.history import History, HistoryError, HistoryWriter, read_history
-from raftkafka.cli.check_command import check
+from raftkafka.cli.chaos_commands import check
 from tests.jepsen_like.build import Script
 
 

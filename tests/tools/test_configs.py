@@ -15,7 +15,7 @@ import attrs
 import pytest
 
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.tools.configs.key_list import settable_keys
+from raftkafka.tools.configs.options import settable_keys
 from raftkafka.tools.configs.settings_text import parse_pairs
 from raftkafka.tools.errors import ToolError
 from tests.cluster.real_cluster import RealCluster

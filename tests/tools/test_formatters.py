@@ -8,8 +8,7 @@ import pytest
 from confluent_kafka import Message
 
 from raftkafka.group.records import CommittedOffset, GroupMetadata, group_record, offset_record
-from raftkafka.tools.console_consumer.deserializers import SerializationError, deserializer
-from raftkafka.tools.console_consumer.errors import FormatError
+from raftkafka.tools.console_consumer.deserializers import FormatError, SerializationError, deserializer
 from raftkafka.tools.console_consumer.formatters import make_formatter, shows_only_values
 
 DEFAULT = "org.apache.kafka.tools.consumer.DefaultMessageFormatter"

@@ -9,18 +9,17 @@ import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from jepsen_like.chaos.clients.group_members import ClassicMember, ConsumerMember
 from jepsen_like.chaos.clients.pipelined_producer import PipelinedProducer, ProducerWithoutRetries
-from jepsen_like.chaos.clients.read_back import read_back
 from jepsen_like.chaos.clients.session import CLOSING_THREAD
-from jepsen_like.chaos.clients.share_worker import ShareWorker
+from jepsen_like.chaos.clients.share_worker import ShareWorker, drain_share_group
 from jepsen_like.chaos.clients.topics import create_topics, delete_topics, warm_up
-from jepsen_like.chaos.clients.transactional_worker import TransactionalWorker
-from jepsen_like.chaos.clients.worker import ClientKind, ClientTask, UniqueNumbers, WorkerContext
-from jepsen_like.chaos.clients.workload import PlainWorker
+from jepsen_like.chaos.clients.transactional_worker import COPY_KEYS, TransactionalWorker, end_transactions
+from jepsen_like.chaos.clients.worker import ClientKind, ClientTask, Consumers, UniqueNumbers, WorkerContext
+from jepsen_like.chaos.clients.workload import PlainWorker, final_reads
 from jepsen_like.history import OpType
 
 _HEARTBEAT_INTERVAL_S = 1.0
@@ -34,6 +33,20 @@ def _probe_leaders(context: WorkerContext) -> None:
     probe_leaders(context)
 
 
+def _read_back(context: WorkerContext) -> Iterator[str]:
+    """The last client of a run. It ends the open transactions and reads every partition, so that the checker can tell what was lost.
+
+    Yields a sentence for each step that did not complete.
+    """
+    settings = context.settings
+    for transactional_id in end_transactions(context):
+        yield f"The last transaction of {transactional_id} could not be ended."
+    if settings.consumers is Consumers.SHARE and not drain_share_group(context):
+        yield "The share group did not consume all records in time."
+    if not final_reads(context, [*settings.keys, *(COPY_KEYS if settings.transactional_workers else ())]):
+        yield "The final reads did not get past every known offset."
+
+
 _PROGRAMS: Mapping[ClientKind, Callable[[WorkerContext], Iterable[str] | None]] = {
     ClientKind.PLAIN: lambda context: PlainWorker(context).run(),
     ClientKind.TRANSACTIONAL: lambda context: TransactionalWorker(context).run(),
@@ -45,7 +58,7 @@ _PROGRAMS: Mapping[ClientKind, Callable[[WorkerContext], Iterable[str] | None]] 
     ClientKind.PROBE: _probe_leaders,
     ClientKind.CREATE_TOPICS: create_topics,
     ClientKind.WARM_UP: warm_up,
-    ClientKind.READ_BACK: read_back,
+    ClientKind.READ_BACK: _read_back,
     ClientKind.DELETE_TOPICS: delete_topics,
 }
 """What each kind of client runs. A program may return sentences for the report."""

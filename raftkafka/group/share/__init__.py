@@ -4,7 +4,7 @@ Read `group.modern` first, and then these modules in order:
 
     share_group, changes     the replicated state, and the records that change it
     heartbeat                ShareGroupHeartbeat: a member joins, keeps its session alive and leaves
-    target, assignor         compute the target assignment
+    target                   computes the target assignment
     partition_states         initializes and deletes share-partition state in the share coordinator
     offsets, describing      admin requests
 

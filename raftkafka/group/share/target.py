@@ -6,21 +6,26 @@ Sources: KIP-932; Apache Kafka's GroupMetadataManager. The metadata hash is comp
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import count
 
 import attrs
 
-from raftkafka.base.ids import TopicId
+from raftkafka.base.ids import PartitionKey, TopicId, partition_keys
 from raftkafka.base.scheduler import INLINE_BUDGET_US
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
 from raftkafka.group.modern.target import US_PER_TARGET, assign_in_background, assign_now, update_group_epoch
 from raftkafka.group.modern.values import INITIAL_GROUP_EPOCH, NO_PARTITIONS, Assigning
-from raftkafka.group.share.assignor import US_PER_PARTITION, assign_simple
 from raftkafka.group.share.changes import StatesChange
 from raftkafka.group.share.share_group import ShareDraft, ShareGroup
+
+AT_ONCE = 200
+"""The number of partitions that one step assigns."""
+US_PER_PARTITION = 2
+"""The estimated CPU time, in microseconds, to assign one partition."""
 
 
 def refresh_group_epoch(draft: ShareDraft, topics: TopicResolver, *, changed: bool) -> None:
@@ -89,3 +94,38 @@ def readable_counts(group: ShareGroup) -> dict[TopicId, int]:
         topic_id: next(number for number in count() if number not in topic.partitions)
         for topic_id, topic in group.states.initialized.items()
     }
+
+
+def assign_simple(wanted: Mapping[str, Collection[TopicId]], counts: Mapping[TopicId, int]) -> Assigning:
+    """The `simple` assignor. `wanted` has each member's subscribed topics, and `counts` the partition count of each topic.
+
+    Each partition gets one member in round-robin order, and members that are left over share partitions with others. Unlike Apache Kafka's,
+    the assignor is not sticky, because members have no state to hand over.
+    """
+    assigned: dict[str, set[PartitionKey]] = {member_id: set() for member_id in sorted(wanted)}
+    turn = 0
+    for topic_id in sorted(counts):
+        members = [member_id for member_id in assigned if topic_id in wanted[member_id]]
+        yield 1 + len(wanted) // 10
+        for start in range(0, counts[topic_id] if members else 0, AT_ONCE):
+            partitions = range(start, min(start + AT_ONCE, counts[topic_id]))
+            for partition in partition_keys(topic_id, partitions):
+                assigned[members[turn % len(members)]].add(partition)
+                turn += 1
+            yield US_PER_PARTITION * len(partitions)
+    for position, (member_id, read) in enumerate(assigned.items()):
+        if not read:
+            read.update(_choice(position, sorted(wanted[member_id]), counts))
+    yield 1 + len(wanted)
+    return {member_id: frozenset(read) for member_id, read in assigned.items()}
+
+
+def _choice(position: int, topics: Sequence[TopicId], counts: Mapping[TopicId, int]) -> Iterator[PartitionKey]:
+    """Yields one partition of these topics, chosen by `position`, or nothing if they have no partitions."""
+    total = sum(counts.get(topic_id, 0) for topic_id in topics)
+    position %= total or 1
+    for topic_id in topics:
+        if position < counts.get(topic_id, 0):
+            yield PartitionKey(topic_id, position)
+            return
+        position -= counts.get(topic_id, 0)

@@ -24,12 +24,12 @@ Sources: joptsimple 5.0 as Apache Kafka 4.3.1's tools use it: exit codes, error 
 from __future__ import annotations
 
 import sys
+import textwrap
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 
 import attrs
 
-from raftkafka.tools.command_line.help_text import help_text
 from raftkafka.tools.errors import ToolError, UsageError
 
 __all__ = ["Option", "OptionParser", "Options", "ToolError", "UsageError", "flag", "value"]
@@ -38,6 +38,9 @@ KAFKA_VERSION = "4.3.1"
 """The output of `--version`: the Apache Kafka version whose tools these tools mirror."""
 
 T = TypeVar("T")
+
+_WIDTH = 100
+_NAME_WIDTH = 34
 
 
 @attrs.frozen(kw_only=True)
@@ -189,12 +192,18 @@ class OptionParser:
         return Options(given=given, declared=declared, rest=tuple(rest))
 
     def help(self) -> str:
-        """Returns the help text."""
-        return help_text(
-            summary=self.summary,
-            examples=self.examples,
-            options=sorted((_shown(option) for option in (*self.options, _HELP, _VERSION)), key=lambda each: each[0]),
-        )
+        """Returns the help text: examples first, then the summary, then the options in two columns."""
+        lines = [
+            f"Example{'s' if len(self.examples) > 1 else ''}:",
+            *(f"  {each}" for each in self.examples),
+            "",
+            self.summary,
+            "",
+            "Options:",
+        ]
+        for name, explanation in sorted(map(_shown, (*self.options, _HELP, _VERSION))):
+            lines.extend(_option_lines(name, explanation))
+        return "\n".join(lines)
 
 
 _HELP = flag("help", "Print this help.", "h")
@@ -227,3 +236,13 @@ def _shown(option: Option) -> tuple[str, str]:
         names += f" <{option.argument}>" if not option.optional_argument else f" [{option.argument}]"
     default = f" (default: {option.default})" if option.default is not None else ""
     return names, option.help + default
+
+
+def _option_lines(name: str, explanation: str) -> list[str]:
+    """Keeps explicit line breaks, so that an option's help can contain a list or JSON."""
+    wrapper = textwrap.TextWrapper(_WIDTH - _NAME_WIDTH - 4, break_on_hyphens=False)
+    wrapped = [line for paragraph in explanation.split("\n") for line in wrapper.wrap(paragraph) or [""]]
+    if len(name) > _NAME_WIDTH:
+        return [f"  {name}", *(f"  {'':{_NAME_WIDTH}}  {line}" for line in wrapped)]
+    first, *others = wrapped
+    return [f"  {name:<{_NAME_WIDTH}}  {first}", *(f"  {'':{_NAME_WIDTH}}  {line}" for line in others)]

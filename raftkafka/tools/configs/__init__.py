@@ -24,8 +24,7 @@ from raftkafka.client.connection import RequestFailed
 from raftkafka.tools.admin import command_config, run_admin
 from raftkafka.tools.command_line.properties_file import without_secrets
 from raftkafka.tools.configs.entities import CLIENTS, IPS, USERS, Entities, named_entities
-from raftkafka.tools.configs.key_list import key_list
-from raftkafka.tools.configs.options import PARSER, check
+from raftkafka.tools.configs.options import PARSER, check, key_list
 from raftkafka.tools.configs.quotas import alter_quotas, describe_quotas
 from raftkafka.tools.configs.resources import alter_resource, describe_resources
 from raftkafka.tools.configs.settings_text import Change, change_of

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Sequence
 from confluent_kafka import Consumer, KafkaError, KafkaException, Message, TopicPartition
 
 from raftkafka.tools.console_consumer.command_line import PARSER, CommandLine, read_command_line
-from raftkafka.tools.console_consumer.errors import FormatError
+from raftkafka.tools.console_consumer.deserializers import FormatError
 from raftkafka.tools.console_consumer.formatters import Formatter, make_formatter, null_literal, shows_only_values
 from raftkafka.tools.errors import UsageError
 from raftkafka.tools.librdkafka.clients import (

@@ -20,6 +20,10 @@ class SerializationError(Exception):
     """The bytes are invalid for the deserializer. The message matches Apache Kafka's."""
 
 
+class FormatError(Exception):
+    """A record cannot be formatted. The message has the form of a Java exception, with a class name."""
+
+
 def deserializer(class_name: str) -> Deserializer | None:
     """Returns the deserializer for a class name, or None if it is not a built-in Kafka deserializer."""
     return _DESERIALIZERS.get(class_name.removeprefix(PACKAGE))

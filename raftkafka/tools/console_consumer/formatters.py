@@ -14,8 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 from confluent_kafka import TIMESTAMP_CREATE_TIME, TIMESTAMP_LOG_APPEND_TIME, Message
 
-from raftkafka.tools.console_consumer.deserializers import Deserializer, SerializationError, deserializer
-from raftkafka.tools.console_consumer.errors import FormatError
+from raftkafka.tools.console_consumer.deserializers import Deserializer, FormatError, SerializationError, deserializer
 
 PACKAGE = "org.apache.kafka.tools.consumer."
 DEFAULT_FORMATTER = PACKAGE + "DefaultMessageFormatter"

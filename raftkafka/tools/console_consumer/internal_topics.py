@@ -11,7 +11,7 @@ from confluent_kafka import Message
 
 from raftkafka.base.errors import DecodeError
 from raftkafka.protocol.json_form import compact
-from raftkafka.tools.console_consumer.errors import FormatError
+from raftkafka.tools.console_consumer.deserializers import FormatError
 from raftkafka.tools.coordinator_json import (
     KEY_CLASSES,
     TRANSACTION_KEY_CLASSES,

@@ -26,9 +26,8 @@ from raftkafka.tools.reassign_partitions.cancelling import cancel
 from raftkafka.tools.reassign_partitions.executing import execute
 from raftkafka.tools.reassign_partitions.failure import Failed, Terse
 from raftkafka.tools.reassign_partitions.generating import generate
-from raftkafka.tools.reassign_partitions.listing import list_reassignments
 from raftkafka.tools.reassign_partitions.options import PARSER, check
-from raftkafka.tools.reassign_partitions.verifying import verify
+from raftkafka.tools.reassign_partitions.verifying import list_reassignments, verify
 
 _ACTIONS: Mapping[str, Callable[[ClusterClient, Options], Awaitable[None]]] = {
     "verify": verify,

@@ -1,4 +1,4 @@
-"""--verify: reports the progress of a plan, and removes the throttles once no reassignment is in progress."""
+"""--list and --verify: report the progress of reassignments. --verify also removes the throttles once no reassignment is in progress."""
 
 from __future__ import annotations
 
@@ -11,6 +11,20 @@ from raftkafka.tools.reassign_partitions.cluster_state import Reassignment, know
 from raftkafka.tools.reassign_partitions.directory_moves import directory_moves
 from raftkafka.tools.reassign_partitions.plan_json import Plan, parse_plan, read_json_file
 from raftkafka.tools.reassign_partitions.throttles import clear_throttles
+
+
+async def list_reassignments(cluster: ClusterClient, _: Options) -> None:
+    """Prints the reassignments in progress."""
+    moving = await partition_reassignments(cluster)
+    if not moving:
+        print("No partition reassignments found.")
+        return
+    print("Current partition reassignments:")
+    for partition in sorted(moving):
+        state = moving[partition]
+        adding = f" adding: {_joined(state.adding)}." if state.adding else ""
+        removing = f" removing: {_joined(state.removing)}." if state.removing else ""
+        print(f"{partition}: replicas: {_joined(state.replicas)}.{adding}{removing}")
 
 
 async def verify(cluster: ClusterClient, options: Options) -> None:

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.scheduler import run_to_completion
-from raftkafka.group.share.assignor import assign_simple
+from raftkafka.group.share.target import assign_simple
 
 TOPICS = [TopicId(bytes([number] * 16)) for number in (1, 2, 3)]
 

@@ -5,7 +5,7 @@ Invariants
 - No value is written twice in a run.
 - Every completed operation, except for an empty poll, adds a line to the trace.
 
-Source: docs/checker.md.
+Source: docs/chaos/checker.md.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ A producer that is `like_librdkafka` recovers from a sequence gap in any partiti
 and resending every unacknowledged batch with new sequence numbers. A leader cannot recognize these as duplicates, so the cluster must not
 provoke this while it holds a batch for which the producer has no acknowledgement.
 
-Sources: KIP-98 (producer ids), KIP-360 (a producer that loses a batch bumps its epoch), docs/checker.md (result classes).
+Sources: KIP-98 (producer ids), KIP-360 (a producer that loses a batch bumps its epoch), docs/chaos/checker.md (result classes).
 """
 
 from __future__ import annotations

@@ -61,7 +61,6 @@ from raftkafka.raft.lease import followed_epoch
 from raftkafka.raft.node import NotLeader
 from raftkafka.raft.voters import Voter
 from raftkafka.replication.replica_manager import ReplicaManager
-from raftkafka.replication.values import TopicReplicationConfig
 from raftkafka.security.authorizer import Authorizer, authorizer_of, may_act_for_cluster
 from raftkafka.security.listener_keys import keys_of_listener
 from raftkafka.security.sasl import sasl_settings
@@ -509,15 +508,11 @@ def _replicas(
     scheduler: CooperativeScheduler,
     failures: Failures,
 ) -> ReplicaManager:
-    def topic_config(image: MetadataImage, topic: str) -> TopicReplicationConfig:
-        log = resolver.topic(image.configs, topic)
-        return TopicReplicationConfig(min_insync_replicas=log.min_insync_replicas, log=log)
-
     return ReplicaManager(
         node_id=config.node_id,
         logs=logs,
         settings=attrs.evolve(config, disabled_rules=_skipped_rules(config)),
-        topic_config=topic_config,
+        topic_config=lambda image, topic: resolver.topic(image.configs, topic),
         rng=child_rng(rng),
         scheduler=scheduler,
         failures=failures,

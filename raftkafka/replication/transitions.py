@@ -20,6 +20,7 @@ from raftkafka.base.ids import NO_NODE, PartitionKey, TopicId
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
 from raftkafka.base.scheduler import INLINE_BUDGET_US, CooperativeScheduler
+from raftkafka.config.topic import LogConfig
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.metadata.image import MetadataDelta, MetadataImage, PartitionRegistration
 from raftkafka.metadata.topics import TopicImage
@@ -30,7 +31,7 @@ from raftkafka.replication.follower import become_follower
 from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.ports import Logs
 from raftkafka.replication.replicas import Replicas
-from raftkafka.replication.values import LeadershipGained, LeadershipLost, TopicReplicationConfig
+from raftkafka.replication.values import LeadershipGained, LeadershipLost
 
 SEND_EVERY_US = 500
 """How much work may pass between sending fetches, so that followers start fetching while other replicas are still being created."""
@@ -41,7 +42,7 @@ CONFIGURE_US = 20
 CHECK_US = 1
 """The estimated times to create a log, assume a role, remove a replica, reconfigure it, and find that nothing needs to be done."""
 
-TopicConfig = Callable[[MetadataImage, str], TopicReplicationConfig]
+TopicConfig = Callable[[MetadataImage, str], LogConfig]
 
 
 class Transitions:
@@ -193,9 +194,9 @@ class Transitions:
         try:
             if log is None:
                 directory_id = registration.directory(replicas.node_id)
-                log = self._logs.create(key, topic, config.log, now_ms, directory_id=directory_id, is_new=is_new)
+                log = self._logs.create(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new)
             else:
-                log.configure(config.log)
+                log.configure(config)
                 high_watermark = self._logs.checkpointed_high_watermark(key)
         except (ApiError, DiskError) as error:
             replicas.outputs.append(observed("log-not-created", partition=f"{topic}-{key.partition}", error=str(error)))
@@ -317,7 +318,7 @@ class Transitions:
                 continue
             config = self._topic_config(self._replicas.image, partition.topic)
             waited_for_disk = not partition.can_ack_whole_log
-            partition.log.configure(config.log)
+            partition.log.configure(config)
             if waited_for_disk and partition.can_ack_whole_log:
                 self._replicas.flushed[key] = None  # `flush.messages` was relaxed, so requests no longer wait for a flush.
             partition.request_flush_if_needed()

@@ -12,18 +12,9 @@ import attrs
 from raftkafka.base.disk import Buffer
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.base.observed import ObservedEvent
-from raftkafka.config.topic import LogConfig
 from raftkafka.metadata.control_messages import AlterPartition
 from raftkafka.protocol.fetch_codec import FetchPartitionResult, FetchRequestData
 from raftkafka.protocol.produce_codec import ProducePartitionResult
-
-
-@attrs.frozen(kw_only=True)
-class TopicReplicationConfig:
-    """The effective topic configs that replication uses."""
-
-    min_insync_replicas: int
-    log: LogConfig
 
 
 @attrs.define(slots=True)

@@ -41,7 +41,7 @@ from raftkafka.replication import values
 from raftkafka.replication.fetch_service import UNREAD_FOLLOWER_LINGER_MS
 from raftkafka.replication.partition import Leader, Partition
 from raftkafka.replication.replica_manager import ReplicaManager
-from raftkafka.replication.values import FetchDone, FetchReply, ProduceEntry, TopicReplicationConfig
+from raftkafka.replication.values import FetchDone, FetchReply, ProduceEntry
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import Record as LogRecord
@@ -103,7 +103,7 @@ class Node:
             node_id=self.node_id,
             logs=self.logs,
             settings=self.settings,
-            topic_config=lambda image, topic: TopicReplicationConfig(min_insync_replicas=self.min_insync_replicas, log=self.log_config),
+            topic_config=lambda image, topic: attrs.evolve(self.log_config, min_insync_replicas=self.min_insync_replicas),
             rng=random.Random(self.node_id),
             scheduler=self.scheduler,
         )

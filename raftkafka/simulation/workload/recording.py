@@ -147,8 +147,8 @@ class Recording:
         self._recorder.complete(index, time_ns=self.heap.now_us * NS_PER_US, type=outcome, value=value, error=error)
         f = self._begun.pop(index)
         if text:
-            parts = [named(f"events.named.{f}", f), text, phrase(f"events.outcome.{outcome.value}")]
-            self._trace.line(who, joined(" ", [*parts, error_text(error)] if error else parts))
+            line = joined(" ", [named(f"events.named.{f}", f), text, phrase(f"events.outcome.{outcome.value}")])
+            self._trace.line(who, phrase("events.with-error", operation=line, error=error_text(error)) if error else line)
         if self.on_operation is not None and outcome is OpType.OK:
             self.on_operation(f, value)
 

@@ -201,7 +201,8 @@ def test_write_and_read_are_separate_permissions() -> None:
 def test_topic_write_permission_does_not_cover_transactional_ids() -> None:
     node = secured_node()
     allow(node, "ann", Operation.WRITE)
-    data = TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(index=0, records=build_batch([record(b"x")]))])
+    batch = build_batch([record(b"x")], producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
+    data = TopicProduceData(name=TOPIC, partition_data=[PartitionProduceData(index=0, records=batch)])
     request = ProduceRequest(transactional_id="payments", acks=-1, timeout_ms=1_000, topic_data=[data])
     response = node.request(request, ProduceResponse, version=9, connection=connect(node, "ann"))
     assert response.responses[0].partition_responses[0].error_code == ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED

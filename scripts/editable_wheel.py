@@ -1,4 +1,4 @@
-"""Writes a wheel that installs this checkout in editable mode into the given directory, and prints its path.
+"""Writes a wheel that installs this checkout in editable mode into the given directory.
 
 `pip install --editable .` has the same result, but first installs the build backend into a temporary environment. That takes longer than
 installing all runtime dependencies.
@@ -12,7 +12,7 @@ import zipfile
 from pathlib import Path
 
 
-def write_wheel(checkout: Path, directory: Path) -> Path:
+def write_wheel(checkout: Path, directory: Path) -> None:
     project = tomllib.loads((checkout / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     release = f"{project['name']}-{project['version']}"
     info = f"{release}.dist-info"
@@ -36,8 +36,7 @@ def write_wheel(checkout: Path, directory: Path) -> Path:
     with zipfile.ZipFile(path, "w") as wheel:
         for name, lines in files.items():
             wheel.writestr(name, "".join(f"{line}\n" for line in lines))
-    return path
 
 
 if __name__ == "__main__":
-    sys.stdout.write(f"{write_wheel(Path(__file__).resolve().parent.parent, Path(sys.argv[1]))}\n")
+    write_wheel(Path(__file__).resolve().parent.parent, Path(sys.argv[1]))

@@ -58,3 +58,27 @@ def test_uv_is_preferred_and_pip_is_the_fallback(tmp_path, uv_exit_code, variabl
     assert calls.read_text().split() == expected
     # The fake installers install nothing, and the script must not mark such an environment as ready.
     assert done.returncode != 0 and not (tmp_path / ".venv/.runtime").exists()
+
+
+def run_setup_with_fake_uv(checkout: Path, uv: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    shutil.copytree(ROOT / "scripts", checkout / "scripts")
+    shutil.copy(ROOT / "pyproject.toml", checkout)
+    (checkout / "uv").write_text(f"#!/bin/sh\n{uv}\n")
+    (checkout / "uv").chmod(0o755)
+    environment = {"PATH": f"{checkout}{os.pathsep}{os.environ['PATH']}", "PYTHON": sys.executable, **variables}
+    command = ["bash", "scripts/setup", "runtime"]
+    return subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True, start_new_session=True)
+
+
+def test_python_starts_in_the_c_locale_from_a_checkout_with_a_korean_name(tmp_path):
+    checkout = tmp_path / "내 카프카"
+    run_setup_with_fake_uv(checkout, 'for folder in .venv/lib/*/site-packages; do pwd > "$folder/_raftkafka.pth"; done', LC_ALL="C")
+    check = "import os, sys; assert os.getcwd() in sys.path"
+    subprocess.run([".venv/bin/python", "-P", "-c", check], cwd=checkout, env={"LC_ALL": "C"}, check=True)
+
+
+def test_ctrl_c_during_the_installation_prints_no_traceback(tmp_path):
+    # The fake installer makes the next Python process interrupt its process group, as Ctrl-C does.
+    uv = 'for folder in .venv/lib/*/site-packages; do echo "import os, time; os.killpg(0, 2); time.sleep(1)" > "$folder/a.pth"; done'
+    done = run_setup_with_fake_uv(tmp_path, uv)
+    assert (done.returncode, "Traceback" in done.stderr, "Run the command again" in done.stderr) == (130, False, True), done.stderr

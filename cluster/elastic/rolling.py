@@ -85,7 +85,7 @@ async def _restart(layout: ClusterLayout, node: NodeLayout, ports: Reservation) 
 
 
 class Restarted:
-    """The nodes that this rolling restart has completed, with their pids. A node whose pid has changed since counts as not done."""
+    """The nodes that this rolling restart has completed, with their pids. A node whose pid or config has changed since is not done."""
 
     def __init__(self, layout: ClusterLayout) -> None:
         self._path: Path = layout.directory / ROLL_FILE
@@ -94,9 +94,10 @@ class Restarted:
         if self.was_interrupted and time.time() - self._path.stat().st_mtime < FORGET_AFTER_S:
             with contextlib.suppress(ValueError):  # a corrupt file means that no node is done
                 written = read_state(self._path)
-                self._pids = {
-                    str(node.node_id): pid for node in layout.nodes if (pid := pid_of(node)) == written.get(str(node.node_id)) and pid
-                }
+                for node in layout.nodes:
+                    is_edited = node.properties_path.exists() and node.properties_path.stat().st_mtime > self._path.stat().st_mtime
+                    if (pid := pid_of(node)) and pid == written.get(str(node.node_id)) and not is_edited:
+                        self._pids[str(node.node_id)] = pid
 
     @property
     def node_ids(self) -> list[int]:

@@ -124,6 +124,19 @@ def test_new_node_gets_the_next_id_and_free_ports(layout: ClusterLayout, request
             next_node(layout, roles, ports)
 
 
+def test_node_whose_config_was_edited_after_an_interruption_is_restarted_again(
+    layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("raftkafka.cluster.elastic.rolling.pid_of", lambda node: node.node_id)
+    for node in layout.nodes:
+        Restarted(layout).add(node)
+    edited, later = layout.node(2), time.time() + 1
+    edited.directory.mkdir(exist_ok=True)
+    edited.properties_path.touch()
+    os.utime(edited.properties_path, (later, later))
+    assert Restarted(layout).node_ids == [1, 3]
+
+
 def test_restarted_nodes_are_remembered_by_pid_until_the_record_expires(layout: ClusterLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     pids = {1: 11, 2: 22, 3: 33}
     monkeypatch.setattr("raftkafka.cluster.elastic.rolling.pid_of", lambda node: pids[node.node_id])

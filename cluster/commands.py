@@ -60,6 +60,8 @@ from raftkafka.cluster.repair import (
     locked_unless_scaling,
     mark_deleted_logs,
     repaired_layout,
+    report_emptied_node,
+    report_unfinished_roll,
     require_logs,
     restore_security,
 )
@@ -106,6 +108,7 @@ def up(
             restore_security(layout)
             for node in filter(pid_of, layout.nodes):
                 require_logs(node)
+            report_unfinished_roll(layout)
         if secured and not is_secured(layout.directory):
             if layout.formed or any(node.properties_path.exists() for node in layout.nodes):
                 raise ClusterError(
@@ -148,6 +151,7 @@ def _launch(
         save_layout(layout)
     restore_security(layout)
     for node in nodes:
+        report_emptied_node(layout, node)
         mark_deleted_logs(node)
         write_node_files(layout, node)
     try:

@@ -32,6 +32,7 @@ from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
     CLUSTER_FILE,
     CONTROLLER,
+    ROLL_FILE,
     ClusterError,
     ClusterLayout,
     NodeLayout,
@@ -46,7 +47,15 @@ from raftkafka.cluster.layout import (
     save_layout,
 )
 from raftkafka.cluster.lock import cluster_lock
-from raftkafka.cluster.node_files import CONTROLLER_LISTENER, SERVERS_KEY, has_own_data_dir, is_generated, meta_of, settings_of
+from raftkafka.cluster.node_files import (
+    CONTROLLER_LISTENER,
+    SERVERS_KEY,
+    has_metadata_log,
+    has_own_data_dir,
+    is_generated,
+    meta_of,
+    settings_of,
+)
 from raftkafka.cluster.process_table import end_process
 from raftkafka.cluster.processes import node_processes, pid_of
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE
@@ -140,6 +149,21 @@ def mark_deleted_logs(node: NodeLayout) -> None:
         _notice(f"{deleted}. Node {node.node_id} copies it from another replica. Without one, its records are lost.")
         for name in (RUNNING_FILE, CLEAN_SHUTDOWN_FILE):
             (node.data_dir / name).unlink(missing_ok=True)
+
+
+def report_emptied_node(layout: ClusterLayout, node: NodeLayout) -> None:
+    """Prints a notice if a node that has been part of the cluster is about to start without its data."""
+    if layout.formed and node.state is NodeState.MEMBER and has_own_data_dir(node) and meta_of(node) is None and not has_metadata_log(node):
+        _notice(f"node {node.node_id} has no data and starts empty. It copies its replicas again. A partition without another one is lost.")
+
+
+def report_unfinished_roll(layout: ClusterLayout) -> None:
+    """Prints a notice if the running nodes may not have the configs in their files."""
+    if (layout.directory / ROLL_FILE).exists():
+        _notice(
+            "a rolling restart was interrupted, so a node may still use its previous config and listeners. "
+            f"To finish it, repeat the interrupted `{advise(layout.name, 'roll')}` or `{advise(layout.name, 'secure')}` command."
+        )
 
 
 def require_logs(node: NodeLayout) -> None:

@@ -17,6 +17,7 @@ import pytest
 import trio
 from confluent_kafka import KafkaError, Producer
 
+from raftkafka.cluster.elastic.rolling import Restarted
 from raftkafka.cluster.snapshot import view_of
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import topics
@@ -133,6 +134,16 @@ def test_node_whose_partition_was_deleted_copies_it_again(state: str, folder: Lo
     logs = [node.data_dir / f"orders-{partition}/{0:020}.log" for node in layout.nodes for partition in range(3)]
     wait_until(lambda: all(log.exists() and b"precious" in log.read_bytes() for log in logs), what="nine replicas")
     assert re.search("the log of orders-.* was deleted from .*node1/data", capsys.readouterr().err)
+
+
+def test_start_names_an_emptied_node_and_an_unfinished_rolling_restart(folder: LocalFolder, capsys: pytest.CaptureFixture[str]) -> None:
+    assert (folder.run(*folder.up_arguments(3)), folder.run("stop", "--node", "1"), folder.run("up", "--no-console")) == (0, 0, 0)
+    assert not re.search("starts empty|was interrupted", capsys.readouterr().err)
+    assert folder.run("stop", "--node", "1") == 0
+    shutil.rmtree(folder.directory / "node1")
+    Restarted(folder.layout()).save()
+    assert folder.run("up", "--no-console") == 0
+    assert re.search("(?s)rolling restart was interrupted.*node 1 has no data and starts empty", capsys.readouterr().err)
 
 
 def test_idle_broker_exits_when_its_folder_is_deleted(folder: LocalFolder) -> None:

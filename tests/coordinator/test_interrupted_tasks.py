@@ -315,7 +315,7 @@ def abort_timed_out_transactions() -> Scenario:
 
 
 def expire_transactional_ids() -> Scenario:
-    world = open_transactions(id_expiration_ms=1_000, expiry_check_interval_ms=20_000)
+    world = open_transactions(transactional_id_expiration_ms=1_000, transaction_remove_expired_transaction_cleanup_interval_ms=20_000)
     world.advance(10_000)
     world.write_markers()
     world.now_ms += 10_000

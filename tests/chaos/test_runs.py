@@ -18,7 +18,6 @@ from jepsen_like.checker.operations import completions_of
 from jepsen_like.history import OpType, read_history
 from raftkafka.cluster.process_table import own_command_lines
 from raftkafka.cluster.processes import pid_of
-from raftkafka.cluster.waiting import wait_until
 from tests import balancing
 from tests.cluster.real_cluster import RealCluster
 from tests.java.apache_kafka import kafka_home
@@ -88,7 +87,8 @@ def test_histories_of_each_group_type_are_valid(consumers: str, tmp_path: Path) 
 def test_ctrl_c_ends_a_run_with_a_report_and_no_process(tmp_path: Path) -> None:
     arguments = command(tmp_path, "--time", "120", "--faults", "pause")
     with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environment(tmp_path)) as run:
-        wait_until(lambda: any('"pause"' in path.read_text() for path in tmp_path.glob("reports/*/history.jsonl")), what="the first fault")
+        assert run.stdout is not None
+        assert any(" s  pause: " in line for line in run.stdout), "the run ended before its first fault"
         assert sum("server.properties" in line for line in nodes_of(tmp_path)) == 3
         run.send_signal(signal.SIGINT)
         text, _ = run.communicate(timeout=TIMEOUT_S)

@@ -106,8 +106,8 @@ def checkout(repository: Path, tmp_path: Path) -> Path:
 
 
 def test_a_checkout_without_links_finds_its_top_level_folders(checkout: Path) -> None:
-    code = "from raftkafka.base.data_files import CONFIGS; from raftkafka.cluster import table; print(CONFIGS); print(table.__file__)"
-    assert run(sys.executable, "-c", code, cwd=checkout).splitlines() == [str(checkout / "configs"), str(checkout / "cluster" / "table.py")]
+    code = "from raftkafka.base.data_files import CONFIGS; from raftkafka.cluster import nodes; print(CONFIGS); print(nodes.__file__)"
+    assert run(sys.executable, "-c", code, cwd=checkout).splitlines() == [str(checkout / "configs"), str(checkout / "cluster" / "nodes.py")]
 
 
 @pytest.mark.skipif(not IS_FULL_MATRIX, reason="only `make test-install` runs it")

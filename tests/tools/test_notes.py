@@ -22,10 +22,9 @@ from confluent_kafka import ConsumerGroupState
 from confluent_kafka.admin import AdminClient
 
 from raftkafka.base.program import program
-from raftkafka.cluster import apache_kafka
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.tools.node.server_stop import running_nodes
-from tests.java.apache_kafka import kafka_home
+from tests.java.apache_kafka import kafka_home, start_tool
 from tests.java.tool_server import run_tool
 from tests.ports import unused_ports
 from tests.tools.compare import significant_lines
@@ -95,7 +94,7 @@ class Terminal:
     def _run_and_interrupt(self, command: PageCommand, arguments: list[str]) -> tuple[str, str]:
         """Waits for the output above ^C and for the consumer to join its group, if it has one. Then it sends SIGINT."""
         if self.apaches:
-            process = apache_kafka.start_tool(command.tool, *arguments)
+            process = start_tool(command.tool, *arguments)
         else:
             pasted, pipe = ["sh", "-c", f"exec {command.text.replace(HOST, self.address)}"], subprocess.PIPE
             process = subprocess.Popen(pasted, cwd=self.directory, stdin=pipe, stdout=pipe, stderr=pipe, text=True)

@@ -47,10 +47,10 @@ from raftkafka.broker.quorum.control_links import Received
 from raftkafka.broker.quorum.metadata_publisher import MetadataEffect, MetadataPublisher
 from raftkafka.broker.quota.muted_connections import MutedConnections
 from raftkafka.broker.replicas.fetch_links import LINK_PREFIX as FETCH_LINK_PREFIX
+from raftkafka.broker.replicas.fetch_links import FetchLinks
 from raftkafka.broker.replicas.replica_bridge import ReplicaBridge
 from raftkafka.broker.requests.early_requests import EarlyRequests
 from raftkafka.broker.requests.held_requests import HeldRequests
-from raftkafka.broker.requests.router import is_produce_or_fetch
 from raftkafka.coordinator.timers import Instant
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,
@@ -73,8 +73,8 @@ from raftkafka.storage.directories.meta_properties import MetaProperties
 REQUESTS = (RegisterBroker, BrokerHeartbeat, AlterPartition, AllocateProducerIds, AssignReplicas, Forward)
 REPLIES = (RegisterBrokerReply, BrokerHeartbeatReply, AlterPartitionReply, AllocateProducerIdsReply, AssignReplicasReply, ForwardReply)
 
-SERVING, STOPPED = Step.SERVING, Step.STOPPED
-"""Module-level aliases, because the node checks the step after every event and looking up an enum member on its class is slow."""
+SERVING = Step.SERVING
+"""A module-level alias, because the node checks the step after every event and looking up an enum member on its class is slow."""
 
 EARLY_WAIT_MS = 1_000
 """How long after its start a broker that is still opening its logs keeps client requests waiting, before it disconnects the clients."""
@@ -145,10 +145,13 @@ class BrokerNode:
             timeout=self._components.timeout,
             heartbeat_interval_ms=config.broker_heartbeat_interval_ms,
         )
-        self._replication = ReplicaBridge(self._components, emit=self._effects.append)
+        self._fetch_links = FetchLinks(self._components.replicas, node_id=config.node_id, emit=self._effects.append)
+        self._replication = ReplicaBridge(self._components, self._fetch_links, emit=self._effects.append)
         self._shutdown = Shutdown(self._components, self._effects.append)
         self._log_queue: OrderedEffectQueue[ObservedEvent] = OrderedEffectQueue()
         self._list = ComponentList(self._list_components())
+        self.stopped = False
+        """Whether a graceful shutdown has completed."""
         self._dirty = True
         """Whether `process_pending` must run every component."""
         self._round_made_progress = False
@@ -202,11 +205,6 @@ class BrokerNode:
     def components(self) -> Components:
         """The node's components, for invariant checks and status pages. Callers must not modify them."""
         return self._components
-
-    @property
-    def stopped(self) -> bool:
-        """Whether a graceful shutdown has completed."""
-        return self._shutdown.step is STOPPED
 
     # Events
 
@@ -273,9 +271,9 @@ class BrokerNode:
                 self.mark_dirty()
                 self._held.hold(conn, frame)
                 return
-            if not is_produce_or_fetch(frame):
+            is_produce_or_fetch = self._components.router.handle(conn, frame, now_ms, now_ms + self._wall_offset_ms)
+            if not is_produce_or_fetch:
                 self.mark_dirty()
-            self._components.router.handle(conn, frame, now_ms, now_ms + self._wall_offset_ms)
         elif self._should_disconnect_clients(now_ms):
             raise PeerError(OPENING_LOGS)
         else:
@@ -324,12 +322,12 @@ class BrokerNode:
         elif self._components.peers.owns(link_id):
             self._components.peers.link_opened(link_id)
         else:
-            self._replication.link_opened(link_id, now_ms)
+            self._fetch_links.link_opened(link_id, now_ms)
 
     def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
         self._now_ms = now_ms
         if link_id.startswith(FETCH_LINK_PREFIX):
-            self._replication.link_frame(link_id, frame, now_ms)
+            self._fetch_links.link_frame(link_id, frame, now_ms)
             return
         if self._components.links.owns(link_id):
             self._received(self._components.links.link_frame(link_id, frame), now_ms)
@@ -344,7 +342,7 @@ class BrokerNode:
             self._components.peers.link_closed(link_id)
             return
         if not self._components.links.owns(link_id):
-            self._replication.link_closed(link_id, now_ms)
+            self._fetch_links.link_closed(link_id, now_ms)
             return
         node_id = self._components.links.link_closed(link_id, refused=refused, now_ms=now_ms)
         if node_id is not None:
@@ -449,16 +447,27 @@ class BrokerNode:
         self._now_ms = now_ms
         if now_ms > self._stalls.watch_ms:
             self._stalled(now_ms)
-        if self._shutdown.step is SERVING:
-            self._process_components(now_ms)
-        else:
-            self._process_shutdown(now_ms)
+        components, is_stopping = self._components, self._shutdown.step is not SERVING
+
+        # The fast paths: the replicas and Raft run alone, unless they have work for another component.
+        moved = self._replication.process_pending(now_ms, now_ms + self._wall_offset_ms)
+        can_resume = self._to_flush and components.router.order.can_resume(self._to_flush)
+        if moved or can_resume or is_stopping or components.logs.has_pending_work or self._transactions.local_requests:
+            self.mark_dirty()
+        if not self._dirty and components.raft.has_new_input and self._process_raft(now_ms):
+            self.mark_dirty()
+
+        if self._dirty:
+            self._process_all(now_ms)
+        if is_stopping:
+            self._advance_shutdown(now_ms)
+
         effects = self._effects[:]
         self._effects.clear()
-        if self._components.logs.failure is not None:
-            return [*(effect for effect in effects if isinstance(effect, ObservedEvent)), Halt(self._components.logs.failure)]
+        if components.logs.failure is not None:
+            return [*(effect for effect in effects if isinstance(effect, ObservedEvent)), Halt(components.logs.failure)]
         if self._to_flush:
-            self._components.services.requests.count_responses(self._to_flush, now_ms)
+            components.services.requests.count_responses(self._to_flush, now_ms)
             for connection in self._to_flush:
                 connection.flush_scheduled = False
                 effects.append(Flush(connection))
@@ -472,26 +481,21 @@ class BrokerNode:
         self._dirty = True
         self._listed_deadline_ms = None
 
-    def _process_shutdown(self, now_ms: int) -> None:
-        step: Step | None = None
-        while self._shutdown.step is not step:
-            step = self._shutdown.step
+    def _advance_shutdown(self, now_ms: int) -> None:
+        """Takes the steps of the shutdown that need no waiting, and runs every component after each of them."""
+        while self._shutdown.advance(now_ms):
             self.mark_dirty()
-            self._process_components(now_ms)
-            self._shutdown.advance(now_ms)
+            self._replication.process_pending(now_ms, now_ms + self._wall_offset_ms)
+            self._process_all(now_ms)
+        self.stopped = self._shutdown.step is Step.STOPPED
 
-    def _process_components(self, now_ms: int) -> None:
+    def _process_all(self, now_ms: int) -> None:
+        """Runs every component, in as many rounds as their outputs need."""
         wall_ms, order = now_ms + self._wall_offset_ms, self._components.router.order
-        moved = self._replication.process_pending(now_ms, wall_ms)
-        can_resume = self._to_flush and order.can_resume(self._to_flush)
-        if moved or can_resume or self._components.logs.has_pending_work or self._transactions.has_local_requests:
-            self.mark_dirty()
-        if not self._dirty and self._components.raft.has_new_input and self._process_raft(now_ms):
-            self.mark_dirty()
         while self._dirty:
             moved = self._process_round(now_ms)
             moved = self._replication.process_pending(now_ms, wall_ms) or moved
-            self._dirty = moved or order.can_resume(self._to_flush) or self._transactions.has_local_requests
+            self._dirty = moved or order.can_resume(self._to_flush) or bool(self._transactions.local_requests)
 
     def _process_round(self, now_ms: int) -> bool:
         """Runs every component but the replicas once. Returns whether another round is needed."""

@@ -76,6 +76,7 @@ class RaftDriver:
         an observer.
         """
         self._node = RaftNode(node_id=node_id, directory_id=directory_id, voters=voters, config=config, rng=rng)
+        self.next_deadline_ms = self._node.next_deadline_ms
         self._store = RaftStore(disk, directory, unsafe_rename_before_fsync=config.unsafe_skips(Rule.SYNC_BEFORE_RENAMING))
         self._queue: deque[_Queued] = deque()
         self._at_once: list[ApplicationEffect] = []
@@ -138,9 +139,6 @@ class RaftDriver:
         """Handles expired timeouts. Must be called at `next_deadline_ms`, and is harmless at any other time."""
         self._node.tick(now_ms)
         self._write()
-
-    def next_deadline_ms(self) -> int:
-        return self._node.next_deadline_ms()
 
     def persisted(self, token: int, now_ms: int) -> None:
         """Reports that the `Persist` with this token has completed."""

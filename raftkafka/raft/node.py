@@ -31,7 +31,7 @@ from raftkafka.raft.messages import (
     VoteRequest,
     VoteResponse,
 )
-from raftkafka.raft.roles import Candidate, Follower, Leader, Prospective, Unattached
+from raftkafka.raft.roles import Follower, Leader, Prospective, Unattached
 from raftkafka.raft.state import RaftState
 from raftkafka.raft.voters import Voter, VoterHistory, VoterSet, decode_voters
 
@@ -222,11 +222,8 @@ class RaftNode:
 
     def next_deadline_ms(self) -> int:
         """Returns the time at which `tick` must be called next."""
-        match self.state.role:
-            case Leader(heartbeat_ms=heartbeat_ms):
-                return heartbeat_ms
-            case Unattached() | Follower() | Prospective() | Candidate() as waiting:
-                return waiting.deadline_ms
+        role = self.state.role
+        return role.heartbeat_ms if isinstance(role, Leader) else role.deadline_ms
 
     # -- handlers that are too short for a module of their own
 

@@ -51,6 +51,11 @@ class Deadlines(Generic[Waiter]):
         bucket[waiter] = None
         self._due[waiter] = due
 
+    def bring_forward(self, waiter: Waiter, deadline_ms: int) -> None:
+        """Sets the waiter's deadline, unless it already has an earlier one."""
+        if waiter not in self._due or deadline_ms < self._due[waiter] * self._granularity_ms:
+            self.set(waiter, deadline_ms)
+
     def discard(self, waiter: Waiter) -> None:
         """Removes the waiter if it is present."""
         due = self._due.pop(waiter, None)

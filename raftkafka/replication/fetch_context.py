@@ -106,6 +106,7 @@ class FetchContext:
         "done",
         "epoch",
         "full",
+        "is_follower",
         "isolation_level",
         "last_used_ms",
         "max_bytes",
@@ -136,15 +137,12 @@ class FetchContext:
         self.deadline_ms = 0
         self.last_used_ms = 0
         self.replica_id = request.replica_id
+        self.is_follower = request.replica_id >= 0
         self.replica_epoch = request.replica_epoch
         self.isolation_level = request.isolation_level
         self.rack_id = request.rack_id
         self.min_bytes = request.min_bytes
         self.max_bytes = request.max_bytes
-
-    @property
-    def is_follower(self) -> bool:
-        return self.replica_id >= 0
 
     def update(self, request: FetchRequestData) -> list[FetchedPartition]:
         """Applies the request's limits and its added, changed and forgotten partitions. Returns the partitions that the request lists."""
@@ -209,7 +207,7 @@ class FetchSessions:
         """Returns the session of an incremental request and advances its epoch. Raises `ApiError` with a fetch session error."""
         context = self._sessions.get(request.session_id)
         # Only the follower that created a session may use it.
-        if context is None or (context.replica_id >= 0 and context.replica_id != request.replica_id):
+        if context is None or (context.is_follower and context.replica_id != request.replica_id):
             raise ApiError(
                 ErrorCode.FETCH_SESSION_ID_NOT_FOUND, f"fetch session {request.session_id} was not found; send a full fetch request"
             )

@@ -101,7 +101,7 @@ def _read(
     leader = _check(partition, context, requested)
     log, offset = partition.log, requested.fetch_offset
     high_watermark = partition.high_watermark
-    may_be_deposed = replicas.has_lost_session and context.replica_id < 0 and leader is not None and replicas.may_be_replaced(partition)
+    may_be_deposed = replicas.has_lost_session and not context.is_follower and leader is not None and replicas.may_be_replaced(partition)
     if may_be_deposed and offset > log.log_end_offset:  # OFFSET_OUT_OF_RANGE would make the consumer reset its position.
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, SESSION_EXPIRED)
     diverging = None if replicas.unsafe_ignore_divergence else diverging_epoch(partition, context, requested)
@@ -114,7 +114,7 @@ def _read(
         result.diverging_epoch = diverging
         return
     throttled = False
-    if context.replica_id >= 0:
+    if context.is_follower:
         end_offset = log.log_end_offset
         throttle = replicas.throttle
         throttled = throttle.limits_leader and is_throttled(replicas, partition, context.replica_id)
@@ -177,7 +177,7 @@ def _check(partition: Partition, context: FetchContext, requested: FetchPartitio
         if context.allow_follower and partition.leader_id >= 0:
             return None
         raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"this broker is not the leader of {partition}")
-    if context.replica_id >= 0 and context.replica_id not in leader.followers and requested.log_start_offset != NO_REPLICA:
+    if context.is_follower and context.replica_id not in leader.followers and requested.log_start_offset != NO_REPLICA:
         raise ApiError(
             ErrorCode.UNKNOWN_LEADER_EPOCH, f"broker {context.replica_id} is not a replica of {partition} in this leader's metadata"
         )
@@ -197,7 +197,7 @@ def diverging_epoch(partition: Partition, context: FetchContext, requested: Fetc
     epoch, end_offset = log.epochs.end_offset_for(last_fetched_epoch)
     if epoch < 0:
         raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, f"leader epoch {last_fetched_epoch} is unknown to {partition}")
-    if context.replica_id >= 0 and log.epochs.epoch_at(end_offset - 1) < 0:
+    if context.is_follower and log.epochs.epoch_at(end_offset - 1) < 0:
         # Compaction may have left a gap before the first known epoch. Nothing shows that the follower's records there were committed.
         end_offset = min(end_offset, log.log_start_offset)
         progress = None if partition.leader is None else partition.leader.followers.get(NodeId(context.replica_id))

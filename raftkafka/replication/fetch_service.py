@@ -86,15 +86,18 @@ class FetchService:
 
         Also creates and validates fetch sessions (KIP-227).
         """
+        is_full = request.session_epoch in (INITIAL_EPOCH, FINAL_EPOCH)
         try:
-            context = self._context(request, version, now_ms)
+            context = self._new_context(request, version, now_ms) if is_full else self.sessions.find(request, version=version)
         except ApiError as error:
             done(FetchReply(error_code=int(error.code)))
             return
+        if context.done is not None:
+            self._respond_early(context)
         context.last_used_ms = now_ms
         named = context.update(request)
         caught_up_count = 0
-        if context.replica_id >= 0:
+        if context.is_follower:
             for fetched in named:
                 leader = record_follower_progress(self._replicas, fetched, now_ms)
                 if leader is not None:
@@ -120,22 +123,19 @@ class FetchService:
         else:
             self._park(context, now_ms)
 
-    def _context(self, request: FetchRequestData, version: int, now_ms: int) -> FetchContext:
-        if request.session_epoch not in (INITIAL_EPOCH, FINAL_EPOCH):
-            context = self.sessions.find(request, version=version)
-            self._respond_early(context)
-            return context
+    def _new_context(self, request: FetchRequestData, version: int, now_ms: int) -> FetchContext:
+        """Returns the context for a full request, and ends the sessions that the request replaces."""
         old = self.sessions.remove(request.session_id)
         for context in (*self.sessions.of_follower(request.replica_id), *([] if old is None else [old])):
             self.sessions.remove(context.session_id)
-            self._respond_early(context)
+            if context.done is not None:
+                self._respond_early(context)
             context.close()
         return self.sessions.create(request, version=version, now_ms=now_ms)
 
     def _respond_early(self, context: FetchContext) -> None:
         """Completes the waiting request immediately, because the client has sent a newer one."""
-        if context.done is not None:
-            self._respond(context, self._collect(context)[0])
+        self._respond(context, self._collect(context)[0])
 
     def _collect(self, context: FetchContext) -> tuple[Collected, bool]:
         """Reads the partitions that may have changed. Returns the results, and whether they are enough to respond immediately."""
@@ -144,7 +144,7 @@ class FetchService:
         is_enough = False
         left = context.max_bytes
         self._replicas.throttle.read_bytes = 0
-        if context.replica_id < 0:
+        if not context.is_follower:
             left = min(left, self._settings.fetch_max_bytes)
         min_bytes = context.min_bytes
         has_room = True
@@ -168,7 +168,7 @@ class FetchService:
             collected.append((fetched, result))
             if result.error_code or result.diverging_epoch is not None or result.preferred_read_replica != -1:
                 is_enough = True
-            elif context.replica_id >= 0 and 0 <= fetched.sent_log_start_offset < result.log_start_offset:
+            elif context.is_follower and 0 <= fetched.sent_log_start_offset < result.log_start_offset:
                 is_enough = True  # A DeleteRecords request may be waiting for the followers.
         self._collected_bytes = size
         return collected, is_enough or (size > 0 and size >= min_bytes) or context.min_bytes <= 0
@@ -198,7 +198,7 @@ class FetchService:
         if context in self._held:
             del self._held[context]
             context.last_used_ms = self._replicas.throttle.now_ms
-        if context.replica_id < 0:
+        if not context.is_follower:
             self._replicas.traffic.sent(collected)
         else:
             traffic = self._replicas.traffic
@@ -251,15 +251,15 @@ class FetchService:
         partition = fetched.partition
         if partition is None:
             return True
-        end_offset = partition.log.log_end_offset if context.replica_id >= 0 else partition.high_watermark
+        end_offset = partition.log.log_end_offset if context.is_follower else partition.high_watermark
         return fetched.request.fetch_offset < end_offset
 
     def _park(self, context: FetchContext, now_ms: int) -> None:
         """Holds the fetch until its deadline. A follower waits less if it lacks the latest high watermark or its throttle ends sooner."""
         deadline_ms = context.deadline_ms
-        if context.replica_id >= 0 and any(map(_follower_lacks_high_watermark, context.dirty)):
+        if context.is_follower and any(map(_follower_lacks_high_watermark, context.dirty)):
             deadline_ms = min(deadline_ms, now_ms + self._linger_ms)
-        if context.replica_id >= 0 and self._replicas.throttle.limits_leader:
+        if context.is_follower and self._replicas.throttle.limits_leader:
             deadline_ms = min(deadline_ms, self._throttled_until_ms(context, now_ms))
         self.deadlines.set(context, deadline_ms)
 
@@ -281,18 +281,14 @@ class FetchService:
             context.dirty[fetched] = None
             if context.done is None:
                 continue
-            if state_changed or (end_moved and context.replica_id >= 0):
+            if state_changed or (end_moved and context.is_follower):
                 self.ready[context] = None
-            elif high_watermark_moved and context.replica_id >= 0:
-                self._wake_by(context, now_ms + self._linger_ms)
+            elif high_watermark_moved and context.is_follower:
+                self.deadlines.bring_forward(context, now_ms + self._linger_ms)
             elif high_watermark_moved and context.min_bytes > 1:
-                self._wake_by(context, now_ms + MIN_BYTES_RECHECK_MS)
+                self.deadlines.bring_forward(context, now_ms + MIN_BYTES_RECHECK_MS)
             elif high_watermark_moved:
                 self.ready[context] = None
-
-    def _wake_by(self, context: FetchContext, wake_ms: int) -> None:
-        if wake_ms < self.deadlines.due_ms(context):
-            self.deadlines.set(context, wake_ms)
 
     def process_pending(self) -> None:
         """Completes the waiting fetches that now have enough data."""
@@ -312,7 +308,7 @@ class FetchService:
             if self._is_idle and not is_enough and self._may_hold(context, collected, now_ms):
                 self._held[context] = None
                 self.deadlines.set(context, now_ms + self._hold_ms)
-            elif is_enough or context.replica_id >= 0 or now_ms >= context.deadline_ms:
+            elif is_enough or context.is_follower or now_ms >= context.deadline_ms:
                 self._respond(context, collected)
             else:
                 self.deadlines.set(context, context.deadline_ms)
@@ -320,7 +316,7 @@ class FetchService:
     def _may_hold(self, context: FetchContext, collected: Collected, now_ms: int) -> bool:
         """Returns whether this is a follower's fetch that has just expired, has nothing to return, and would return any new record."""
         return (
-            context.replica_id >= 0
+            context.is_follower
             and now_ms >= context.deadline_ms
             and context not in self._held
             and context.min_bytes == 1

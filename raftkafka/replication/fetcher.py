@@ -165,7 +165,7 @@ class LeaderFetcher:
             if not self.targets[key].partition.can_ack_whole_log:
                 self._delay(key, NEVER_MS)
                 self.targets[key].awaits_flush = True
-        if self._throttle.is_exhausted(now_ms):
+        if self._replicas.throttle.limits_follower and self._throttle.is_exhausted(now_ms):
             self._delay_throttled(now_ms)
         waiting = len(self._in_flight)
         if waiting == 0:
@@ -185,8 +185,9 @@ class LeaderFetcher:
 
     def _send_request(self, now_ms: int) -> None:
         settings = self._settings
-        self._throttle.begin_request()
-        partitions = [self._partition_request(key, now_ms) for key in self._changed]
+        partitions = list(map(self._partition_request, self._changed))
+        if self._replicas.throttle.limits_follower:
+            self._throttle.limit(zip((self.targets[key].partition for key in self._changed), partitions, strict=True), now_ms)
         request = FetchRequestData(
             partitions=partitions,
             forgotten=[(None, bytes(key.topic_id), key.partition) for key in self._forgotten] if self._forgotten else [],
@@ -208,7 +209,7 @@ class LeaderFetcher:
         self._response_deadline_ms = now_ms + settings.replica_fetch_wait_max_ms + settings.replica_socket_timeout_ms
         self._replicas.outputs.append(SendFetch(self.leader_id, request))
 
-    def _partition_request(self, key: PartitionKey, now_ms: int) -> FetchPartition:
+    def _partition_request(self, key: PartitionKey) -> FetchPartition:
         target = self.targets[key]
         partition = target.partition
         log = partition.log
@@ -220,7 +221,7 @@ class LeaderFetcher:
             key.topic_id,
             key.partition,
             target.requested_offset,
-            self._throttle.max_bytes(partition, self._settings.replica_fetch_max_bytes, now_ms),
+            self._settings.replica_fetch_max_bytes,
             current_leader_epoch=partition.leader_epoch,
             last_fetched_epoch=log.epochs.latest_epoch,
             log_start_offset=NO_REPLICA if partition.is_leaving else log.log_start_offset,
@@ -281,7 +282,8 @@ class LeaderFetcher:
             case FetchAction.MOVED:
                 target.backoff_ms = FIRST_BACKOFF_MS
                 self._changed[key] = None
-                self._throttle.spend(partition, result.records_size, now_ms)
+                if self._replicas.throttle.limits_follower:
+                    self._throttle.spend(partition, result.records_size, now_ms)
                 traffic = self._replicas.traffic
                 traffic.replicated_in_bytes += result.records_size
                 if traffic.joining:

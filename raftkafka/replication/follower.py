@@ -47,7 +47,7 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
     log = partition.log
     if _has_unverifiable_tail(partition, result.log_start_offset):
         return _restart_log(replicas, partition, result.log_start_offset)
-    end_offset = log.log_end_offset
+    end_offset, high_watermark = log.log_end_offset, partition.high_watermark
     for buffer in result.records:
         if len(buffer):
             if log.log_end_offset == log.log_start_offset:
@@ -59,10 +59,10 @@ def apply_fetched(replicas: Replicas, partition: Partition, result: FetchPartiti
     )
     if start_moved:
         replicas.log_starts_moved = True
-    elif log.log_end_offset == end_offset:
-        return FetchAction.IDLE
-    replicas.mark_dirty(partition)
-    return FetchAction.MOVED
+    log_moved = start_moved or log.log_end_offset != end_offset
+    if log_moved or partition.high_watermark != high_watermark:
+        replicas.mark_dirty(partition)
+    return FetchAction.MOVED if log_moved else FetchAction.IDLE
 
 
 def become_follower(replicas: Replicas, partition: Partition) -> None:
@@ -184,4 +184,3 @@ def _update_high_watermark(replicas: Replicas, partition: Partition, leader_high
     unsafe_lower = high_watermark < partition.high_watermark and replicas.unsafe_skips(Rule.KEEP_HIGH_WATERMARK)
     if high_watermark > partition.high_watermark or unsafe_lower:
         partition.high_watermark = high_watermark
-        replicas.mark_dirty(partition)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
+from raftkafka.protocol.fetch_codec import FetchPartition
 from raftkafka.replication.partition import Partition
 from raftkafka.replication.replicas import Replicas
 
@@ -10,34 +13,33 @@ RECHECK_MS = 1_000
 
 
 class FollowerThrottle:
-    """Applies the follower throttle to one fetcher's partitions. Every method returns immediately when no throttle is set."""
+    """Applies the follower throttle to one fetcher's partitions. Only `ready_ms` is called while no throttle is set."""
 
-    __slots__ = ("_replicas", "_requested_bytes", "_throttle")
+    __slots__ = ("_replicas", "_throttle")
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
         self._throttle = replicas.throttle
-        self._requested_bytes = 0
 
     def is_exhausted(self, now_ms: int) -> bool:
         """Returns whether the throttle currently allows no more bytes."""
-        return self._throttle.limits_follower and self._throttle.follower.available(now_ms) <= 0
+        return self._throttle.follower.available(now_ms) <= 0
 
-    def begin_request(self) -> None:
-        """Starts a new request. Its throttled partitions together may ask for no more than the bytes available now."""
-        self._requested_bytes = 0
+    def limit(self, requested: Iterable[tuple[Partition, FetchPartition]], now_ms: int) -> None:
+        """Lowers the size limits in a request, so that its throttled partitions together ask for no more than the bytes available now.
 
-    def max_bytes(self, partition: Partition, most: int, now_ms: int) -> int:
-        """Returns how many bytes to request, between 1 and `most`. With a limit of 1, the leader still sends one batch."""
-        if not self._throttle.limits_follower or not self._is_throttled(partition):
-            return most
-        wanted = max(1, min(most, self._throttle.follower.available(now_ms) - self._requested_bytes))
-        self._requested_bytes += wanted
-        return wanted
+        The lowest limit is 1, with which the leader still sends one batch.
+        """
+        requested_bytes = 0
+        for partition, request in requested:
+            if self._is_throttled(partition):
+                left_bytes = self._throttle.follower.available(now_ms) - requested_bytes
+                request.partition_max_bytes = max(1, min(request.partition_max_bytes, left_bytes))
+                requested_bytes += request.partition_max_bytes
 
     def spend(self, partition: Partition, size_bytes: int, now_ms: int) -> None:
         """Charges the received record bytes to the throttle."""
-        if self._throttle.limits_follower and self._is_throttled(partition):
+        if self._is_throttled(partition):
             self._throttle.follower.spend(size_bytes, now_ms)
 
     def ready_ms(self, partition: Partition, now_ms: int) -> int:

@@ -49,6 +49,8 @@ class IsrProposals:
         self._in_flight: Proposed | None = None
         self._send_after_ms = 0
         self._paused: dict[Leader, int] = {}
+        self.deadline_ms = NEVER_MS
+        """When `tick` must be called next."""
 
     def submit(self, leader: Leader, proposal: IsrProposal) -> None:
         """Queues a leader's pending proposal."""
@@ -57,15 +59,18 @@ class IsrProposals:
             observed("isr-proposed", partition=str(leader.partition), isr=list(old), proposed=list(new), leader_epoch=leader.epoch)
         )
         self.queued[leader.partition.key] = (leader, proposal)
+        self._update_deadline()
 
     def send(self, now_ms: int) -> None:
         """Sends the queued proposals, unless a request is already in flight."""
-        if not self.queued or self._in_flight is not None or now_ms < self._send_after_ms:
-            return
-        current = {key: entry for key, entry in self.queued.items() if entry[0].pending is entry[1]}
-        self.queued = {}
-        if not current:
-            return
+        if self.queued and self._in_flight is None and now_ms >= self._send_after_ms:
+            current = {key: (leader, proposal) for key, (leader, proposal) in self.queued.items() if leader.pending is proposal}
+            self.queued = {}
+            if current:
+                self._send(current)
+        self._update_deadline()
+
+    def _send(self, current: Proposed) -> None:
         self._in_flight = current
         items = tuple(proposal.item for _, proposal in current.values())
         request = AlterPartition(node_id=self._replicas.node_id, broker_epoch=self._replicas.broker_epoch, partitions=items)
@@ -86,6 +91,7 @@ class IsrProposals:
                 self._retry(leader, proposal, now_ms)
             elif self._apply_result(leader, proposal, result, now_ms):
                 resolved.append(leader)
+        self._update_deadline()
         return resolved
 
     def _apply_result(self, leader: Leader, proposal: IsrProposal, result: AlterPartitionResult, now_ms: int) -> bool:
@@ -113,11 +119,9 @@ class IsrProposals:
         self.queued.setdefault(leader.partition.key, (leader, proposal))
         self._send_after_ms = now_ms + RETRY_MS
 
-    def next_deadline_ms(self) -> int:
-        if not self.queued and not self._paused:
-            return NEVER_MS
-        deadline_ms = self._send_after_ms if self.queued and self._in_flight is None else NEVER_MS
-        return min(deadline_ms, min(self._paused.values(), default=NEVER_MS))
+    def _update_deadline(self) -> None:
+        retry_ms = self._send_after_ms if self.queued and self._in_flight is None else NEVER_MS
+        self.deadline_ms = min([retry_ms, *self._paused.values()])
 
     def tick(self, now_ms: int) -> list[Leader]:
         """Retries the queued proposals. Returns the leaders that may propose an ISR expansion again."""

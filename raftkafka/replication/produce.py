@@ -118,7 +118,7 @@ class ProduceService:
     ) -> AppendResult:
         """Appends to the leader's log, and advances the high watermark if there is no follower to wait for."""
         partition = leader.partition
-        if needs_min_isr and leader.short_of_replicas:
+        if needs_min_isr and len(leader.live_isr) < leader.min_isr:
             raise ApiError(
                 ErrorCode.NOT_ENOUGH_REPLICAS,
                 f"the ISR of {partition} has {len(leader.live_isr)} live members, but min.insync.replicas requires {leader.min_isr}",
@@ -130,7 +130,8 @@ class ProduceService:
         self._replicas.traffic.received_from_producer(partition, len(records))
         if not appended.duplicate:
             leader.appended(end_offset, now_ms)
-            leader.advance_high_watermark(now_ms)
+            if len(leader.maximal_isr) == 1:
+                leader.advance_high_watermark(now_ms)
             self._replicas.mark_dirty(partition)
         return appended
 

@@ -1,7 +1,7 @@
 """The replica manager: the entry point to this package. It serves produce and fetch requests, and runs leaders and followers.
 
 Each call updates the state immediately. The waiting requests that a call unblocks (produce requests and long-polling fetches) complete in
-`process_pending`, which the node calls once per batch of network input. `drain` returns the messages to send.
+`process_pending`, which the node calls once per batch of network input. It returns the messages to send.
 
 An acks=all produce involves no timers:
 1. The leader appends the batch, and `process_pending` completes the followers' waiting fetches.
@@ -387,8 +387,8 @@ class ReplicaManager:
 
     # Pending work, timers and outputs.
 
-    def process_pending(self, now_ms: int) -> None:
-        """Completes all requests that are now ready. The cost is proportional to the number of dirty partitions."""
+    def process_pending(self, now_ms: int) -> list[ReplicaOutput]:
+        """Completes all requests that are now ready, and returns the new outputs in order. It visits only the dirty partitions."""
         replicas = self._replicas
         replicas.throttle.now_ms = now_ms
         if replicas.flushed:
@@ -406,6 +406,8 @@ class ReplicaManager:
         if replicas.log_starts_moved:
             replicas.log_starts_moved = False
             self._next_checkpoint_ms = min(self._next_checkpoint_ms, now_ms + LOG_START_CHECKPOINT_MS)
+        outputs, replicas.outputs = replicas.outputs, []
+        return outputs
 
     def _resume_after_flush(self, now_ms: int) -> None:
         flushed, self._replicas.flushed = self._replicas.flushed, {}
@@ -551,7 +553,7 @@ class ReplicaManager:
             self._deletions.deadlines.earliest_ms,
             self._fetches.deadlines.earliest_ms,
             self._fetchers.next_deadline_ms(),
-            self._proposals.next_deadline_ms(),
+            self._proposals.deadline_ms,
             self._next_isr_check_ms,
             self._next_checkpoint_ms,
             self._silent.next_check_ms,
@@ -566,10 +568,3 @@ class ReplicaManager:
     def has_applied_all(self) -> bool:
         """Whether all replicas reflect the last metadata image."""
         return not self._transitions.unfinished
-
-    def drain(self) -> list[ReplicaOutput]:
-        """Returns and clears the pending outputs, in order."""
-        outputs = self._replicas.outputs
-        if outputs:
-            self._replicas.outputs = []
-        return outputs

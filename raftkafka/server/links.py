@@ -45,6 +45,7 @@ class Link:
     def __init__(self, *, driver: NodeDriver, link_id: LinkId) -> None:
         self.link_id = link_id
         self.now_ms = driver.now_ms
+        self.turn_ended = driver.process_pending
         self.stream: FrameStream | None = None
         self.opening = trio.CancelScope()
         self.abandoned = False
@@ -67,9 +68,6 @@ class Link:
                 self._driver.failed = True
                 raise
         return True
-
-    def turn_ended(self, now_ms: int) -> None:
-        self._driver.process_pending(now_ms)
 
     def must_pause(self) -> bool:
         return False

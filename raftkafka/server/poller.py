@@ -37,7 +37,7 @@ class Poller:
         self.timer_ms = NEVER_MS
         """When `on_timer` is called next. Change it with `set_timer`."""
         self.on_timer: Callback = lambda: None
-        self._now_ms = now_ms
+        self.now_ms = now_ms
         self._poll = open_poll()
         self._ready: dict[int, Callable[[int], None]] = {}
         self._calls: deque[Callback] = deque()
@@ -74,8 +74,8 @@ class Poller:
 
     def every(self, interval_ms: int, callback: Callback) -> None:
         """Calls a function periodically. A call may be half an interval late, so that it can share the wake-up of another event."""
-        self._periodic.append(_Periodic(interval_ms, callback, due_ms=self._now_ms() + interval_ms))
-        self._run_periodic(self._now_ms())
+        self._periodic.append(_Periodic(interval_ms, callback, due_ms=self.now_ms() + interval_ms))
+        self._run_periodic(self.now_ms())
         self.set_timer(self.timer_ms)
 
     def call_soon(self, callback: Callback) -> None:
@@ -131,7 +131,7 @@ class Poller:
         if self._calls:
             return 0
         due_ms = self.timer_ms if self.timer_ms < self._latest_periodic_ms else self._latest_periodic_ms
-        left_ms = due_ms - self._now_ms()
+        left_ms = due_ms - self.now_ms()
         if left_ms > _LONGEST_POLL_MS:
             return _LONGEST_POLL_MS / 1_000
         return left_ms / 1_000 if left_ms > 0 else 0
@@ -148,7 +148,7 @@ class Poller:
             if self._calls:
                 for _ in range(len(self._calls)):
                     self._calls.popleft()()
-            now_ms = self._now_ms()
+            now_ms = self.now_ms()
             if now_ms >= self.timer_ms:
                 self.timer_ms = NEVER_MS
                 self.on_timer()

@@ -75,7 +75,8 @@ class StreamSocket(Protocol):
 class FrameSink(Protocol):
     """The receiver of a stream's frames."""
 
-    def now_ms(self) -> int: ...
+    def now_ms(self) -> int:
+        """Returns the time for the node's next input. It costs more than the poller's clock, because it also checks the wall clock."""
 
     def frame(self, frame: memoryview, now_ms: int) -> bool:
         """Handles one frame, which is valid only during the call. Returns False to end the turn. Raises `DecodeError` or `PeerError`."""
@@ -288,14 +289,23 @@ class FrameStream:
         self.delay_s = 0.0
         """An injected delay of all outbound bytes."""
 
-    def send(self, buffers: Sequence[Buffer]) -> None:
+    def send(self, buffers: Sequence[Buffer], *, was_delayed: bool = False) -> None:
         """Sends as much as the socket accepts now, and queues the rest in order. The caller must not modify the buffers afterwards."""
         if self.closed or self.drop_outbound or not buffers:  # macOS rejects `sendmsg` without buffers
             return
-        if self.delay_s or self._late:
+        if (self.delay_s or self._late) and not was_delayed:
             self._send_late(buffers)
-        else:
-            self._send_now(buffers)
+            return
+        size_bytes = len(buffers[0]) if len(buffers) == 1 else sum(map(len, buffers))
+        sent = 0 if self._unsent else self._write(buffers)
+        if sent == size_bytes or self.closed:
+            return
+        if not self._unsent:
+            self._writer_done = trio.Event()
+            self._watch(self._events | WRITE)
+        self._unsent.extend(buffers)
+        self._forget_sent(sent)
+        self._add_unsent(size_bytes - sent)
 
     def _send_late(self, buffers: Sequence[Buffer]) -> None:
         self._late.append((trio.current_time() + self.delay_s, tuple(buffers)))
@@ -307,22 +317,9 @@ class FrameStream:
         while self._late and not self.closed:
             due, buffers = self._late[0]
             await trio.sleep_until(due)
-            if not (self.closed or self.drop_outbound):
-                self._send_now(buffers)
+            self.send(buffers, was_delayed=True)
             self._late.popleft()
         self._late.clear()
-
-    def _send_now(self, buffers: Sequence[Buffer]) -> None:
-        size_bytes = len(buffers[0]) if len(buffers) == 1 else sum(map(len, buffers))
-        sent = 0 if self._unsent else self._write(buffers)
-        if sent == size_bytes or self.closed:
-            return
-        if not self._unsent:
-            self._writer_done = trio.Event()
-            self._watch(self._events | WRITE)
-        self._unsent.extend(buffers)
-        self._forget_sent(sent)
-        self._add_unsent(size_bytes - sent)
 
     def _write(self, buffers: Sequence[Buffer]) -> int:
         """Returns the number of bytes that the socket accepted. It is 0 if the socket is full, or if the connection has ended.
@@ -422,21 +419,21 @@ class FrameStream:
             self._poller.watch(self._descriptor, events, self._ready)
             self._events = events
 
-    def _ready(self, events: int) -> None:
-        """Any event other than `READ` and `WRITE` is a failure, which both reading and writing will report."""
-        if events != READ and self._events & WRITE:
-            self._write_rest()
-        if events != WRITE and self._events & READ and not self._is_queued:
-            self._read()
-
     def _queued_read(self) -> None:
         self._is_queued = False
         if not self.closed:
             self._watch(self._events | READ)
-            self._read()
+            self._ready(READ)
 
-    def _read(self) -> None:
-        """Takes one turn, and arranges the next one."""
+    def _ready(self, events: int) -> None:
+        """Sends queued bytes if the socket is writable. If it is readable, takes one turn and arranges the next one.
+
+        Any event other than `READ` and `WRITE` is a failure, which both reading and writing will report.
+        """
+        if events != READ and self._events & WRITE:
+            self._write_rest()
+        if events == WRITE or not self._events & READ or self._is_queued:
+            return
         backlog, sink = self._backlog, self._sink
         if backlog is None:
             has_more = self._receive_shared(sink)
@@ -566,7 +563,7 @@ class FrameStream:
             self._close_hostile(error)
             return start
         sink.turn_ended(now_ms)
-        was_slow, self._was_slow = self._was_slow, sink.now_ms() - now_ms >= SLOW_TURN_MS
+        was_slow, self._was_slow = self._was_slow, self._poller.now_ms() - now_ms >= SLOW_TURN_MS
         if was_slow and self._was_slow:
             self.took_ms = int(1_000 * (time.thread_time() - begun))
         return start

@@ -350,15 +350,10 @@ class PartitionLog:
         with _OfflineOnFailure(self):
             return self._segments.offset_of_max_timestamp(self.log_start_offset)
 
-    def first_unstable_offset(self, high_watermark: int) -> int | None:
-        """Returns the first offset of the oldest transaction that has no marker below the high watermark, or None."""
-        unstable = self.producers.first_unstable_offset(high_watermark)
-        return None if unstable is None else max(unstable, self.log_start_offset)
-
     def last_stable_offset(self, high_watermark: int) -> int:
         """Returns the offset (exclusive) up to which a `read_committed` consumer may read (D17)."""
-        unstable = self.first_unstable_offset(high_watermark)
-        return high_watermark if unstable is None or unstable > high_watermark else unstable
+        unstable = self.producers.first_unstable_offset(high_watermark)
+        return high_watermark if unstable is None else min(max(unstable, self.log_start_offset), high_watermark)
 
     def aborted_transactions(self, start_offset: int, end_offset: int) -> list[AbortedTransaction]:
         """Returns the aborted transactions that have records in [start_offset, end_offset)."""

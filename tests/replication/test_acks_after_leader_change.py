@@ -85,7 +85,9 @@ class SlowWorld(World):
 
     def process_pending(self, node: Node) -> None:
         if node.node_id == self.busy:
-            for output in node.manager.drain():
+            replicas = node.manager._replicas
+            outputs, replicas.outputs = replicas.outputs, []
+            for output in outputs:
                 self._execute(node, output)
         else:
             super().process_pending(node)

@@ -181,8 +181,7 @@ def test_follower_backs_off_if_the_leader_closes_every_connection() -> None:
     for _ in range(10_000):
         world.now_ms += 1
         manager.tick(world.now_ms, world.now_ms)
-        manager.process_pending(world.now_ms)
-        if any(isinstance(output, OpenLeaderLink) for output in manager.drain()):
+        if any(isinstance(output, OpenLeaderLink) for output in manager.process_pending(world.now_ms)):
             connections += 1
             manager.leader_link_opened(NodeId(1), world.now_ms)
             manager.fetch_failed(NodeId(1), world.now_ms)

@@ -402,8 +402,7 @@ class World:
     def process_pending(self, node: Node) -> None:
         while len(node.scheduler):
             node.scheduler.run(self.now_ms)
-        node.manager.process_pending(self.now_ms)
-        for output in node.manager.drain():
+        for output in node.manager.process_pending(self.now_ms):
             self._execute(node, output)
 
     def _execute(self, node: Node, output: values.ReplicaOutput) -> None:

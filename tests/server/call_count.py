@@ -23,9 +23,9 @@ import raftkafka
 from raftkafka.base.ids import ZERO_ID, id_to_text
 from raftkafka.broker.bootstrap.formatting import format_directories
 from raftkafka.broker.config.loader import config_from_properties
-from raftkafka.cluster.ports import unused_ports
 from raftkafka.server.main import run_broker
 from raftkafka.storage.segment import LogSegment
+from tests.ports import unused_ports
 
 RECORDS = 200
 PRODUCT = f"{Path(raftkafka.__file__).parent}/"

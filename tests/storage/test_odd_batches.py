@@ -66,7 +66,7 @@ def run_all_queries(world: LogWorld | CompactWorld) -> None:
     assert latest is None or latest[1] < log.log_end_offset
     for offset in range(log.log_start_offset, log.log_end_offset):
         assert log.read(offset, max_bytes=100).next_offset > offset
-        assert log.first_unstable_offset(offset) is None or log.last_stable_offset(offset) <= offset
+        assert log.producers.first_unstable_offset(offset) is None or log.last_stable_offset(offset) <= offset
     log.aborted_transactions(log.log_start_offset, log.log_end_offset)
     assert log.offline_reason is None
 

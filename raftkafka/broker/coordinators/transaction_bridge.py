@@ -41,14 +41,10 @@ class TransactionBridge:
 
     def __init__(self, components: Components) -> None:
         self._components = components
-        self._local: deque[Callable[[Instant], None]] = deque()
+        self.local_requests: deque[Callable[[Instant], None]] = deque()
+        """The requests to this broker's own coordinator and partitions, which wait for `process_pending`."""
         self._instant = Instant(0, 0)
         components.replicas.transactional.ask = components.groups.send_verification = self._request_verification
-
-    @property
-    def has_local_requests(self) -> bool:
-        """Whether local requests are waiting for `process_pending`."""
-        return bool(self._local)
 
     def process_pending(self, instant: Instant) -> bool:
         """Sends pending markers and runs the queued local requests. Returns whether there was any work."""
@@ -58,8 +54,8 @@ class TransactionBridge:
         for batch in components.transactions.process_pending(instant.now_ms, instant.wall_ms):
             self._send(batch, instant)
             moved = True
-        while self._local:
-            components.services.failures.call(self._local.popleft(), instant, part="transactions")
+        while self.local_requests:
+            components.services.failures.call(self.local_requests.popleft(), instant, part="transactions")
             moved = True
         return moved
 
@@ -82,9 +78,9 @@ class TransactionBridge:
 
             def written(response: WriteTxnMarkersResponse) -> None:
                 # deferred, because this runs during a follower's fetch, which does not wake the coordinator
-                self._local.append(lambda _: on_result(response))
+                self.local_requests.append(lambda _: on_result(response))
 
-            self._local.append(lambda now: write_markers(self._components.services, request, written, instant=now))
+            self.local_requests.append(lambda now: write_markers(self._components.services, request, written, instant=now))
         else:
             self._components.peers.send(
                 batch.node_id, ApiKey.WRITE_TXN_MARKERS, request, on_result, deadline_ms=instant.now_ms + TIMEOUT_MS
@@ -94,7 +90,7 @@ class TransactionBridge:
 
     def _request_verification(self, verification: VerificationRequest, on_result: ResultsCallback) -> None:
         """Sends a request to the coordinator of a transaction. See `coordinator.verification`."""
-        self._local.append(lambda instant: self._send_now(verification, on_result, instant))
+        self.local_requests.append(lambda instant: self._send_now(verification, on_result, instant))
 
     def _send_now(self, verification: VerificationRequest, on_result: ResultsCallback, instant: Instant) -> None:
         services = self._components.services
@@ -120,7 +116,7 @@ class TransactionBridge:
         producer = Producer(verification.producer_id, verification.producer_epoch)
 
         def defer_result(codes: Mapping[TopicPartition, ErrorCode]) -> None:
-            self._local.append(lambda now: on_result(codes, now))
+            self.local_requests.append(lambda now: on_result(codes, now))
 
         if verification.adds:
             transactions.add_partitions(

@@ -77,21 +77,14 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
         if wait_ms:
             services.muted.mute(connection, context.now_ms + wait_ms)
             throttle_ms = max(throttle_ms, wait_ms)
-    if request.acks == 0:
-
-        def done_silently(results: list[ProducePartitionResult]) -> None:
-            failed = [result for result in (*rejected, *results) if result.error_code]
-            if failed:
-                services.count_partition_errors(API_KEY, failed)
-                services.close_connection(connection, "a produce request with acks=0 was rejected")
-
-        _produce(services, request, entries, context, done_silently)
-        return
-    slot = connection.reserve(api_key=API_KEY, now_ms=context.now_ms, changes=True)
+    slot = None if request.acks == 0 else connection.reserve(api_key=API_KEY, now_ms=context.now_ms, changes=True)
 
     def done(results: list[ProducePartitionResult]) -> None:
+        all_results = [*rejected, *results] if rejected else results
+        if slot is None:
+            _close_if_rejected(services, connection, all_results)
+            return
         try:
-            all_results = [*rejected, *results] if rejected else results
             if context.api_version < FIRST_VERSION_WITH_STORAGE_ERROR:
                 hide_storage_errors(all_results)
             endpoints: Sequence[NodeEndpoint] = ()
@@ -107,16 +100,6 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
             services.failed(connection, error, api=API_KEY, version=context.api_version)
         schedule_flush(connection)
 
-    _produce(services, request, entries, context, done)
-
-
-def _produce(
-    services: Services,
-    request: ProduceRequestData,
-    entries: list[ProduceEntry],
-    context: RequestContext,
-    done: Callable[[list[ProducePartitionResult]], None],
-) -> None:
     transaction: ProducerTransaction | None = None
     if request.transactional_id is not None:
         transaction = ProducerTransaction(
@@ -133,6 +116,14 @@ def _produce(
         done=done,
         transaction=transaction,
     )
+
+
+def _close_if_rejected(services: Services, connection: Connection, results: list[ProducePartitionResult]) -> None:
+    """Reports an error to a producer with acks=0, which reads no response."""
+    failed = [result for result in results if result.error_code]
+    if failed:
+        services.count_partition_errors(API_KEY, failed)
+        services.close_connection(connection, "a produce request with acks=0 was rejected")
 
 
 def _note_unknown_topics(services: Services, request: ProduceRequestData, rejected: list[ProducePartitionResult]) -> None:

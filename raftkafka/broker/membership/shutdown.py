@@ -51,8 +51,9 @@ class Shutdown:
     def next_deadline_ms(self) -> int:
         return self._deadline_ms
 
-    def advance(self, now_ms: int) -> None:
-        """Runs as many steps as possible without waiting."""
+    def advance(self, now_ms: int) -> bool:
+        """Runs as many steps as possible without waiting. Returns whether it has reached a new step."""
+        before = self.step
         if self.step is Step.LEAVING and self._has_left():
             self.step = Step.COMPLETING_ACKS
             self._deadline_ms = now_ms + PENDING_ACKS_TIMEOUT_MS
@@ -62,6 +63,7 @@ class Shutdown:
             self._close()
         if self.step is Step.CLOSING and self._components.logs.shut_down:
             self.step = Step.STOPPED
+        return self.step is not before
 
     def _has_left(self) -> bool:
         lifecycle = self._components.lifecycle

@@ -43,10 +43,17 @@ class ResponseSlot:
         """Stores the response, and moves all responses that can be sent now to the connection's output."""
         assert self.buffers is None, "a response was completed twice"
         self.buffers = buffers
-        if self.connection.is_peer:
-            self.connection.move_out(self)
-        else:
-            self.connection.move_ready()
+        connection = self.connection
+        slots = connection.slots
+        if connection.is_peer:  # Its responses need no order, so this one moves to the head of the queue.
+            slots.remove(self)
+            slots.appendleft(self)
+        while slots and (ready := slots[0].buffers) is not None:
+            slot = slots.popleft()
+            connection.pending_request_bytes -= slot.request_bytes
+            if not connection.closed:
+                connection.out.extend(ready)
+                connection.completed.append(slot)
 
 
 class Connection:
@@ -126,23 +133,3 @@ class Connection:
         self.pending_request_bytes += request_bytes
         self.slots.append(slot)
         return slot
-
-    def move_out(self, slot: ResponseSlot) -> None:
-        """Moves a response to `out` regardless of its position in the queue."""
-        self.slots.remove(slot)
-        self.pending_request_bytes -= slot.request_bytes
-        if not self.closed and slot.buffers is not None:
-            self.out.extend(slot.buffers)
-            self.completed.append(slot)
-
-    def move_ready(self) -> None:
-        """Moves the completed responses at the head of the queue to `out`."""
-        slots = self.slots
-        while slots and slots[0].buffers is not None:
-            slot = slots.popleft()
-            self.pending_request_bytes -= slot.request_bytes
-            buffers = slot.buffers
-            assert buffers is not None
-            if not self.closed:
-                self.out.extend(buffers)
-                self.completed.append(slot)

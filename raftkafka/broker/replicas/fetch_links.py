@@ -13,8 +13,9 @@ from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
 from raftkafka.broker.effects import CloseLink, LinkId, NodeEffect, OpenLink, SendOnLink
 from raftkafka.protocol.api_keys import FETCH_KEY
-from raftkafka.protocol.fetch_codec import FetchRequestData, FetchResponseData, decode_fetch_response, encode_fetch_request
+from raftkafka.protocol.fetch_codec import FetchRequestData, decode_fetch_response, encode_fetch_request
 from raftkafka.protocol.framing import read_response_header
+from raftkafka.replication.replica_manager import ReplicaManager
 
 FETCH_VERSION = 18
 LINK_PREFIX = "fetch/"
@@ -23,7 +24,8 @@ LINK_PREFIX = "fetch/"
 class FetchLinks:
     """One link per leader broker. The fetchers decide when to open and close them."""
 
-    def __init__(self, *, node_id: NodeId, emit: Callable[[NodeEffect], None]) -> None:
+    def __init__(self, replicas: ReplicaManager, *, node_id: NodeId, emit: Callable[[NodeEffect], None]) -> None:
+        self._replicas = replicas
         self._client_id = f"broker-{node_id}-fetcher"
         self._emit = emit
         self._outstanding: defaultdict[NodeId, deque[int]] = defaultdict(deque)
@@ -38,9 +40,14 @@ class FetchLinks:
         self._outstanding.pop(leader_id, None)
         self._emit(CloseLink(_link_id(leader_id)))
 
-    def closed(self, leader_id: NodeId) -> None:
+    def link_opened(self, link_id: LinkId, now_ms: int) -> None:
+        self._replicas.leader_link_opened(_leader_of(link_id), now_ms)
+
+    def link_closed(self, link_id: LinkId, now_ms: int) -> None:
         """Forgets the outstanding fetches of a link that the leader or the network has closed."""
+        leader_id = _leader_of(link_id)
         self._outstanding.pop(leader_id, None)
+        self._replicas.fetch_failed(leader_id, now_ms)
 
     def send(self, leader_id: NodeId, request: FetchRequestData) -> None:
         """Sends one fetch on the open link."""
@@ -49,17 +56,18 @@ class FetchLinks:
         self._outstanding[leader_id].append(self._next_correlation_id)
         self._emit(SendOnLink(_link_id(leader_id), (frame,)))
 
-    def frame(self, leader_id: NodeId, frame: memoryview) -> FetchResponseData:
-        """Decodes the response to the oldest outstanding fetch. Its records are views into the frame."""
+    def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
+        """Passes the response to the oldest outstanding fetch to the replicas. Its records are views into the frame."""
+        leader_id = _leader_of(link_id)
         correlation_id, offset = read_response_header(frame, FETCH_KEY, FETCH_VERSION)
         outstanding = self._outstanding.get(leader_id)
         if not outstanding or outstanding.popleft() != correlation_id:
             raise PeerError(f"broker {leader_id} responded to a fetch that was not sent (correlation id {correlation_id})")
-        return decode_fetch_response(frame, offset, FETCH_VERSION)
+        self._replicas.fetch_response(leader_id, decode_fetch_response(frame, offset, FETCH_VERSION), now_ms)
 
 
 @functools.cache
-def leader_of(link_id: LinkId) -> NodeId:
+def _leader_of(link_id: LinkId) -> NodeId:
     """Returns the broker at the other end of a fetch link."""
     return NodeId(int(link_id.removeprefix(LINK_PREFIX)))
 

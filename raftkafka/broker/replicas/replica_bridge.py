@@ -7,9 +7,9 @@ from typing import Protocol, assert_never
 
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.components import Components
-from raftkafka.broker.effects import LinkId, NodeEffect
+from raftkafka.broker.effects import NodeEffect
 from raftkafka.broker.quorum.control_frames import ControlReply
-from raftkafka.broker.replicas.fetch_links import FetchLinks, leader_of
+from raftkafka.broker.replicas.fetch_links import FetchLinks
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.metadata.control_messages import AlterPartitionReply
@@ -30,36 +30,21 @@ class Coordinator(Protocol):
 
 
 class ReplicaBridge:
-    """Executes the outputs of the replica manager, and delivers the responses back to it."""
+    """Executes the outputs of the replica manager, and delivers the controller's responses back to it."""
 
-    def __init__(self, components: Components, *, emit: Callable[[NodeEffect], None]) -> None:
+    def __init__(self, components: Components, links: FetchLinks, *, emit: Callable[[NodeEffect], None]) -> None:
         self._components = components
         self._emit = emit
-        self._links = FetchLinks(node_id=components.services.node_id, emit=emit)
+        self._links = links
         self._now_ms = 0
-
-    def link_opened(self, link_id: LinkId, now_ms: int) -> None:
-        self._components.replicas.leader_link_opened(leader_of(link_id), now_ms)
-
-    def link_frame(self, link_id: LinkId, frame: memoryview, now_ms: int) -> None:
-        leader_id = leader_of(link_id)
-        response = self._links.frame(leader_id, frame)
-        self._components.replicas.fetch_response(leader_id, response, now_ms)
-
-    def link_closed(self, link_id: LinkId, now_ms: int) -> None:
-        leader_id = leader_of(link_id)
-        self._links.closed(leader_id)
-        self._components.replicas.fetch_failed(leader_id, now_ms)
 
     def process_pending(self, now_ms: int, wall_ms: int) -> bool:
         """Lets the replica manager complete waiting requests, and executes its outputs. Returns whether other components may
         have new work.
         """
         self._now_ms = now_ms
-        replicas = self._components.replicas
-        replicas.process_pending(now_ms)
         notified_others = False
-        for output in replicas.drain():
+        for output in self._components.replicas.process_pending(now_ms):
             if type(output) is values.SendFetch:
                 self._links.send(output.leader_id, output.request)
             else:

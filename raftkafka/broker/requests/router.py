@@ -62,16 +62,14 @@ and the same is true of Produce.
 """
 
 ScheduleFlush = Callable[[Connection], None]
+FrameHandler = Callable[[Services, RequestContext, memoryview, int, ScheduleFlush], None]
+FRAME_HANDLERS: dict[int, FrameHandler] = {PRODUCE_KEY: handle_produce, FETCH_KEY: handle_fetch}
+"""The handlers that decode their own requests, with specialized codecs."""
 
 
 def _check_size(api_key: int, size_bytes: int) -> None:
     if size_bytes > (MAX_CHANGE_BYTES if api_key in CHANGE_KEYS else MAX_REQUEST_BYTES) and api_key not in OPAQUE_KEYS:
         raise DecodeError(f"a request of {size_bytes} bytes is too large for {APIS[api_key].name}; split it into smaller requests")
-
-
-def is_produce_or_fetch(frame: memoryview) -> bool:
-    """Returns whether a frame is a Produce or Fetch request. These two involve only the replicas, so they take the node's fast path."""
-    return len(frame) > 1 and not frame[0] and frame[1] <= FETCH_KEY
 
 
 class Router:
@@ -83,57 +81,55 @@ class Router:
         self._services = services
         self._schedule_flush = schedule_flush
 
-    def handle(self, connection: Connection, frame: memoryview, now_ms: int, wall_ms: int) -> None:
-        """Handles one request. Raises `DecodeError` or `PeerError` if the connection must be closed."""
+    def handle(self, connection: Connection, frame: memoryview, now_ms: int, wall_ms: int) -> bool:
+        """Handles one request. Returns whether it was a Produce or Fetch request, which involves only the replicas.
+
+        Raises `DecodeError` or `PeerError` if the connection must be closed.
+        """
         try:
             header, offset = read_request_header(frame)
             key, version, correlation_id, client_id = header
             if (key, version) not in SUPPORTED_VERSIONS:
                 self._respond_unsupported(connection, header, now_ms)
-                return
+                return False
             size_bytes = len(frame)
             self._services.requests.received[key, version, size_bytes & ROUNDED[size_bytes.bit_length()]] += 1
             context = RequestContext(  # Positional, because keywords double the cost of a named tuple.
                 key, version, correlation_id, client_id, connection.client_host, connection.listener, now_ms, wall_ms, connection
             )
+            handle = FRAME_HANDLERS.get(key) or self._handle_generic
             if self._services.quotas.limits_requests:
-                self._dispatch_timed(header, frame, offset, context)
+                self._handle_timed(handle, context, frame, offset)
             else:
-                self._dispatch(header, frame, offset, context)
+                handle(self._services, context, frame, offset, self._schedule_flush)
+            return key in FRAME_HANDLERS
         except (DecodeError, PeerError):
             raise
         except Exception as error:
             self._services.failed(connection, error, api=int.from_bytes(frame[:2]), version=int.from_bytes(frame[2:4]))
+            return False
 
-    def _dispatch(self, header: RequestHeader, frame: memoryview, offset: int, context: RequestContext) -> None:
-        key = header.api_key
-        if key == PRODUCE_KEY:
-            handle_produce(self._services, context, frame, offset, self._schedule_flush)
-        elif key == FETCH_KEY:
-            handle_fetch(self._services, context, frame, offset, self._schedule_flush)
-        else:
-            self._handle_generic(header, frame, offset, context)
-
-    def _dispatch_timed(self, header: RequestHeader, frame: memoryview, offset: int, context: RequestContext) -> None:
-        """Throttles the client if its earlier requests exceeded `request_percentage`, dispatches this request, and records the time that it
+    def _handle_timed(self, handle: FrameHandler, context: RequestContext, frame: memoryview, offset: int) -> None:
+        """Throttles the client if its earlier requests exceeded `request_percentage`, handles this request, and records the time that it
         took.
         """
         services, connection = self._services, context.connection
-        if header.api_key != FETCH_KEY and not connection.is_follower:
-            throttle_ms = services.apply_request_quota(connection, header.client_id, context.now_ms)
+        if context.api_key != FETCH_KEY and not connection.is_follower:
+            throttle_ms = services.apply_request_quota(connection, context.client_id, context.now_ms)
             context = context._replace(throttle_ms=throttle_ms)
         timer = services.request_timer
         if timer is None:
-            self._dispatch(header, frame, offset, context)
+            handle(services, context, frame, offset, self._schedule_flush)
             return
         begun_ns = timer()
         try:
-            self._dispatch(header, frame, offset, context)
+            handle(services, context, frame, offset, self._schedule_flush)
         finally:
             if not connection.is_follower:
-                services.quotas.took(connection.principal, header.client_id, (timer() - begun_ns) // 1_000, context.now_ms)
+                services.quotas.took(connection.principal, context.client_id, (timer() - begun_ns) // 1_000, context.now_ms)
 
-    def _handle_generic(self, header: RequestHeader, frame: memoryview, offset: int, context: RequestContext) -> None:
+    def _handle_generic(self, services: Services, context: RequestContext, frame: memoryview, offset: int, flush: ScheduleFlush) -> None:
+        header = RequestHeader(context.api_key, context.api_version, context.correlation_id, context.client_id)
         if len(frame) > MAX_REQUEST_BYTES:
             _check_size(header.api_key, len(frame))
         if header.client_id is not None and header.client_id.startswith(PEER_CLIENT_PREFIX):
@@ -144,7 +140,6 @@ class Router:
             frame = memoryview(bytes(frame))  # The runtime reuses the buffer, and the request may refer into it.
         request = read_request_body(header, frame, offset)
         chosen = handler(header.api_key)
-        services = self._services
         respond = Respond(
             request,
             header=header,
@@ -155,7 +150,7 @@ class Router:
             now_ms=context.now_ms,
             counts=services.requests,
             failures=services.failures,
-            schedule_flush=self._schedule_flush,
+            schedule_flush=flush,
             close=services.close_connection,
         )
 

@@ -26,7 +26,6 @@ from raftkafka.protocol.hot_path import (
     read_count,
     read_leader,
     read_node_endpoints,
-    read_nullable_count,
     read_records,
     read_tags,
     read_topic,
@@ -325,7 +324,7 @@ def _read_result(frame: memoryview, offset: int, version: int, result: FetchPart
 def _read_aborted(frame: memoryview, offset: int, flexible: bool) -> tuple[list[tuple[int, int]] | None, int]:
     if flexible and not frame[offset]:
         return None, offset + 1
-    count, offset = read_nullable_count(frame, offset, flexible, min_element_bytes=_ABORTED.size)
+    count, offset = read_count(frame, offset, flexible, nullable=True, min_element_bytes=_ABORTED.size)
     if count < 0:
         return None, offset
     aborted: list[tuple[int, int]] = []

@@ -20,7 +20,6 @@ from raftkafka.protocol.primitives import (
     read_short_length,
     read_unsigned_varint,
     write_compact_length,
-    write_length,
     write_short_length,
     write_unsigned_varint,
 )
@@ -107,24 +106,18 @@ def read_records(buffer: memoryview, offset: int, flexible: bool) -> tuple[memor
     return buffer[offset:end], end
 
 
-def read_count(buffer: memoryview, offset: int, flexible: bool, *, min_element_bytes: int) -> tuple[int, int]:
-    """Reads the length of a non-null array, and checks that the rest of the buffer can hold that many elements."""
-    if flexible and buffer[offset] == ONE_ELEMENT and min_element_bytes < len(buffer) - offset:
-        return 1, offset + 1
-    count, offset = read_nullable_count(buffer, offset, flexible, min_element_bytes=min_element_bytes)
-    if count < 0:
-        raise DecodeError(f"null where an array must not be null, at byte {offset}")
-    return count, offset
-
-
-def read_nullable_count(buffer: memoryview, offset: int, flexible: bool, *, min_element_bytes: int) -> tuple[int, int]:
-    """Reads the length of an array, or -1 for null, and checks that the rest of the buffer can hold that many elements."""
-    if flexible and (count := buffer[offset] - 1) < 0x7F:
+def read_count(buffer: memoryview, offset: int, flexible: bool, *, min_element_bytes: int, nullable: bool = False) -> tuple[int, int]:
+    """Reads the length of an array, and checks that the rest of the buffer can hold that many elements. -1 means null."""
+    if not flexible:
+        count, offset = INT32.unpack_from(buffer, offset)[0], offset + 4
+    elif (count := buffer[offset] - 1) < 0x7F:
         offset += 1
     else:
-        count, offset = read_compact_length(buffer, offset) if flexible else read_length(buffer, offset)
+        count, offset = read_compact_length(buffer, offset)
     if count < -1 or count * min_element_bytes > len(buffer) - offset:
         raise DecodeError(f"an array of {count} elements at byte {offset}: negative, or longer than the buffer")
+    if count == -1 and not nullable:
+        raise DecodeError(f"null where an array must not be null, at byte {offset}")
     return count, offset
 
 
@@ -197,7 +190,7 @@ def write_count(out: bytearray, count: int, flexible: bool) -> None:
     elif flexible:
         write_compact_length(out, count)
     else:
-        write_length(out, count)
+        out += INT32.pack(count)
 
 
 def leader_section(leader: tuple[int, int]) -> bytes:

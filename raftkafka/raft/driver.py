@@ -42,7 +42,6 @@ from raftkafka.raft.effects import (
 from raftkafka.raft.messages import RaftMessage
 from raftkafka.raft.node import RaftNode
 from raftkafka.raft.roles import Leader
-from raftkafka.raft.state import RaftState
 from raftkafka.raft.status import RaftStatus, status_of
 from raftkafka.raft.store import RaftStore
 from raftkafka.raft.voters import Voter, VoterSet
@@ -76,6 +75,8 @@ class RaftDriver:
         an observer.
         """
         self._node = RaftNode(node_id=node_id, directory_id=directory_id, voters=voters, config=config, rng=rng)
+        self.state = self._node.state
+        """The node's state. Callers must not modify it."""
         self.next_deadline_ms = self._node.next_deadline_ms
         self._store = RaftStore(disk, directory, unsafe_rename_before_fsync=config.unsafe_skips(Rule.SYNC_BEFORE_RENAMING))
         self._queue: deque[_Queued] = deque()
@@ -129,7 +130,7 @@ class RaftDriver:
 
     def set_slack(self, slack_ms: int) -> None:
         """Extends the election and check-quorum timeouts by `slack_ms`, starting the next time that each is computed."""
-        self._node.state.slack_ms = slack_ms
+        self.state.slack_ms = slack_ms
 
     def set_quiet(self, is_quiet: bool) -> None:
         """Reports whether the application agrees to longer heartbeat rounds."""
@@ -187,7 +188,7 @@ class RaftDriver:
     @property
     def is_transferring_leadership(self) -> bool:
         """Whether this node is a leader that is transferring leadership, and therefore rejects proposals."""
-        role = self._node.state.role
+        role = self.state.role
         return isinstance(role, Leader) and role.transfer is not None
 
     def save_snapshot(self, end_offset: int, epoch: int, data: bytes, now_ms: int) -> None:
@@ -199,17 +200,12 @@ class RaftDriver:
         self._write()
 
     @property
-    def state(self) -> RaftState:
-        """The node's state, exposed for invariant checkers. Callers must not modify it."""
-        return self._node.state
-
-    @property
     def store(self) -> RaftStore:
         """The node's files, exposed so that invariant checkers can see which part of the state is durable."""
         return self._store
 
     def status(self, now_ms: int) -> RaftStatus:
-        return status_of(self._node.state, now_ms)
+        return status_of(self.state, now_ms)
 
     # -- output
 
@@ -248,7 +244,7 @@ class RaftDriver:
         continue.
         """
         self.steps += 1
-        if not self._node.state.effects or self._failure is not None:
+        if not self.state.effects or self._failure is not None:
             return
         try:
             self._execute(self._node.take_effects())

@@ -20,19 +20,15 @@ from raftkafka.raft.messages import Entry
 class RaftLog:
     """The entries that follow the snapshot."""
 
-    __slots__ = ("_entries", "_epoch_starts", "_epochs", "start_epoch", "start_offset")
+    __slots__ = ("_entries", "_epoch_starts", "_epochs", "end_offset", "start_epoch", "start_offset")
 
     def __init__(self, *, start_offset: int = 0, start_epoch: int = 0, entries: Sequence[Entry] = ()) -> None:
         self._entries: list[Entry] = []
         self._epochs: list[int] = []
         self._epoch_starts: list[int] = []
-        self.start_offset = start_offset
+        self.start_offset = self.end_offset = start_offset
         self.start_epoch = start_epoch
         self.append(entries)
-
-    @property
-    def end_offset(self) -> int:
-        return self.start_offset + len(self._entries)
 
     @property
     def last_epoch(self) -> int:
@@ -85,11 +81,13 @@ class RaftLog:
                 self._epochs.append(entry.epoch)
                 self._epoch_starts.append(entry.offset)
             self._entries.append(entry)
+            self.end_offset += 1
 
     def truncate(self, end_offset: int) -> None:
         """Removes the entries at and after `end_offset`."""
         assert self.start_offset <= end_offset <= self.end_offset
         del self._entries[end_offset - self.start_offset :]
+        self.end_offset = end_offset
         while self._epoch_starts and self._epoch_starts[-1] >= end_offset:
             self._epoch_starts.pop()
             self._epochs.pop()
@@ -112,7 +110,7 @@ class RaftLog:
     def reset(self, start_offset: int, start_epoch: int) -> None:
         """Removes all entries. The log continues after a snapshot that ends at `start_offset`."""
         self.truncate(self.start_offset)
-        self.start_offset = start_offset
+        self.start_offset = self.end_offset = start_offset
         self.start_epoch = start_epoch
 
     def end_offset_for(self, epoch: int) -> tuple[int, int]:

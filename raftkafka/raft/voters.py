@@ -71,11 +71,8 @@ class VoterHistory:
         self._base = base
         self._base_is_dynamic = is_dynamic
         self._changes: list[tuple[int, VoterSet]] = []
-
-    @property
-    def current(self) -> VoterSet:
+        self.current = base
         """The voter set in effect, which is the last one in the log."""
-        return self._changes[-1][1] if self._changes else self._base
 
     @property
     def before_last_change(self) -> VoterSet:
@@ -104,11 +101,13 @@ class VoterHistory:
     def append(self, offset: int, voters: VoterSet) -> None:
         """Records the voter set of a newly appended entry."""
         self._changes.append((offset, voters))
+        self.current = voters
 
     def truncate(self, end_offset: int) -> None:
         """Reverts the changes at and after `end_offset`."""
         while self._changes and self._changes[-1][0] >= end_offset:
             self._changes.pop()
+        self.current = self.at(end_offset)
 
     def trim(self, start_offset: int) -> None:
         """Merges the changes below `start_offset`, which a snapshot now covers, into the base set."""
@@ -119,3 +118,4 @@ class VoterHistory:
         """Restarts the history from the voter set of an installed snapshot."""
         self._base, self._base_is_dynamic = base, True
         self._changes.clear()
+        self.current = base

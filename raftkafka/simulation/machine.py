@@ -245,6 +245,7 @@ class SimProcess:
         self._link_of: dict[Side, LinkId] = {}
         self._link_attempts: dict[LinkId, int] = {}
         self._timer: Event | None = None
+        self._wall_offset_ms: int | None = None
         scheduler = node.components.scheduler if isinstance(node, BrokerNode) else None
         self._cpu_time = CpuTime(heap=context.heap, disk=machine.disk, scheduler=scheduler)
         self._busy = False
@@ -295,7 +296,8 @@ class SimProcess:
             return
         node, machine = self.node, self._machine
         now_ms = self.now_ms = machine.clock.now_ms()
-        node.wall_offset_ms = machine.clock.wall_offset_ms
+        if self._wall_offset_ms != machine.clock.wall_offset_ms:
+            node.wall_offset_ms = self._wall_offset_ms = machine.clock.wall_offset_ms
         try:
             event(now_ms)
             effects = node.process_pending(now_ms)

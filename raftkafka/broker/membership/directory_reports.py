@@ -140,7 +140,7 @@ class DirectoryReports:
 
     def _watch_failures(self, now_ms: int) -> None:
         """Triggers an immediate heartbeat when a directory fails, and starts the timeout for reporting it."""
-        failed_count = sum(each.offline_reason is not None for each in self._placement.directories)
+        failed_count = len([each for each in self._placement.directories if each.offline_reason is not None])
         if failed_count != self._failed_count:
             self._failed_count = failed_count
             if self.unreported_failures():

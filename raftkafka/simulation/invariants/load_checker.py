@@ -31,6 +31,7 @@ class LoadChecker:
     def __init__(self, components: Components, disk: SimDisk) -> None:
         self._components = components
         self._disk = disk
+        self._group_loads, self._transaction_loads = components.groups.load_times_ms, components.transactions.load_times_ms
         self._load_count = 0
         self._checked: dict[PartitionKey, State] = {}
 
@@ -38,7 +39,7 @@ class LoadChecker:
         """Checks the shards that have become active since the last call; raises `Violation`."""
         components = self._components
         _, shares = components.services.share.in_use
-        load_count = sum(components.groups.load_times_ms.values()) + sum(components.transactions.load_times_ms.values())
+        load_count = sum(self._group_loads.values()) + sum(self._transaction_loads.values())
         load_count += 0 if shares is None else sum(shares.load_times_ms.values())
         if load_count == self._load_count:
             return

@@ -93,7 +93,7 @@ class RaftView(NamedTuple):
     @property
     def is_voter(self) -> bool:
         """Whether the node, with its current directory id, is in its own voter set."""
-        return any(node_id == self.node_id and directory in (None, self.directory_id) for node_id, directory in self.voters)
+        return (self.node_id, None) in self.voters or (self.node_id, self.directory_id) in self.voters
 
     def __str__(self) -> str:
         offsets = {

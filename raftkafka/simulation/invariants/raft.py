@@ -309,8 +309,8 @@ def check_quorum(view: RaftView, heard_ms: Sequence[int], now_ms: int, timeout_m
     Hazard: requests to an isolated controller wait for commits that can never happen.
     Source: the thesis, 6.2; KRaft's check quorum.
     """
-    heard = sum(now_ms - contact_ms <= timeout_ms for contact_ms in heard_ms)
-    if heard + view.is_voter >= view.majority:
+    heard = [contact_ms for contact_ms in heard_ms if now_ms - contact_ms <= timeout_ms]
+    if len(heard) + (1 if view.is_voter else 0) >= view.majority:
         return None
     silent = ", ".join(f"{now_ms - contact_ms} ms" for contact_ms in heard_ms)
     return Breach(

@@ -9,6 +9,7 @@ Invariant: a partition is exempt only while its topic is deleted, or after an un
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 from raftkafka.base.disk import Buffer
@@ -18,8 +19,8 @@ from raftkafka.broker.services import Services
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC, ShareKey
 from raftkafka.group.coordinator import OFFSETS_TOPIC
-from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.fetch_codec import decode_fetch_request, decode_fetch_response
+from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY, ApiKey
+from raftkafka.protocol.fetch_codec import FetchRequestData, decode_fetch_request, decode_fetch_response
 from raftkafka.protocol.framing import RequestHeader, frames_of, read_message, read_request_body, read_request_header, read_response_header
 from raftkafka.protocol.produce_codec import decode_produce_request
 from raftkafka.protocol.registry import APIS
@@ -64,12 +65,12 @@ class ResponseChecker:
         if prepare is None:
             return
         request: Any
-        if header.api_key == ApiKey.FETCH:
-            request = decode_fetch_request(view, offset, header.api_version)
-            if request.replica_id >= 0:  # A follower reads uncommitted records by design.
+        if header.api_key == FETCH_KEY:
+            request = partial(decode_fetch_request, view, offset, header.api_version)  # Most responses have no records to check.
+            if connection not in self._checks and request().replica_id >= 0:  # A follower reads uncommitted records by design.
                 self._followers[connection] = None
                 return
-        elif header.api_key == ApiKey.PRODUCE:
+        elif header.api_key == PRODUCE_KEY:
             request = decode_produce_request(view, offset, header.api_version)
         else:
             request = read_request_body(header, view, offset)
@@ -106,10 +107,13 @@ class ResponseChecker:
 
         return check if request.acks == ACKS_ALL else None
 
-    def _fetch(self, request: Any) -> Check:
+    def _fetch(self, decode_request: Callable[[], FetchRequestData]) -> Check:
         def check(response: Any) -> None:
             for result in response.partitions:
                 if result.records and (memory := self._partition(result.topic or result.topic_id, result.partition)):
+                    request = decode_request()
+                    if request.replica_id >= 0:
+                        return
                     last_offset = self._check_records(memory, result.records)
                     if request.isolation_level == READ_COMMITTED and (stable := self._producers.last_stable_offset(memory.key)) is not None:
                         transactions.held_at_open_transactions(self._name(memory.key), last_offset, stable)
@@ -325,7 +329,7 @@ CHECKS: Mapping[int, Callable[[ResponseChecker, Any], Check | None]] = {
 
 def _decode_response(header: RequestHeader, frame: memoryview) -> Any:
     _, offset = read_response_header(frame, header.api_key, header.api_version)
-    if header.api_key == ApiKey.FETCH:
+    if header.api_key == FETCH_KEY:
         return decode_fetch_response(frame, offset, header.api_version)
     response_type: type[Any] = APIS[header.api_key].response
     return read_message(response_type, header.api_version, frame, offset)[0]

@@ -53,13 +53,12 @@ class IsrProposals:
         """When `tick` must be called next."""
 
     def submit(self, leader: Leader, proposal: IsrProposal) -> None:
-        """Queues a leader's pending proposal."""
+        """Queues a leader's pending proposal. `send` must follow in the same step."""
         old, new = leader.isr, proposal.isr
         self._replicas.outputs.append(
             observed("isr-proposed", partition=str(leader.partition), isr=list(old), proposed=list(new), leader_epoch=leader.epoch)
         )
         self.queued[leader.partition.key] = (leader, proposal)
-        self._update_deadline()
 
     def send(self, now_ms: int) -> None:
         """Sends the queued proposals, unless a request is already in flight."""

@@ -1,6 +1,7 @@
 """Limits the cost of the hot paths, measured in Python function calls so that the result is the same on every host.
 
-Each limit is slightly above the current count. Lower it after an optimization, and raise it only for a good reason.
+Each limit is slightly above the current count. Lower it after an optimization, and raise it only for a good reason. The simulator
+replaces `server/`; `python -m tests.server.call_count` counts on real nodes.
 """
 
 from __future__ import annotations
@@ -62,13 +63,13 @@ def calls(workload: Mapping[str, Any], *, duration_ms: int = 250) -> tuple[int, 
 def test_cost_of_three_idle_nodes() -> None:
     """Whole heartbeat intervals are counted, so that the result does not depend on where the heartbeats fall."""
     count, _ = calls({}, duration_ms=2_000)
-    assert count < 17_300
+    assert count < 15_500
 
 
 def test_cost_of_one_record_with_three_replicas() -> None:
     count, batches = calls({"producers": 1, "batches_per_second": 2_000})
     assert batches > 100
-    assert count / batches < 535, "with what the nodes do at rest"
+    assert count / batches < 450, "with what the nodes do at rest"
 
 
 @pytest.mark.slow

@@ -96,8 +96,6 @@ _KINDS: dict[int, type[Any]] = {
     14: values.AssignReplicas,
     15: values.AssignReplicasReply,
 }
-_PACKER = msgpack.Packer()
-"""`msgpack.packb` would allocate a new packer and its buffer for every frame."""
 _RAFT_KIND = 2
 _PLAIN = frozenset({int, bytes, str, bool, type(None)})
 _KIND_OF = {cls: kind for kind, cls in _KINDS.items()}
@@ -119,7 +117,7 @@ def encode_control(message: ControlMessage, *, correlation_id: int = 0) -> bytes
         kind, body = _RAFT_KIND, encode_raft(message.message)
     else:
         kind, body = _KIND_OF[type(message)], _to_list(message)
-    payload: bytes = _PACKER.pack([VERSION, kind, correlation_id, body])
+    payload: bytes = msgpack.packb([VERSION, kind, correlation_id, body])
     digest = xxhash.xxh3_64_intdigest(payload)
     return (len(payload) + 8).to_bytes(4, "big") + digest.to_bytes(8, "big") + payload
 

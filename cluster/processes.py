@@ -13,7 +13,6 @@ import os
 import re
 import shutil
 import signal
-import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Protocol
@@ -29,6 +28,7 @@ from raftkafka.cluster.node_files import HTTP_LISTENER_KEY, http_address, settin
 from raftkafka.cluster.port_numbers import HIGHEST_PORT
 from raftkafka.cluster.ports import Address, Reservation
 from raftkafka.cluster.process_table import command_line_of, is_paused, output_of, own_commands, writes_output_to
+from raftkafka.cluster.waiting import poll_until
 from raftkafka.operating_system import address_to_bind
 
 KILL_TIMEOUT_S = 30.0
@@ -278,11 +278,8 @@ def _shutdown_offset(node: NodeLayout) -> int | None:
 
 def wait_until_exited(node: NodeLayout, *, timeout_s: float) -> bool:
     """Waits until a node's process exits. Returns false on timeout."""
-    deadline = time.monotonic() + timeout_s
-    while pid_of(node) is not None:
-        if time.monotonic() >= deadline:
-            return False
-        time.sleep(_POLL_S)
+    if not poll_until(lambda: pid_of(node) is None, timeout_s=timeout_s, interval_s=_POLL_S):
+        return False
     node.pid_path.unlink(missing_ok=True)
     node.shutdown_path.unlink(missing_ok=True)
     return True

@@ -19,6 +19,7 @@ from pathlib import Path
 import psutil
 
 from raftkafka.cluster.process_table import is_alive
+from raftkafka.cluster.waiting import poll_until
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
 _POLL_S = 0.1
@@ -63,12 +64,7 @@ class Command:
 
     def wait(self, timeout_s: float) -> bool:
         """Waits until all processes have exited. Returns false on timeout."""
-        deadline_s = time.monotonic() + timeout_s
-        while self.is_running():
-            if time.monotonic() >= deadline_s:
-                return False
-            time.sleep(_POLL_S)
-        return True
+        return poll_until(lambda: not self.is_running(), timeout_s=timeout_s, interval_s=_POLL_S)
 
     def stop(self, *, grace_s: float) -> bool:
         """Sends SIGTERM, and SIGKILL after `grace_s`. Returns whether SIGTERM was enough."""

@@ -159,7 +159,7 @@ class RealCluster:
         """Creates a topic, which is usable as soon as this returns."""
         admin = AdminClient({"bootstrap.servers": self.bootstrap})
         wanted = NewTopic(name, num_partitions=partitions, replication_factor=replicas, config=dict(config or {}))
-        admin.create_topics([wanted])[name].result(15)
+        admin.create_topics([wanted])[name].result(TIMEOUT_S)
 
     # --- cluster state
 
@@ -186,7 +186,7 @@ class RealCluster:
             what=f"a leader of {topic}-{partition}",
         )
 
-    def wait_healed(self, *, timeout_s: float = 120.0) -> None:
+    def wait_healed(self, *, timeout_s: float = TIMEOUT_S) -> None:
         """Waits until every node is unfenced, and every partition has a leader and a full ISR."""
         try:
             wait_until(self.nodes.is_healthy, timeout_s=timeout_s, what="the cluster is healthy again")

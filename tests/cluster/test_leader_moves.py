@@ -15,7 +15,7 @@ from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
 from raftkafka.cluster.waiting import TIMEOUT_S
 from tests.cluster.real_cluster import RealCluster
-from tests.cluster.workload import end_offset
+from tests.cluster.workload import offsets_of
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -47,7 +47,7 @@ def counted(cluster: RealCluster) -> Counter[bytes]:
     """Returns how many times each value occurs in the topic."""
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "count", "enable.partition.eof": False})
     places = [TopicPartition(TOPIC, index, OFFSET_BEGINNING) for index in range(PARTITIONS)]
-    expected = sum(end_offset(consumer, place.topic, place.partition, timeout_s=TIMEOUT_S) for place in places)
+    expected = sum(offsets_of(consumer, place.topic, place.partition)[1] for place in places)
     consumer.assign(places)
     found: Counter[bytes] = Counter()
     while sum(found.values()) < expected:

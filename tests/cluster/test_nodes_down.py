@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient, NewPartitions
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster
-from tests.cluster.workload import end_offset
+from tests.cluster.workload import offsets_of
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -68,6 +68,6 @@ def test_two_of_three_nodes_recover_after_all_were_killed(own_cluster: Start) ->
 def ends_of(cluster: RealCluster, topic: str, partitions: int) -> list[int]:
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "ends"})
     try:
-        return [end_offset(consumer, topic, partition, timeout_s=TIMEOUT_S) for partition in range(partitions)]
+        return [offsets_of(consumer, topic, partition)[1] for partition in range(partitions)]
     finally:
         consumer.close()

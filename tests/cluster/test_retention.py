@@ -15,6 +15,7 @@ from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.storage.batches.compression import Compression
 from raftkafka.storage.record_batch import batches
 from tests.cluster.real_cluster import RealCluster
+from tests.cluster.workload import offsets_of
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
@@ -37,8 +38,7 @@ def produce(cluster: RealCluster, topic: str, values: list[bytes]) -> None:
 def bounds(cluster: RealCluster, topic: str) -> tuple[int, int]:
     consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "bounds"})
     try:
-        low, high = consumer.get_watermark_offsets(TopicPartition(topic, 0), timeout=TIMEOUT_S)
-        return low, high
+        return offsets_of(consumer, topic, 0)
     finally:
         consumer.close()
 

@@ -53,15 +53,15 @@ def load_on(cluster: RealCluster, **settings: Any) -> Iterator[Load]:
         load.abandon()
 
 
-def end_offset(client: Consumer, topic: str, partition: int, *, timeout_s: float) -> int:
-    """Returns the high watermark of a partition, even if its leader is just changing. `timeout_s` limits each attempt."""
-    return wait_until(lambda: _offsets(client, topic, partition, timeout_s), what=f"the offsets of {topic}-{partition}")[1]
+def offsets_of(client: Consumer, topic: str, partition: int) -> tuple[int, int]:
+    """Returns the log start offset and the high watermark of a partition, even if its leader is just changing."""
+    return wait_until(lambda: _offsets(client, topic, partition), what=f"the offsets of {topic}-{partition}")
 
 
-def _offsets(client: Consumer, topic: str, partition: int, timeout_s: float) -> tuple[int, int] | None:
+def _offsets(client: Consumer, topic: str, partition: int) -> tuple[int, int] | None:
     """Returns the start and end offsets of a partition, or None during a leader change, which librdkafka does not retry here."""
     try:
-        start, end = client.get_watermark_offsets(TopicPartition(topic, partition), timeout=timeout_s)
+        start, end = client.get_watermark_offsets(TopicPartition(topic, partition), timeout=TIMEOUT_S)
     except KafkaException as error:
         if error.args[0].code() == KafkaError.NOT_LEADER_FOR_PARTITION:
             return None

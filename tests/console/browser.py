@@ -28,7 +28,7 @@ NEEDS_BROWSER = [
 ]
 
 NAME = "browsed"
-TIMEOUT_MS = 30_000
+TIMEOUT_MS = 120_000
 TIMEOUT_S = TIMEOUT_MS / 1000
 MARKUP = '<img src=x onerror="window.broken=1">'
 """A name or value for tests. The `page` fixture fails the test if the page treats it as HTML."""

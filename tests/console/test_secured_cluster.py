@@ -106,7 +106,7 @@ def test_invalid_change_is_rejected_with_its_reason(page: Page, path: str, body:
 def test_demo_clients_authenticate_and_their_offsets_can_be_reset(page: Page) -> None:
     def wait_for(enough: Any) -> None:
         """Waits until the live state satisfies the predicate."""
-        deadline = time.monotonic() + 30
+        deadline = time.monotonic() + TIMEOUT_S
         with page.open("/api/live") as live:
             for line in live:
                 if line.startswith(b"data:") and enough(json.loads(line[5:])):

@@ -9,15 +9,17 @@ import sys
 from collections.abc import Mapping
 from pathlib import Path
 
+from tests import balancing
+
 ROOT = Path(__file__).parents[2]
 SUPPORTED_PYTHONS = ("3.11", "3.12", "3.13", "3.14", "3.15")
 TIMEOUT_S = 600
 
 
 def clean_environment() -> dict[str, str]:
-    """Returns the environment without the variables that would lead to this checkout or configure a broker."""
+    """Returns the environment without the variables that would lead to this checkout or configure a broker. Balancing stays off."""
     prefixes = ("PYTHON", "PYTEST_", "KAFKA_", "RAFTKAFKA_", "GIT_", "MAKE", "MFLAGS", "CLUSTER_ID")
-    return {name: value for name, value in os.environ.items() if not name.startswith(prefixes)}
+    return {name: value for name, value in os.environ.items() if name == balancing.VARIABLE or not name.startswith(prefixes)}
 
 
 def run(*command: str | Path, cwd: Path, env: Mapping[str, str] | None = None, stdin: str = "") -> str:

@@ -43,7 +43,7 @@ class Mac:
         self.directory.symlink_to("private")  # /tmp and $TMPDIR are symbolic links on macOS
         self.home = self.directory / "My Clusters"
         self.trace = directory / "trace"
-        inherited = {name: os.environ[name] for name in ("PATH", "HOME", "XDG_STATE_HOME") if name in os.environ}
+        inherited = {name: os.environ[name] for name in ("PATH", "HOME", "XDG_STATE_HOME", balancing.VARIABLE) if name in os.environ}
         self._environment = emulating({**inherited, "TMPDIR": str(self.directory), "RAFTKAFKA_HOME": str(self.home)}, trace=self.trace)
 
     def run(self, command: Sequence[str], *, exit_code: int = 0) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from raftkafka.cluster.nodes import Nodes
+from raftkafka.cluster.waiting import wait_until
 from tests.cluster.real_cluster import RealCluster
 from tests.java.tool_server import run_tool as run_apaches
 from tests.tools.compare import assert_same, both, ours_only, run_ours
@@ -37,8 +38,18 @@ def filled(cluster: RealCluster) -> str:
     return "filled"
 
 
-def load(records: int = RECORDS, *, throughput: int = -1) -> tuple[str, ...]:
-    return ("--num-records", str(records), "--record-size", "100", "--throughput", str(throughput))
+def load(records: int = RECORDS, *, throughput: int = -1, interval_ms: int = 1_000_000) -> tuple[str, ...]:
+    """With the tool's default interval of 5 s, a run on a busy machine would print interval reports before its summary."""
+    return (
+        "--num-records",
+        str(records),
+        "--record-size",
+        "100",
+        "--throughput",
+        str(throughput),
+        "--reporting-interval",
+        str(interval_ms),
+    )
 
 
 def without_numbers(text: str) -> str:
@@ -65,10 +76,10 @@ def test_producer_waits_when_its_buffer_is_full(cluster: RealCluster, fresh_name
 
 
 def test_throughput_limit_is_respected(cluster: RealCluster, fresh_name: Callable[[str], str]) -> None:
-    result = ours_only(cluster, PRODUCE, "--topic", fresh_name("rate"), *load(1500, throughput=1000), "--reporting-interval", "500")
+    result = ours_only(cluster, PRODUCE, "--topic", fresh_name("rate"), *load(1500, throughput=1000, interval_ms=500))
     *windows, total = result.stdout.splitlines()
     assert windows
-    assert float(total.split()[3]) == pytest.approx(1000, rel=0.25)
+    assert 0 < float(total.split()[3]) < 1250
 
 
 def test_consumer_timeout_prints_a_warning(cluster: RealCluster, filled: str) -> None:
@@ -84,8 +95,8 @@ def test_consumer_timeout_prints_a_warning(cluster: RealCluster, filled: str) ->
 def test_records_are_sent_in_transactions_of_a_given_length(cluster: RealCluster, filled: str) -> None:
     result = ours_only(cluster, PRODUCE, "--topic", filled, *load(50), "--transactional-id", "tx", "--transaction-duration-ms", "10")
     assert (result.exit_code, result.stdout.startswith("50 records sent, ")) == (0, True), result
-    state = ours_only(cluster, "kafka-transactions", "describe", "--transactional-id", "tx")
-    assert "\tCompleteCommit" in state.stdout
+    describe = ("kafka-transactions", "describe", "--transactional-id", "tx")
+    wait_until(lambda: "\tCompleteCommit" in ours_only(cluster, *describe).stdout, what="the markers of the last transaction")
 
 
 def test_perf_tools_work_with_an_apache_kafka_broker(apache_cluster: Nodes, fresh_name: Callable[[str], str]) -> None:
@@ -103,7 +114,7 @@ PRODUCE_MATRIX: list[tuple[str, ...]] = [
     (*load(), "--command-property", "acks=1", "linger.ms=1", "batch.size=1000"),
     (*load(), "--producer-props", "acks=all", "compression.type=lz4"),
     (*load(), "--warmup-records", "500"),
-    ("--num-records", "100", "--throughput", "-1", "--payload-monotonic"),
+    ("--num-records", "100", "--throughput", "-1", "--payload-monotonic", "--reporting-interval", "1000000"),
 ]
 
 

@@ -130,8 +130,11 @@ def test_perf_test_commits_its_transactions(cluster: HasBootstrap) -> None:
     assert made.exit_code == 0, made
     load = ("--topic", "perf", "--num-records", "300", "--record-size", "50", "--throughput", "1000", "--transactional-id", "perf-one")
     for result in both(cluster, "kafka-producer-perf-test", *load, "--transaction-duration-ms", "50"):
-        assert (result.exit_code, result.stdout.startswith("300 records sent, ")) == (0, True), result
-    assert re.search(r"^perf-one .*\tCompleteCommit", ours_only(cluster, TOOL, "list").stdout, re.MULTILINE)
+        assert result.exit_code == 0, result
+        assert result.lines[-1].startswith("300 records sent, "), result  # A run of more than 5 s prints interval reports first.
+    # The coordinator responds to EndTxn before it has written the markers.
+    committed = re.compile(r"^perf-one .*\tCompleteCommit", re.MULTILINE)
+    wait_until(lambda: committed.search(ours_only(cluster, TOOL, "list").stdout), what="the markers of the last transaction")
     read = ("--topic", "perf", "--from-beginning", "--max-messages", "600", "--isolation-level", "read_committed")
     assert len(ours_only(cluster, "kafka-console-consumer", *read).stdout.splitlines()) == 600
 

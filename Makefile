@@ -197,18 +197,19 @@ test: $(VENV)/.dev lint types layers ## run all checks, and the tests that need 
 test-rest: $(VENV)/.dev ## run the long tests, and those that need more than Python
 	@$(MAKE) -j2 -k computing-tests waiting-tests MARKERS='$(REST)'
 
-test-all: ## make test, and then make test-rest
-	@$(MAKE) -j1 -k test test-rest T=tests
+# In one run, the CPU-bound tests fill the time in which the long tests wait.
+test-all: $(VENV)/.dev ## run everything that make test and make test-rest run
+	@$(MAKE) -j3 -k waiting-tests computing-tests lint types layers MARKERS=
 
 # Tests of real processes mostly wait, and tests in virtual time are CPU-bound, so the two sets run in parallel. The CPU-bound set has a
 # lower priority, and prints its output only at the end. With nice 19, other programs on a busy machine would starve it.
 COMPUTING := tests/simulation tests/broker tests/raft tests/controller tests/group tests/replication tests/protocol
 
 computing-tests: $(VENV)/.dev
-	@output=$$(nice -n 5 $(PY) -m pytest -n 2 --dist worksteal -m '$(MARKERS)' $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
+	@output=$$(nice -n 5 $(PY) -m pytest -n 2 --dist worksteal --durations 10 -m '$(MARKERS)' $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
 
 waiting-tests: $(VENV)/.dev
-	@$(PY) -m pytest -n 3 --dist loadgroup -m '$(MARKERS)' tests $(addprefix --ignore ,$(COMPUTING))
+	@$(PY) -m pytest -n 3 --dist loadgroup --durations 10 -m '$(MARKERS)' tests $(addprefix --ignore ,$(COMPUTING))
 
 check: $(VENV)/.dev ## check format, lint, types and layers; run the fast tests
 	@$(MAKE) -j2 lint layers linux-types fast-tests fast-tests-of-the-rest

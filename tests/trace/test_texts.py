@@ -4,17 +4,25 @@ from __future__ import annotations
 
 import ast
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import attrs
 import pytest
 
 import raftkafka.simulation
 from raftkafka.base.observed import observed
+from raftkafka.base.rules import Rule
 from raftkafka.base.texts import catalogue, joined, phrase, translate
 from raftkafka.simulation.faults import Fault
+from raftkafka.simulation.profiles import load_profile
+from raftkafka.simulation.run import run_seed
+from raftkafka.simulation.trace_recorder import RunRecorder
+from raftkafka.simulation.world import World
 from raftkafka.trace.buffer import in_all_languages
 from raftkafka.trace.phrases import describe
+from tests.simulation.counterexample import failure_without, read
 from tests.trace.viewer_scripts import evaluated
 
 EMPTY_TRACE = {"lanes": ["n1"], "nodes": 1, "end_us": 9, "messages": [], "replicas": [], "machines": {}, "subjects": [""]}
@@ -52,6 +60,40 @@ def test_viewer_shows_the_translations_of_a_trace_and_the_english_of_an_older_on
     }
     assert evaluated(SHOWN, in_all_languages(trace)) == ["시드 7", "강제 종료됩니다", "unknown words"]
     assert evaluated(SHOWN, json.loads(json.dumps(trace))) == ["seed 7", "is killed", "unknown words"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("profile", "english"),
+    [
+        ("reassignment", ["^reassign ", "^cancel reassignment ", "throttle "]),
+        ("compacted-transactions", [": committed$", ": aborted$"]),
+        ("late-batches", [": failed: ", "in time$"]),
+        ("compaction", ["^put ", "^read ", " in generation | at epoch "]),
+    ],
+)
+def test_lines_of_the_simulated_clients_are_translated(profile: str, english: list[str]) -> None:
+    recorders: list[RunRecorder] = []
+
+    def watch(world: World) -> RunRecorder:
+        recorders.append(RunRecorder(world))
+        return recorders[0]
+
+    result = run_seed(1, profile=attrs.evolve(load_profile(profile), duration_ms=2_500), watch=watch)
+    content = recorders[0].content(result)
+    lines = [content["texts"][text] for _, _, category, _, text in content["events"] if content["texts"][category] == "client"]
+    for pattern in english:
+        korean = [translate(line, "ko") for line in lines if re.search(pattern, line)]
+        assert korean, pattern
+        assert [line for line in korean if re.search(pattern, line)] == []
+
+
+@pytest.mark.slow
+def test_violation_that_a_consumer_finds_is_translated() -> None:
+    example = read(Rule("set-max-timestamp-from-records"))
+    failure = failure_without(example.rule, example.case, example.seed)
+    assert failure is not None
+    assert "배치의 최대 타임스탬프는 -1이지만" in translate(failure.text, "ko")
 
 
 def literal_sentences(expression: ast.expr, function: ast.FunctionDef) -> Iterator[str]:

@@ -108,10 +108,10 @@ class Reassigner:
         for topic_partition in self._random_partitions():
             count = rng.randint(self._min_replicas, min(len(self._node_ids), self._min_replicas + 2))
             targets[topic_partition] = rng.sample(self._node_ids, count)
-        await self._alter("reassign", targets)
+        await self._alter("events.reassign", targets)
 
     async def cancel(self) -> None:
-        await self._alter("cancel reassignment of", dict.fromkeys(self._random_partitions()))
+        await self._alter("events.cancel-reassignment", dict.fromkeys(self._random_partitions()))
 
     async def elect(self) -> None:
         """Triggers a preferred leader election for all partitions."""
@@ -143,7 +143,7 @@ class Reassigner:
         codes = [each.error_code for each in response.responses]
         text = " ".join(map(error_name, codes))
         self._recording.note(
-            self._client.name, f"{f'throttle broker {node_id} to {rate}' if rate else f'lift the throttle of broker {node_id}'}: {text}"
+            self._client.name, phrase("events.throttle" if rate else "events.lift-throttle", broker=node_id, rate=rate, errors=text)
         )
         return not any(codes)
 
@@ -153,7 +153,7 @@ class Reassigner:
             return [rng.choice(self._group_partitions)]
         return rng.sample(list(self._topic_partitions), rng.randint(1, min(3, len(self._topic_partitions))))
 
-    async def _alter(self, what: str, targets: dict[TopicAndPartition, list[int] | None]) -> None:
+    async def _alter(self, message_id: str, targets: dict[TopicAndPartition, list[int] | None]) -> None:
         by_topic: dict[str, list[ReassignablePartition]] = {}
         for (topic, partition), replicas in targets.items():
             by_topic.setdefault(topic, []).append(ReassignablePartition(partition_index=partition, replicas=replicas))
@@ -166,14 +166,13 @@ class Reassigner:
         try:
             response = await self._client.call_any_broker(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)
         except RequestLost as lost:
-            self._recording.note(self._client.name, f"{what} {text}: no response")
+            self._recording.note(self._client.name, phrase(message_id, partitions=text, result=phrase("events.no-response")))
             if lost.sent:
                 self._unsure(targets)
             return
         codes = self._codes(response)
-        self._recording.note(
-            self._client.name, f"{what} {text}: {' '.join(map(error_name, codes.values())) or error_name(response.error_code)}"
-        )
+        errors = " ".join(map(error_name, codes.values())) or error_name(response.error_code)
+        self._recording.note(self._client.name, phrase(message_id, partitions=text, result=errors))
         if response.error_code:
             self._unsure(targets)  # REQUEST_TIMED_OUT, or the controller was deposed
             return

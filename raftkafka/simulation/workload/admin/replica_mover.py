@@ -15,6 +15,7 @@ from typing import Any
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.base.texts import phrase
 from raftkafka.controller.balancing.replica_balance import drain, fair_share
 from raftkafka.controller.balancing.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
 from raftkafka.protocol.api_keys import ApiKey
@@ -166,7 +167,7 @@ class ReplicaMover:
                 codes = " ".join(error_name(each.error_code) for each in response.responses) if _is_decided(response) else ""
                 if not codes:
                     await self._client.retry_pause()
-            self._note(f"{f'throttle broker {node_id} to {rate}' if rate else f'lift the throttle of broker {node_id}'}: {codes}")
+            self._note(phrase("events.throttle" if rate else "events.lift-throttle", broker=node_id, rate=rate, errors=codes))
 
     async def call(self, api_key: int, request: object, *, done: Callable[[Any], bool] = lambda response: True) -> Any:
         """Sends the request to any broker until a response satisfies `done`, and returns that response."""

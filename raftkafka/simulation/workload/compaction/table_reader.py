@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.texts import joined
+from raftkafka.base.texts import joined, phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchPartitionResult, FetchRequestData
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
@@ -78,7 +78,7 @@ class TableReader:
                 return
             position = self._apply_response(topic_partition, position, result, found)
         who = self._client.name
-        self._recording.note(who, f"read {partition_name(topic_partition)} to {position}, {len(found)} keys")
+        self._recording.note(who, phrase("events.read-table", where=partition_name(topic_partition), offset=position, count=len(found)))
         if heap.now_us - since_us < self._patience_us:
             reported_end = None if is_current else end_offset
             self._table.check(topic_partition, found, since_us=since_us, now_us=heap.now_us, who=who, end_offset=reported_end)

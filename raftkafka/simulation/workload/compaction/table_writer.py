@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from jepsen_like.history import OpType
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.texts import phrase
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.simulation.client import RequestLost, SimClient
@@ -16,6 +17,7 @@ from raftkafka.simulation.workload.producers.partition_queue import Identity, Pa
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import ProducerStyle, WorkloadSettings
 from raftkafka.storage.batches.compression import Compression
+from raftkafka.trace.phrases import error_text
 
 
 class TableWriter:
@@ -98,7 +100,10 @@ class TableWriter:
             write.outcome, write.ended_us = outcome, heap.now_us
             write.offset = delivery.base_offset + index if delivery.base_offset >= 0 else -1
         where = f"{partition_name(topic_partition)} {writes[0].number}..{writes[-1].number} at {delivery.base_offset}"
-        self._recording.note(self._client.name, f"put {where} {outcome.value}{f' {delivery.error}' if delivery.error else ''}")
+        line = phrase("events.put", where=where, outcome=phrase(f"events.outcome.{outcome.value}"))
+        if delivery.error:
+            line = phrase("events.with-error", operation=line, error=error_text(delivery.error))
+        self._recording.note(self._client.name, line)
         if outcome is OpType.OK:
             self._recording.acknowledged(topic_partition, begun_us=batch.begun_us)
 

@@ -269,8 +269,8 @@ class Fetcher:
             if sent is not None:
                 values, max_timestamp = sent
                 if header.max_timestamp != max_timestamp:
-                    what = f"has max timestamp {header.max_timestamp}, but its records have {max_timestamp}"
-                    self._problem(f"{partition_name(position.topic_partition)}: the batch at offset {header.base_offset} {what}")
+                    where, times = partition_name(position.topic_partition), {"header": header.max_timestamp, "records": max_timestamp}
+                    self._problem(phrase("violations.wrong-max-timestamp", where=where, offset=header.base_offset, **times))
             else:
                 values = values_in(data, at)
                 if values is None:

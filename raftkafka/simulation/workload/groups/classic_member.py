@@ -74,7 +74,7 @@ class GroupMember:
             metadata=self._metadata,
             coordinator=self._coordinator,
             membership=self._membership,
-            epoch_name="in generation",
+            assigned_message_id="events.assigned-in-generation",
         )
         self._rejoin = False
 

@@ -63,7 +63,7 @@ class ConsumerMember:
             metadata=self._metadata,
             coordinator=self._coordinator,
             membership=self._membership,
-            epoch_name="at epoch",
+            assigned_message_id="events.assigned-at-epoch",
         )
         self._sends_all_fields = True
         self._interval_us = 0

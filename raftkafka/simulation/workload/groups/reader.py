@@ -30,9 +30,9 @@ class GroupReader:
         metadata: MetadataCache,
         coordinator: CoordinatorLink,
         membership: Membership,
-        epoch_name: str,
+        assigned_message_id: str,
     ) -> None:
-        """`epoch_name` is the text that precedes the generation or the member epoch in the trace."""
+        """`assigned_message_id` names the trace line of an assignment, which has the generation or the member epoch."""
         self.assigned: Sequence[TopicAndPartition] = ()
         """The partitions that the member is currently consuming."""
         self.has_uncommitted = False
@@ -40,7 +40,7 @@ class GroupReader:
         self._recording = recording
         self._coordinator = coordinator
         self._membership = membership
-        self._epoch_name = epoch_name
+        self._assigned_message_id = assigned_message_id
         self._fetcher = Fetcher(client=client, metadata=metadata, recording=recording, uses_sessions=client.rng.random() < 0.5)
         self._offsets = GroupOffsets(client=client, coordinator=coordinator, recording=recording)
         self._process = recording.next_process()
@@ -109,7 +109,7 @@ class GroupReader:
         self._record_assign(self.assigned)
 
     def _record_assign(self, topic_partitions: Sequence[TopicAndPartition]) -> None:
-        text = f"{partitions_text(topic_partitions)} {self._epoch_name} {self._membership.generation}"
+        text = phrase(self._assigned_message_id, partitions=partitions_text(topic_partitions), epoch=self._membership.generation)
         self._recording.instant(
             self._process,
             "assign",

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 import attrs
 
-from raftkafka.base.texts import joined, phrase
+from raftkafka.base.texts import joined, named, phrase
 from raftkafka.simulation.workload.coordinator_link import CoordinatorLink
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
 from raftkafka.simulation.workload.recording import Recording
@@ -95,11 +95,11 @@ class LedgerWriter:
                 await self._end(producer, written, commits=rng.random() >= self.settings.transaction_abort_share)
             except TransactionFailed as failure:
                 written.outcome = Outcome.ABORTED
-                self._note(client.name, written, f"failed: {failure}")
+                self._note(client.name, written, phrase("events.transaction-failed", reason=failure.args[0]))
                 if not await self._recover(producer, is_fenced=failure.is_fenced, is_replaced=is_replaced):
                     break
             except EndUnknown as unknown:
-                self._note(client.name, written, f"{written.outcome.value}: {unknown}")
+                self._note(client.name, written, joined(": ", [_outcome_text(written.outcome), unknown.args[0]]))
                 if is_replaced:
                     break
                 await producer.init()
@@ -112,7 +112,7 @@ class LedgerWriter:
         written.outcome = Outcome.UNKNOWN if commits else Outcome.ABORTED  # this stays if the response is lost
         await producer.end(commits=commits)
         written.outcome = Outcome.COMMITTED if commits else Outcome.ABORTED
-        self._note(producer.client.name, written, written.outcome.value)
+        self._note(producer.client.name, written, _outcome_text(written.outcome))
         if commits:
             for topic_partition in written.values:
                 self.recording.acknowledged(topic_partition, begun_us=producer.client.heap.now_us)
@@ -132,3 +132,7 @@ class LedgerWriter:
 
     def _note(self, who: str, written: LedgerTransaction, text: str) -> None:
         self.recording.note(who, joined(": ", [written, text]))
+
+
+def _outcome_text(outcome: Outcome) -> str:
+    return named(f"events.named.{outcome.value}", outcome.value)

@@ -99,7 +99,7 @@ class Transformer:
                         source=partition_name(self.source),
                         position=position,
                         next_position=next_position,
-                        failure=failure,
+                        failure=failure.args[0],
                     ),
                 )
                 if is_replaced:

@@ -17,6 +17,7 @@ from starlette.routing import Route
 from raftkafka.cluster.node_files import http_address
 from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.console.console import Console, event_stream
+from raftkafka.console.polling.health import PartitionState, partition_state, serving_nodes
 from raftkafka.console.polling.node_http import read_page
 from raftkafka.console.polling.watcher import Snapshot
 from raftkafka.console.target import CLIENT_ID, Target
@@ -100,17 +101,19 @@ async def _send_node_states(snapshot: Callable[[], Snapshot | None], send: trio.
                 for node in now.nodes
             }
             own, internal = ([each for each in now.partitions if each.topic.startswith("__") is wanted] for wanted in (False, True))
-            current = {"now": now.at_ms * 1000, "machines": machines, "health": {**_health(own), "internal": _health(internal)}}
+            health = {**_health(now, own), "internal": _health(now, internal)}
+            current = {"now": now.at_ms * 1000, "machines": machines, "health": health}
             if current != payload:
                 payload = current
                 await send.send(json.dumps(current))
         await trio.sleep(NODE_STATE_INTERVAL_S)
 
 
-def _health(partitions: Sequence[PartitionView]) -> dict[str, int]:
-    """Counts as Kafka's metrics do: a partition without a leader is offline, and is not also under-replicated."""
-    led = [each for each in partitions if each.leader_id >= 0]
-    return {"under": sum(len(each.isr) < len(each.replicas) for each in led), "offline": len(partitions) - len(led)}
+def _health(snapshot: Snapshot, partitions: Sequence[PartitionView]) -> dict[str, int]:
+    """Counts as the Cluster view does. An offline partition is not also under-replicated."""
+    serving, has_quorum = serving_nodes(snapshot), snapshot.quorum.leader_id >= 0
+    states = [partition_state(each, min_isr=None, serving=serving, has_quorum=has_quorum) for each in partitions]
+    return {"under": states.count(PartitionState.UNDER_REPLICATED), "offline": states.count(PartitionState.OFFLINE)}
 
 
 def _event(payload: dict[str, Any]) -> str:

@@ -1,0 +1,32 @@
+"""Tests the counts of unhealthy partitions that the console sends to its live view."""
+
+from __future__ import annotations
+
+import json
+
+import attrs
+import pytest
+import trio
+
+from raftkafka.cluster.processes import ProcessState
+from raftkafka.console.polling.watcher import Snapshot
+from raftkafka.console.routes.trace import _send_node_states
+from tests.console.test_event_log import HEALTHY, node, partition
+
+ONE_DOWN = attrs.evolve(
+    node(HEALTHY, 3, process=ProcessState.STOPPED, is_responsive=False), partitions=(partition(0, 1, [1, 2]), partition(1, 2, [1, 2]))
+)
+TWO_DOWN = attrs.evolve(
+    node(ONE_DOWN, 2, process=ProcessState.STOPPED, is_responsive=False), quorum=attrs.evolve(HEALTHY.quorum, leader_id=-1)
+)
+"""Without a controller the metadata cannot change, so it still names the old leaders."""
+
+
+@pytest.mark.parametrize(("snapshot", "under", "offline"), [(HEALTHY, 0, 0), (ONE_DOWN, 2, 0), (TWO_DOWN, 0, 2)])
+async def test_live_view_counts_partitions_as_the_cluster_view_does(snapshot: Snapshot, under: int, offline: int) -> None:
+    send, receive = trio.open_memory_channel[str](0)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(_send_node_states, lambda: snapshot, send)
+        health = json.loads(await receive.receive())["health"]
+        nursery.cancel_scope.cancel()
+    assert health == {"under": under, "offline": offline, "internal": {"under": 0, "offline": 0}}

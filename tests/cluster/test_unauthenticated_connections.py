@@ -6,7 +6,6 @@ import contextlib
 import select
 import socket
 import struct
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -14,7 +13,7 @@ import pytest
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.bench.measures import memory_mb
-from raftkafka.cluster.waiting import TIMEOUT_S
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.secured_system import ADMIN, as_user, secured_system
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
@@ -36,16 +35,12 @@ def connected(port: int, first_bytes: bytes) -> Iterator[list[socket.socket]]:
         yield connections
 
 
-def closed_by_broker(connections: list[socket.socket], timeout_s: float) -> int:
-    """Returns how many of the connections the broker closes within the timeout."""
-    poll, end, closed = select.poll(), time.monotonic() + timeout_s, 0
+def wait_until_closed(connections: list[socket.socket]) -> None:
+    """Waits until the broker has closed all the connections."""
+    poll = select.poll()
     for connection in connections:
         poll.register(connection, select.POLLIN)
-    while closed < len(connections) and time.monotonic() < end:
-        for descriptor, _ in poll.poll(100):
-            poll.unregister(descriptor)
-            closed += 1
-    return closed
+    wait_until(lambda: len(poll.poll(0)) == len(connections), what="the broker to close every connection")
 
 
 @pytest.mark.parametrize("first_bytes", [b"", struct.pack(">i", 500_000_000) + b"x"], ids=["silent", "announcing 500 MB"])
@@ -59,4 +54,4 @@ def test_thousand_unauthenticated_connections_cost_little_and_are_closed(tmp_pat
 
             assert as_user(system, ADMIN, ask) == 1
             assert memory_mb(system) - before_mb < MAX_MB
-            assert closed_by_broker(connections, TIMEOUT_S) == CONNECTIONS
+            wait_until_closed(connections)

@@ -8,13 +8,13 @@ from __future__ import annotations
 import contextlib
 import random
 import socket
-import time
 import uuid
 from collections.abc import Callable, Collection, Iterator
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.client.connection import api_of
+from raftkafka.cluster.waiting import poll_until, wait_until
 from raftkafka.protocol.framing import encode_request, read_message, read_response_header
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from raftkafka.protocol.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic
@@ -61,13 +61,16 @@ class Broker:
 
     def read(self, request: Any, version: int, connection: str, retry: Retry | None = None) -> Any:
         """Returns the response to a request that has been written. Sends the request again while `retry` holds for the response."""
-        deadline = time.monotonic() + _PATIENCE_S
-        while True:
-            response = self._read_once(request, version, connection)
-            if retry is None or response is DISCONNECTED or not retry(response) or time.monotonic() > deadline:
-                return response
-            time.sleep(0.005)
-            self.write(request, version, connection)
+        responses: list[Any] = []
+
+        def is_final() -> bool:
+            if responses:
+                self.write(request, version, connection)
+            responses.append(self._read_once(request, version, connection))
+            return retry is None or responses[-1] is DISCONNECTED or not retry(responses[-1])
+
+        poll_until(is_final, timeout_s=_PATIENCE_S, interval_s=0.005)
+        return responses[-1]
 
     def close(self) -> None:
         for each in self._sockets.values():
@@ -92,14 +95,13 @@ class Broker:
         return data
 
     def _connect(self) -> socket.socket:
-        deadline = time.monotonic() + _PATIENCE_S
-        while True:
+        def connect() -> socket.socket | None:
             try:
                 return socket.create_connection(("127.0.0.1", self._port), timeout=_PATIENCE_S)
             except ConnectionRefusedError:
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(0.1)
+                return None
+
+        return wait_until(connect, what=f"a broker on port {self._port}", timeout_s=_PATIENCE_S)
 
 
 class Pair:

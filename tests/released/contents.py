@@ -20,7 +20,7 @@ from typing import Any
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, ResourceType
 
-from raftkafka.cluster.waiting import TIMEOUT_S
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 
 TOPICS: Mapping[str, tuple[int, dict[str, str]]] = {
     "orders": (6, {}),
@@ -162,13 +162,15 @@ def _partition(consumer: Consumer, topic: str, number: int, replicas: list[int])
 
 def _ends(consumer: Consumer, partition: TopicPartition) -> tuple[int, int]:
     """Returns the start and end offsets of a partition. Retries, because the client does not do so after a leader change."""
-    for _ in range(20):
+
+    def ends() -> tuple[int, int] | None:
         try:
             low, high = consumer.get_watermark_offsets(partition, timeout=10)
             return low, high
         except KafkaException:
-            time.sleep(0.5)
-    raise AssertionError(f"{partition.topic}-{partition.partition} has no leader")
+            return None
+
+    return wait_until(ends, what=f"a leader of {partition.topic}-{partition.partition}")
 
 
 def _wait(futures: Mapping[Any, Future[Any]]) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from confluent_kafka import Consumer, Message, Producer, ShareConsumer
 from confluent_kafka.admin import AdminClient
 
-from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, poll_until, wait_until
 from raftkafka.protocol.messages.end_txn import EndTxnRequest
 from raftkafka.tools.librdkafka.clients import records_of
 from tests.released.requests import TRANSACTION, coordinator_request, describe_transaction
@@ -79,10 +79,11 @@ def _check_outcome(bootstrap: str, name: str, *, is_committed: bool) -> None:
 def _received(poll: Callable[[], Iterable[Message]], *, at_least: int) -> list[tuple[int, int]]:
     """Polls until enough records have come and a poll is empty. Returns their partitions and offsets, sorted."""
     received: list[tuple[int, int]] = []
-    deadline = time.monotonic() + 60
-    while time.monotonic() < deadline:
+
+    def is_complete() -> bool:
         batch = [(message.partition(), message.offset()) for message in poll() if message.error() is None]
-        received += batch
-        if not batch and len(received) >= at_least:
-            break
+        received.extend(batch)
+        return not batch and len(received) >= at_least
+
+    poll_until(is_complete, timeout_s=TIMEOUT_S, interval_s=0)
     return sorted(received)

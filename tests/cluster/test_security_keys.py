@@ -37,6 +37,7 @@ from raftkafka.security.jaas import module_of
 from raftkafka.security.listener_keys import AUTHORIZER_KEYS, LISTENER_KEYS, MECHANISMS, keys_of_listener, prefix_of, split_key
 from raftkafka.security.sasl import client_exchange
 from raftkafka.security.tls import TlsError, server_context, tls_settings
+from tests.balancing import NO_BALANCING
 from tests.cluster import security_probes as probes
 from tests.cluster.security_probes import AUTHORITIES, PASSWORD, SERVERS, FakePeer, JwksServer, Node, authenticate, bearer, call, connect
 from tests.ports import unused_ports
@@ -434,7 +435,7 @@ def rig(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Rig]:
             if expected != REJECTED
         }
         for node_id in (1, 2):
-            keys = node_keys(rig, node_id, listeners if node_id == 1 else {})
+            keys = node_keys(rig, node_id, listeners if node_id == 1 else {}) | NO_BALANCING
             rig.nodes[node_id] = stack.enter_context(probes.running(Node.formatted(folder / f"node{node_id}", keys)))
         expect(registered_brokers, Target(rig, 1, "ADMIN"), [1, 2])
         _create_acl_and_users(rig)

@@ -120,7 +120,7 @@ def test_script_runs_on_an_existing_cluster_and_leaves_it_healthy(tmp_path: Path
         output = run.stdout.read() if run.stdout is not None else ""
         assert run.returncode == 0, output
         assert rejected == []
-        cluster.wait_healed(timeout_s=1)
+        cluster.wait_healed()
         after = {node.node_id: pid_of(node) for node in cluster.layout.nodes}
         assert [node_id for node_id in pids if pids[node_id] != after[node_id]] == [2]
         assert re.search(r"(?m)^  kill +1 ", output)

@@ -17,7 +17,7 @@ from raftkafka.client.security import ClientSecurity
 from raftkafka.cluster import systems
 from raftkafka.cluster.layout import NodeLayout
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.cluster.waiting import wait_until
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.metadata.acls import AclResource, Permission
 from raftkafka.protocol.messages.create_acls import AclCreation, CreateAclsRequest
 from raftkafka.protocol.messages.delete_acls import DeleteAclsFilter, DeleteAclsRequest
@@ -90,7 +90,7 @@ def is_responding(system: Nodes) -> bool:
         return False
 
 
-def as_user(system: Nodes, user: str, work: Any, *, timeout_s: float = 15) -> Any:
+def as_user(system: Nodes, user: str, work: Any, *, timeout_s: float = TIMEOUT_S) -> Any:
     """Calls `work` with a client that is authenticated as `user`, and returns the result."""
 
     async def run() -> Any:

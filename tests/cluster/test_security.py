@@ -167,7 +167,7 @@ def test_kafka_python_and_aiokafka_write_and_read(secured_cluster: RealCluster, 
         consumer = aiokafka.AIOKafkaConsumer(TOPIC, bootstrap_servers=secured_cluster.bootstrap, ssl_context=context, **reading, **login)
         await consumer.start()
         try:
-            while (await asyncio.wait_for(consumer.getone(), 15)).offset != written.offset:
+            while (await asyncio.wait_for(consumer.getone(), TIMEOUT_S)).offset != written.offset:
                 pass
         finally:
             await consumer.stop()
@@ -271,8 +271,9 @@ def test_apache_kafka_tools_manage_users_and_acls(secured_cluster: RealCluster) 
         tool("kafka-acls", *rules, "--producer")
         tool("kafka-acls", *rules, "--consumer", "--group", "carols")
         assert f"User:{name}, host=*, operation=WRITE, permissionType=ALLOW" in tool("kafka-acls", "--list", "--topic", TOPIC)
-        tool("kafka-console-producer", "--topic", TOPIC, config_file="carol.properties", stdin="from carol\n")
-        reading = ("--topic", TOPIC, "--group", "carols", "--from-beginning", "--timeout-ms", "8000")
+        tool("kafka-console-producer", "--topic", TOPIC, "--sync", config_file="carol.properties", stdin="from carol\n")
+        end = tool("kafka-get-offsets", "--topic", TOPIC).split()[0].rpartition(":")[2]
+        reading = ("--topic", TOPIC, "--group", "carols", "--from-beginning", "--max-messages", end)
         assert "from carol" in tool("kafka-console-consumer", *reading, config_file="carol.properties")
         assert "Not authorized to access group: others" in tool(
             "kafka-console-consumer", "--topic", TOPIC, "--group", "others", "--timeout-ms", "120000", config_file="carol.properties"

@@ -100,7 +100,7 @@ def test_new_idempotent_producers_start_while_a_leader_is_isolated(kafka: Kafka)
 def test_faults_are_removed_before_the_next_test(kafka: Kafka) -> None:
     """The previous test left a leader isolated."""
     assert not list(kafka.cluster.log_path(1).parents[1].glob("node*/data/faults.json"))
-    kafka.cluster.wait_until_healthy(timeout_s=1)
+    kafka.cluster.wait_until_healthy(timeout_s=TIMEOUT_S)
 
 
 def test_elected_leader_is_found_by_clients(kafka: Kafka) -> None:

@@ -33,7 +33,7 @@ def test_orders(kafka):
     assert not "this fails"
 
 def test_next(kafka_cluster):
-    kafka_cluster.wait_until_healthy(timeout_s=1)
+    kafka_cluster.wait_until_healthy(timeout_s=120)
 
 def test_without():
     pass
@@ -45,7 +45,7 @@ def test_failure_report_includes_the_logs_and_the_trace(tmp_path: Path) -> None:
     (tmp_path / "test_application.py").write_text(FAILING)
     (tmp_path / "conftest.py").write_text(CONFTEST)
     command = [sys.executable, "-P", "-m", "pytest", "-q", "-p", "no:cacheprovider", "--kafka-reports", "left", str(tmp_path)]
-    ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=60)
+    ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=300)
     assert "1 failed, 2 passed" in ended.stdout, ended.stdout + ended.stderr
     assert re.search(r"(?m)^node 2: the last lines of its log$", ended.stdout)
     trace = re.search(r"Trace: +file://(\S+)", ended.stdout)

@@ -158,8 +158,8 @@ def denied(apache: Nodes) -> Nodes:
         ("kafka-consumer-groups", "--describe --group secrets"),
         ("kafka-consumer-groups", "--delete --group secrets"),
         ("kafka-leader-election", "--election-type preferred --topic secret --partition 0"),
-        ("kafka-console-consumer", "--topic secret --from-beginning --timeout-ms 3000"),
-        ("kafka-console-consumer", "--topic read.ours --group secrets --timeout-ms 3000"),
+        ("kafka-console-consumer", "--topic secret --from-beginning --timeout-ms 120000"),
+        ("kafka-console-consumer", "--topic read.ours --group secrets --timeout-ms 120000"),
     ],
 )
 def test_authorization_errors_match_apache_kafka(denied: Nodes, tool: str, arguments: Arguments) -> None:

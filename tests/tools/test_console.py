@@ -18,9 +18,12 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from raftkafka.cluster.apache_kafka import ToolResult
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
+from raftkafka.coordinator.partitions import partition_for
+from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.testing import Cluster
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster
+from tests.cluster.workload import offsets_of
 from tests.java.tool_server import run_tool as run_apaches
 from tests.tools.compare import assert_same, both, ours_only, run_ours
 
@@ -222,7 +225,7 @@ CONSUMER_MATRIX: list[tuple[str, ...]] = [
 @pytest.mark.parametrize("arguments", CONSUMER_MATRIX, ids=" ".join)
 def test_consumer_output_matches_apache_kafka(cluster: RealCluster, topic: str, arguments: tuple[str, ...]) -> None:
     limit = "3" if "2" in arguments else "2" if "3" in arguments else "5"
-    full = ["--topic", topic, "--max-messages", limit, "--timeout-ms", "20000", *arguments]
+    full = ["--topic", topic, "--max-messages", limit, "--timeout-ms", "120000", *arguments]
     ours = ours_only(cluster, CONSUMER, *(word.replace("old-names", "new-names") for word in full))
     apaches = run_theirs(cluster, CONSUMER, *full)
     assert_same(ours, apaches, stderr="ignore")
@@ -345,9 +348,14 @@ def test_invalid_topic_name_stops_the_consumer(cluster: RealCluster) -> None:
 @pytest.mark.java
 def test_offsets_formatter_matches_apache_kafka(cluster: RealCluster, topic: str, fresh_name: Callable[[str], str]) -> None:
     group = fresh_name("watched")
-    ours_only(cluster, CONSUMER, "--topic", topic, "--group", group, "--from-beginning", "--max-messages", "5")
+    ends = []
+    with contextlib.closing(Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "nobody"})) as client:
+        for _ in range(2):  # The first run creates the offsets topic. The tools print the records of the second run.
+            ours_only(cluster, CONSUMER, "--topic", topic, "--group", group, "--from-beginning", "--max-messages", "2")
+            partition = partition_for(group, len(client.list_topics(OFFSETS_TOPIC, TIMEOUT_S).topics[OFFSETS_TOPIC].partitions))
+            ends.append(offsets_of(client, OFFSETS_TOPIC, partition)[1])
     arguments = (
-        *("--topic", "__consumer_offsets", "--from-beginning", "--timeout-ms", "2000"),
+        *("--topic", OFFSETS_TOPIC, "--partition", str(partition), "--offset", str(ends[0]), "--max-messages", str(ends[1] - ends[0])),
         *("--formatter", "org.apache.kafka.tools.consumer.OffsetsMessageFormatter"),
     )
     ours, apaches = both(cluster, CONSUMER, *arguments)

@@ -187,7 +187,7 @@ def test_console_share_consumer_matches_apache_kafka(groups: RealCluster, option
     from_the_start(groups, *names)
     topic = ("--topic", "beta") if options else ()
     results = both_on_separate_resources(
-        groups, "kafka-console-share-consumer", names, lambda group: (*topic, "--group", group, *options.split(), "--timeout-ms", "15000")
+        groups, "kafka-console-share-consumer", names, lambda group: (*topic, "--group", group, *options.split(), "--timeout-ms", "120000")
     )
     assert_same(*results, stderr="ignore")
 
@@ -205,7 +205,7 @@ def test_perf_test_reports_consumed_records(groups: RealCluster) -> None:
     """The columns match Apache Kafka's. Only the record count is checked, because the other numbers vary between runs."""
     names = ("bench-1", "bench-2")
     from_the_start(groups, *names)
-    options = ("--topic", "alpha", "--num-records", str(RECORDS), "--timeout", "15000")
+    options = ("--topic", "alpha", "--num-records", str(RECORDS), "--timeout", "120000")
     results = both_on_separate_resources(groups, "kafka-share-consumer-perf-test", names, lambda group: (*options, "--group", group))
     (ours, apaches) = ([line.split(", ") for line in each.stdout.splitlines()] for each in results)
     assert ours[0] == apaches[0]

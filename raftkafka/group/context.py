@@ -6,10 +6,11 @@ from collections.abc import Collection
 from typing import Protocol
 
 from raftkafka.base.ids import TopicId
+from raftkafka.coordinator.timers import Instant
 
 
 class RequestContext(Protocol):
-    """The client that sent a request, and the API version that it used."""
+    """The sender, the API version and the time of a request."""
 
     @property
     def client_id(self) -> str | None: ...
@@ -20,6 +21,9 @@ class RequestContext(Protocol):
 
     @property
     def api_version(self) -> int: ...
+
+    @property
+    def instant(self) -> Instant: ...
 
 
 class TopicResolver(Protocol):

@@ -235,9 +235,7 @@ class GroupCoordinator:
 
     # --- membership
 
-    def join_group(
-        self, request: JoinGroupRequest, context: RequestContext, done: Callable[[JoinGroupResponse], None], now_ms: int, wall_ms: int
-    ) -> None:
+    def join_group(self, request: JoinGroupRequest, context: RequestContext, done: Callable[[JoinGroupResponse], None]) -> None:
         """Handles JoinGroup, versions 0 to 9."""
 
         def respond(response: JoinGroupResponse) -> None:
@@ -249,43 +247,37 @@ class GroupCoordinator:
             respond(rejection)
             return
         try:
-            instant = Instant(now_ms, wall_ms)
+            instant = context.instant
             self._operate(request.group_id, lambda table: joining.join(table, request, context, respond, instant), instant)
         except ApiError as error:
             respond(JoinGroupResponse(error_code=client_error(error)))
 
-    def sync_group(
-        self, request: SyncGroupRequest, context: RequestContext, done: Callable[[SyncGroupResponse], None], now_ms: int, wall_ms: int
-    ) -> None:
+    def sync_group(self, request: SyncGroupRequest, context: RequestContext, done: Callable[[SyncGroupResponse], None]) -> None:
         """Handles SyncGroup, versions 0 to 5."""
         try:
             syncing.validate_sync(request, context.api_version)
-            instant = Instant(now_ms, wall_ms)
+            instant = context.instant
             self._operate(request.group_id, lambda table: syncing.sync(table, request, done, instant), instant)
         except ApiError as error:
             done(SyncGroupResponse(error_code=client_error(error)))
 
-    def heartbeat(
-        self, request: HeartbeatRequest, context: RequestContext, done: Callable[[HeartbeatResponse], None], now_ms: int, wall_ms: int
-    ) -> None:
+    def heartbeat(self, request: HeartbeatRequest, context: RequestContext, done: Callable[[HeartbeatResponse], None]) -> None:
         """Handles Heartbeat, versions 0 to 4."""
         code = ErrorCode.NONE
         try:
             _require_group_id(request.group_id)
-            instant = Instant(now_ms, wall_ms)
+            instant = context.instant
             self._operate(request.group_id, lambda table: syncing.heartbeat(table, request, instant), instant)
         except ApiError as error:
             # No session expires while the group is loading, so the member does not need to do anything.
             code = ErrorCode.NONE if error.code is ErrorCode.COORDINATOR_LOAD_IN_PROGRESS else client_error(error)
         done(HeartbeatResponse(error_code=code))
 
-    def leave_group(
-        self, request: LeaveGroupRequest, context: RequestContext, done: Callable[[LeaveGroupResponse], None], now_ms: int, wall_ms: int
-    ) -> None:
+    def leave_group(self, request: LeaveGroupRequest, context: RequestContext, done: Callable[[LeaveGroupResponse], None]) -> None:
         """Handles LeaveGroup, versions 0 to 5."""
         try:
             _require_group_id(request.group_id)
-            instant = Instant(now_ms, wall_ms)
+            instant = context.instant
             self._operate(request.group_id, lambda table: leaving.leave(table, request, context.api_version, done, instant), instant)
         except ApiError as error:
             done(LeaveGroupResponse(error_code=client_error(error)))
@@ -295,8 +287,6 @@ class GroupCoordinator:
         request: ConsumerGroupHeartbeatRequest,
         context: RequestContext,
         done: Callable[[ConsumerGroupHeartbeatResponse], None],
-        now_ms: int,
-        wall_ms: int,
         client: Client | None = None,
     ) -> None:
         """Handles ConsumerGroupHeartbeat, versions 0 and 1. A regular expression matches only topics that `client` may describe."""
@@ -304,39 +294,27 @@ class GroupCoordinator:
 
         try:
             heartbeat.validate(request, context.api_version, self._settings)
-            instant = Instant(now_ms, wall_ms)
+            instant = context.instant
             self._operate(request.group_id, lambda table: heartbeat.heartbeat(table, request, context, client, done, instant), instant)
         except ApiError as error:
             done(heartbeat.rejected(error))
 
     def share_group_heartbeat(
-        self,
-        request: ShareGroupHeartbeatRequest,
-        context: RequestContext,
-        done: Callable[[ShareGroupHeartbeatResponse], None],
-        now_ms: int,
-        wall_ms: int,
+        self, request: ShareGroupHeartbeatRequest, context: RequestContext, done: Callable[[ShareGroupHeartbeatResponse], None]
     ) -> None:
         """Handles ShareGroupHeartbeat, version 1."""
         from raftkafka.group.share import heartbeat  # deferred to shorten startup
 
         try:
             heartbeat.validate(request)
-            instant = Instant(now_ms, wall_ms)
+            instant = context.instant
             self._operate(request.group_id, lambda table: heartbeat.heartbeat(table, request, context, done, instant), instant)
         except ApiError as error:
             done(heartbeat.rejected(error))
 
     # --- offsets
 
-    def offset_commit(
-        self,
-        request: OffsetCommitRequest,
-        context: RequestContext,
-        done: Callable[[OffsetCommitResponse], None],
-        now_ms: int,
-        wall_ms: int,
-    ) -> None:
+    def offset_commit(self, request: OffsetCommitRequest, context: RequestContext, done: Callable[[OffsetCommitResponse], None]) -> None:
         """Handles OffsetCommit, versions 2 to 10."""
         response, wanted = commits.resolve_commits(request, context.api_version, self._topics)
         if not wanted:
@@ -348,19 +326,14 @@ class GroupCoordinator:
             done(response)
 
         try:
-            instant = Instant(now_ms, wall_ms)
+            instant = context.instant
             self._operate(request.group_id, lambda table: commits.commit(table, request, wanted, context, committed, instant), instant)
         except ApiError as error:
             commits.fail_commits(wanted, client_error(error))
             done(response)
 
     def txn_offset_commit(
-        self,
-        request: TxnOffsetCommitRequest,
-        context: RequestContext,
-        done: Callable[[TxnOffsetCommitResponse], None],
-        now_ms: int,
-        wall_ms: int,
+        self, request: TxnOffsetCommitRequest, context: RequestContext, done: Callable[[TxnOffsetCommitResponse], None]
     ) -> None:
         """Handles TxnOffsetCommit, versions 0 to 6."""
         response, wanted = transactional_commits.resolve(request, context.api_version, self._topics)
@@ -385,7 +358,7 @@ class GroupCoordinator:
         if not wanted:
             done(response)
             return
-        instant = Instant(now_ms, wall_ms)
+        instant = context.instant
         try:
             _require_group_id(request.group_id)
             self._runtime.check_session(instant)
@@ -457,16 +430,9 @@ class GroupCoordinator:
             is_elsewhere = error.code in (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
             done(ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER) if is_elsewhere else error)
 
-    def offset_fetch(
-        self,
-        request: OffsetFetchRequest,
-        context: RequestContext,
-        done: Callable[[OffsetFetchResponse], None],
-        now_ms: int,
-        wall_ms: int,
-    ) -> None:
+    def offset_fetch(self, request: OffsetFetchRequest, context: RequestContext, done: Callable[[OffsetFetchResponse], None]) -> None:
         """Handles OffsetFetch, versions 1 to 10. From version 8 on, a request can name several groups."""
-        version, instant = context.api_version, Instant(now_ms, wall_ms)
+        version, instant = context.api_version, context.instant
         self._runtime.check_session(instant)
         if version >= _FIRST_VERSION_WITH_GROUPS:
             requested = request.groups
@@ -512,16 +478,11 @@ class GroupCoordinator:
     # --- administration
 
     def describe_groups(
-        self,
-        request: DescribeGroupsRequest,
-        context: RequestContext,
-        done: Callable[[DescribeGroupsResponse], None],
-        now_ms: int,
-        wall_ms: int,
+        self, request: DescribeGroupsRequest, context: RequestContext, done: Callable[[DescribeGroupsResponse], None]
     ) -> None:
         """Handles DescribeGroups, versions 0 to 6."""
         response = DescribeGroupsResponse()
-        self._runtime.check_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(context.instant)
         for group_id in request.groups:
             try:
                 described = overview.describe(self.table(group_id), group_id, context.api_version)
@@ -533,12 +494,7 @@ class GroupCoordinator:
         done(response)
 
     def consumer_group_describe(
-        self,
-        request: ConsumerGroupDescribeRequest,
-        context: RequestContext,
-        done: Callable[[ConsumerGroupDescribeResponse], None],
-        now_ms: int,
-        wall_ms: int,
+        self, request: ConsumerGroupDescribeRequest, context: RequestContext, done: Callable[[ConsumerGroupDescribeResponse], None]
     ) -> None:
         """Handles ConsumerGroupDescribe, versions 0 and 1."""
         from raftkafka.group.consumer import describing  # deferred to shorten startup
@@ -546,16 +502,11 @@ class GroupCoordinator:
         def respond(groups: list[DescribedConsumerGroup]) -> None:
             done(ConsumerGroupDescribeResponse(groups=groups))
 
-        self._runtime.check_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(context.instant)
         self._scheduler.begin(self._describe(request, describing.describe, DescribedConsumerGroup, respond))
 
     def share_group_describe(
-        self,
-        request: ShareGroupDescribeRequest,
-        context: RequestContext,
-        done: Callable[[ShareGroupDescribeResponse], None],
-        now_ms: int,
-        wall_ms: int,
+        self, request: ShareGroupDescribeRequest, context: RequestContext, done: Callable[[ShareGroupDescribeResponse], None]
     ) -> None:
         """Handles ShareGroupDescribe, version 1."""
         from raftkafka.group.share import describing  # deferred to shorten startup
@@ -563,7 +514,7 @@ class GroupCoordinator:
         def respond(groups: list[DescribedShareGroup]) -> None:
             done(ShareGroupDescribeResponse(groups=groups))
 
-        self._runtime.check_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(context.instant)
         self._scheduler.begin(self._describe(request, describing.describe, DescribedShareGroup, respond))
 
     def _describe(
@@ -597,12 +548,7 @@ class GroupCoordinator:
         yield US_PER_WRITTEN_MEMBER * member_count
 
     def describe_share_group_offsets(
-        self,
-        request: DescribeShareGroupOffsetsRequest,
-        context: RequestContext,
-        done: Callable[[DescribeShareGroupOffsetsResponse], None],
-        now_ms: int,
-        wall_ms: int,
+        self, request: DescribeShareGroupOffsetsRequest, context: RequestContext, done: Callable[[DescribeShareGroupOffsetsResponse], None]
     ) -> None:
         """Handles DescribeShareGroupOffsets, versions 0 and 1."""
         from raftkafka.group.share import offsets  # deferred to shorten startup
@@ -614,7 +560,7 @@ class GroupCoordinator:
             if len(described) == len(request.groups):
                 done(DescribeShareGroupOffsetsResponse(groups=[described[each] for each in range(len(described))]))
 
-        self._runtime.check_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(context.instant)
         if not request.groups:
             done(DescribeShareGroupOffsetsResponse())
         for index, group in enumerate(request.groups):
@@ -627,17 +573,12 @@ class GroupCoordinator:
                 respond(index, failed)
 
     def alter_share_group_offsets(
-        self,
-        request: AlterShareGroupOffsetsRequest,
-        context: RequestContext,
-        done: Callable[[AlterShareGroupOffsetsResponse], None],
-        now_ms: int,
-        wall_ms: int,
+        self, request: AlterShareGroupOffsetsRequest, context: RequestContext, done: Callable[[AlterShareGroupOffsetsResponse], None]
     ) -> None:
         """Handles AlterShareGroupOffsets, version 0."""
         from raftkafka.group.share import offsets  # deferred to shorten startup
 
-        instant = Instant(now_ms, wall_ms)
+        instant = context.instant
         try:
             _require_group_id(request.group_id)
             self._operate(request.group_id, lambda table: offsets.alter(table, request, done, instant), instant)
@@ -645,28 +586,21 @@ class GroupCoordinator:
             done(AlterShareGroupOffsetsResponse(error_code=client_error(error), error_message=error.message or None))
 
     def delete_share_group_offsets(
-        self,
-        request: DeleteShareGroupOffsetsRequest,
-        context: RequestContext,
-        done: Callable[[DeleteShareGroupOffsetsResponse], None],
-        now_ms: int,
-        wall_ms: int,
+        self, request: DeleteShareGroupOffsetsRequest, context: RequestContext, done: Callable[[DeleteShareGroupOffsetsResponse], None]
     ) -> None:
         """Handles DeleteShareGroupOffsets, version 0."""
         from raftkafka.group.share import offsets  # deferred to shorten startup
 
-        instant = Instant(now_ms, wall_ms)
+        instant = context.instant
         try:
             _require_group_id(request.group_id)
             self._operate(request.group_id, lambda table: offsets.delete(table, request, done, instant), instant)
         except ApiError as error:
             done(DeleteShareGroupOffsetsResponse(error_code=client_error(error), error_message=error.message or None))
 
-    def list_groups(
-        self, request: ListGroupsRequest, context: RequestContext, done: Callable[[ListGroupsResponse], None], now_ms: int, wall_ms: int
-    ) -> None:
+    def list_groups(self, request: ListGroupsRequest, context: RequestContext, done: Callable[[ListGroupsResponse], None]) -> None:
         """Handles ListGroups, versions 0 to 5. A broker whose session has lapsed returns an error, because its groups may have moved."""
-        self._runtime.check_session(Instant(now_ms, wall_ms))
+        self._runtime.check_session(context.instant)
         if self._runtime.is_paused:
             done(ListGroupsResponse(error_code=ErrorCode.COORDINATOR_NOT_AVAILABLE))
             return
@@ -680,14 +614,7 @@ class GroupCoordinator:
                     return
         done(response)
 
-    def delete_groups(
-        self,
-        request: DeleteGroupsRequest,
-        context: RequestContext,
-        done: Callable[[DeleteGroupsResponse], None],
-        now_ms: int,
-        wall_ms: int,
-    ) -> None:
+    def delete_groups(self, request: DeleteGroupsRequest, context: RequestContext, done: Callable[[DeleteGroupsResponse], None]) -> None:
         """Handles DeleteGroups, versions 0 to 3."""
         group_ids = list(dict.fromkeys(request.groups_names))
         results: dict[str, DeletableGroupResult] = {}
@@ -699,7 +626,7 @@ class GroupCoordinator:
 
         if not group_ids:
             done(DeleteGroupsResponse())
-        instant = Instant(now_ms, wall_ms)
+        instant = context.instant
         self._runtime.check_session(instant)
         by_partition: dict[int, list[str]] = {}
         failed: list[DeletableGroupResult] = []
@@ -719,18 +646,11 @@ class GroupCoordinator:
             except ApiError as error:
                 collect([DeletableGroupResult(group_id=group_id, error_code=client_error(error)) for group_id in of_one])
 
-    def offset_delete(
-        self,
-        request: OffsetDeleteRequest,
-        context: RequestContext,
-        done: Callable[[OffsetDeleteResponse], None],
-        now_ms: int,
-        wall_ms: int,
-    ) -> None:
+    def offset_delete(self, request: OffsetDeleteRequest, context: RequestContext, done: Callable[[OffsetDeleteResponse], None]) -> None:
         """Handles OffsetDelete, version 0."""
         try:
             _require_group_id(request.group_id)
-            instant = Instant(now_ms, wall_ms)
+            instant = context.instant
             self._operate(request.group_id, lambda table: removal.delete_offsets(table, request, self._topics, done, instant), instant)
         except ApiError as error:
             done(OffsetDeleteResponse(error_code=client_error(error)))

@@ -12,6 +12,7 @@ from raftkafka.base.ids import TopicId
 from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.group import GroupConfig
+from raftkafka.coordinator.timers import Instant
 from raftkafka.group.coordinator import OFFSETS_TOPIC, GroupCoordinator
 from raftkafka.protocol.framing import read_message, write_message, write_versioned
 from raftkafka.protocol.messages.consumer_protocol import ConsumerProtocolSubscription
@@ -43,6 +44,7 @@ class Context:
     client_id: str | None = "app"
     client_host: str = "/127.0.0.1"
     api_version: int = 9
+    instant: Instant
 
 
 class Topics:
@@ -192,7 +194,7 @@ class World:
         """Calls a method of the coordinator with the request after a round trip through the wire format."""
         read, _ = read_message(type(request), version, write_message(request, version))
         response: CapturedResponse[Any] = CapturedResponse(version)
-        method(read, Context(api_version=version, client_id=client_id), response.done, *self.time)
+        method(read, Context(api_version=version, client_id=client_id, instant=Instant(*self.time)), response.done)
         return response
 
     def join(

@@ -43,7 +43,7 @@ def send_commit(world: World, offset: int, *, epoch: int = 0, version: int = 5, 
         **who,
     )
     response: CapturedResponse[Any] = CapturedResponse(version)
-    world.coordinator.txn_offset_commit(request, Context(api_version=version), response.done, *world.time)
+    world.coordinator.txn_offset_commit(request, Context(api_version=version, instant=Instant(*world.time)), response.done)
     return response
 
 
@@ -74,7 +74,7 @@ def fetch(world: World, *, require_stable: bool = True) -> tuple[int, int]:
     topics = [OffsetFetchRequestTopics(name="orders", partition_indexes=[0])]
     request = OffsetFetchRequest(groups=[OffsetFetchRequestGroup(group_id="g", topics=topics)], require_stable=require_stable)
     response: CapturedResponse[Any] = CapturedResponse(8)
-    world.coordinator.offset_fetch(request, Context(api_version=8), response.done, *world.time)
+    world.coordinator.offset_fetch(request, Context(api_version=8, instant=Instant(*world.time)), response.done)
     partition = response.value.groups[0].topics[0].partitions[0]
     return partition.committed_offset, partition.error_code
 

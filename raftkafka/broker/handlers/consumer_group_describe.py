@@ -23,7 +23,7 @@ API_KEY = ApiKey.CONSUMER_GROUP_DESCRIBE
 def handle(services: Services, request: ConsumerGroupDescribeRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_consumer_groups(services)
-    services.groups.consumer_group_describe(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.consumer_group_describe(request, context, respond)
 
 
 def error_response(request: ConsumerGroupDescribeRequest, error: ApiError, version: int) -> ConsumerGroupDescribeResponse:

@@ -23,9 +23,7 @@ PROTOCOL = "consumer"
 def handle(services: Services, request: ConsumerGroupHeartbeatRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_consumer_groups(services)
-    services.groups.consumer_group_heartbeat(
-        request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms, client=client_of(services, context)
-    )
+    services.groups.consumer_group_heartbeat(request, context, respond, client=client_of(services, context))
 
 
 def error_response(request: ConsumerGroupHeartbeatRequest, error: ApiError, version: int) -> ConsumerGroupHeartbeatResponse:

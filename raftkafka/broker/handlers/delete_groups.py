@@ -14,7 +14,7 @@ API_KEY = ApiKey.DELETE_GROUPS
 
 def handle(services: Services, request: DeleteGroupsRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    services.groups.delete_groups(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.delete_groups(request, context, respond)
 
 
 def error_response(request: DeleteGroupsRequest, error: ApiError, version: int) -> DeleteGroupsResponse:

@@ -17,7 +17,7 @@ API_KEY = ApiKey.DESCRIBE_GROUPS
 
 def handle(services: Services, request: DescribeGroupsRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    services.groups.describe_groups(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.describe_groups(request, context, respond)
 
 
 def error_response(request: DescribeGroupsRequest, error: ApiError, version: int) -> DescribeGroupsResponse:

@@ -20,7 +20,7 @@ API_KEY = ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS
 def handle(services: Services, request: DescribeShareGroupOffsetsRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_share_groups(services)
-    services.groups.describe_share_group_offsets(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.describe_share_group_offsets(request, context, respond)
 
 
 def error_response(request: DescribeShareGroupOffsetsRequest, error: ApiError, version: int) -> DescribeShareGroupOffsetsResponse:

@@ -14,7 +14,7 @@ API_KEY = ApiKey.HEARTBEAT
 
 def handle(services: Services, request: HeartbeatRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    services.groups.heartbeat(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.heartbeat(request, context, respond)
 
 
 def error_response(request: HeartbeatRequest, error: ApiError, version: int) -> HeartbeatResponse:

@@ -19,7 +19,7 @@ API_KEY = ApiKey.JOIN_GROUP
 
 def handle(services: Services, request: JoinGroupRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    services.groups.join_group(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.join_group(request, context, respond)
 
 
 def error_response(request: JoinGroupRequest, error: ApiError, version: int) -> JoinGroupResponse:

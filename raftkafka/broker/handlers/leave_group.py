@@ -18,7 +18,7 @@ API_KEY = ApiKey.LEAVE_GROUP
 
 def handle(services: Services, request: LeaveGroupRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    services.groups.leave_group(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.leave_group(request, context, respond)
 
 
 def error_response(request: LeaveGroupRequest, error: ApiError, version: int) -> LeaveGroupResponse:

@@ -17,7 +17,7 @@ API_KEY = ApiKey.LIST_GROUPS
 
 def handle(services: Services, request: ListGroupsRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to this broker's group coordinator."""
-    services.groups.list_groups(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.list_groups(request, context, respond)
 
 
 def error_response(request: ListGroupsRequest, error: ApiError, version: int) -> ListGroupsResponse:

@@ -22,7 +22,7 @@ API_KEY = ApiKey.OFFSET_COMMIT
 
 def handle(services: Services, request: OffsetCommitRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    services.groups.offset_commit(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.offset_commit(request, context, respond)
 
 
 def error_response(request: OffsetCommitRequest, error: ApiError, version: int) -> OffsetCommitResponse:

@@ -17,7 +17,7 @@ API_KEY = ApiKey.OFFSET_DELETE
 
 def handle(services: Services, request: OffsetDeleteRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    services.groups.offset_delete(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.offset_delete(request, context, respond)
 
 
 def error_response(request: OffsetDeleteRequest, error: ApiError, version: int) -> OffsetDeleteResponse:

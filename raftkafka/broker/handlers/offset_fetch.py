@@ -19,7 +19,7 @@ API_KEY = ApiKey.OFFSET_FETCH
 
 def handle(services: Services, request: OffsetFetchRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    services.groups.offset_fetch(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.offset_fetch(request, context, respond)
 
 
 def error_response(request: OffsetFetchRequest, error: ApiError, version: int) -> OffsetFetchResponse:

@@ -16,7 +16,7 @@ API_KEY = ApiKey.SHARE_GROUP_DESCRIBE
 def handle(services: Services, request: ShareGroupDescribeRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_share_groups(services)
-    services.groups.share_group_describe(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.share_group_describe(request, context, respond)
 
 
 def error_response(request: ShareGroupDescribeRequest, error: ApiError, version: int) -> ShareGroupDescribeResponse:

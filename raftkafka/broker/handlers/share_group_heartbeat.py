@@ -20,7 +20,7 @@ API_KEY = ApiKey.SHARE_GROUP_HEARTBEAT
 def handle(services: Services, request: ShareGroupHeartbeatRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
     require_share_groups(services)
-    services.groups.share_group_heartbeat(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.share_group_heartbeat(request, context, respond)
 
 
 def error_response(request: ShareGroupHeartbeatRequest, error: ApiError, version: int) -> ShareGroupHeartbeatResponse:

@@ -17,7 +17,7 @@ API_KEY = ApiKey.SYNC_GROUP
 
 def handle(services: Services, request: SyncGroupRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    services.groups.sync_group(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.sync_group(request, context, respond)
 
 
 def error_response(request: SyncGroupRequest, error: ApiError, version: int) -> SyncGroupResponse:

@@ -25,7 +25,7 @@ API_KEY = ApiKey.TXN_OFFSET_COMMIT
 
 def handle(services: Services, request: TxnOffsetCommitRequest, context: RequestContext, respond: Respond) -> None:
     """Passes the request to the group coordinator. The error is NOT_COORDINATOR if another broker has that role."""
-    services.groups.txn_offset_commit(request, context, respond, now_ms=context.now_ms, wall_ms=context.wall_ms)
+    services.groups.txn_offset_commit(request, context, respond)
 
 
 def error_response(request: TxnOffsetCommitRequest, error: ApiError, version: int) -> TxnOffsetCommitResponse:

@@ -16,10 +16,10 @@ from typing import TypeVar
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey, TopicId, TopicPartition
-from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.scheduler import LONG_STEP_NEXT, CooperativeScheduler, CooperativeTask
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.config.group import GroupConfig
+from raftkafka.coordinator.base import Coordinator
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for as partition_for
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
@@ -86,7 +86,7 @@ _GROUP_OPERATIONS = 1 << 3 | 1 << 6 | 1 << 8 | 1 << 10 | 1 << 11
 """The authorized operations on a group when there are no ACLs: READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS and ALTER_CONFIGS."""
 
 
-class GroupCoordinator:
+class GroupCoordinator(Coordinator[GroupShard]):
     """Coordinates the groups that are stored in the `__consumer_offsets` partitions that this node leads."""
 
     def __init__(
@@ -109,7 +109,7 @@ class GroupCoordinator:
         share = ShareSupport(send_state_requests=self._send_state_requests, fetch_end_offsets=self._fetch_end_offsets)
 
         def open_shard(handle: ShardHandle) -> GroupShard:
-            return GroupShard(
+            table = GroupTable(
                 handle=handle,
                 settings=settings,
                 group_config=group_config,
@@ -118,6 +118,7 @@ class GroupCoordinator:
                 rng=rng,
                 share=share,
             )
+            return GroupShard(handle, table)
 
         self._runtime = CoordinatorRuntime(
             topic=OFFSETS_TOPIC,
@@ -147,49 +148,12 @@ class GroupCoordinator:
 
     # --- called by the node
 
-    def elected(self, partition: int, leader_epoch: int, now_ms: int, wall_ms: int) -> None:
-        """Starts loading a partition of `__consumer_offsets` that this node now leads."""
-        self._runtime.elected(partition, leader_epoch, Instant(now_ms, wall_ms))
-
-    def resigned(self, partition: int, now_ms: int, wall_ms: int) -> None:
-        """Unloads a partition that this node no longer leads."""
-        self._runtime.resigned(partition, Instant(now_ms, wall_ms))
-
-    def high_watermark_advanced(self, partition: int, high_watermark: int, now_ms: int, wall_ms: int) -> None:
-        """Completes the requests whose records are now committed."""
-        self._runtime.high_watermark_advanced(partition, high_watermark, Instant(now_ms, wall_ms))
-
     def topics_deleted(self, topics: Mapping[str, TopicId], now_ms: int, wall_ms: int) -> None:
         """Removes the committed offsets of deleted topics."""
         self._runtime.check_session(Instant(now_ms, wall_ms))
         # Shards that are still loading are skipped. Their offsets expire later, and are never returned for a new topic of that name.
         for shard in self._runtime.active_shards():
             shard.remove_offsets_of_topics(topics)
-
-    def tick(self, now_ms: int, wall_ms: int) -> None:
-        """Runs the timers that are due."""
-        self._runtime.tick(Instant(now_ms, wall_ms))
-
-    def next_deadline_ms(self) -> int:
-        """Returns the earliest time at which `tick` has work to do."""
-        return self._runtime.next_deadline_ms()
-
-    def drain(self) -> list[ObservedEvent]:
-        """Returns the events that were reported since the last call."""
-        return self._runtime.drain()
-
-    @property
-    def load_times_ms(self) -> Mapping[int, int]:
-        """A histogram of partition load times since the node started: milliseconds to count."""
-        return self._runtime.load_times_ms
-
-    def partitions(self) -> list[int]:
-        """Returns the partitions of `__consumer_offsets` that this node coordinates or is loading."""
-        return self._runtime.partitions()
-
-    def read_end_offset(self, partition: int) -> int | None:
-        """Returns the offset up to which this node has read a partition that it serves. Used by invariant checkers."""
-        return self._runtime.read_end_offset(partition)
 
     def active_table(self, partition: int, leader_epoch: int) -> GroupTable | None:
         """Returns the groups of a partition if this node coordinates them in this leader epoch. Used by invariant checkers."""

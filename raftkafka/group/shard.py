@@ -2,21 +2,16 @@
 
 from __future__ import annotations
 
-import random
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicId
 from raftkafka.base.scheduler import CooperativeTask
-from raftkafka.config.broker import BrokerSettings
-from raftkafka.config.group import GroupConfig
 from raftkafka.coordinator.records import KeyValue, LogEntry
 from raftkafka.coordinator.runtime import ShardHandle
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.classic_group import ClassicGroupState, SendResponse
-from raftkafka.group.context import TopicResolver
-from raftkafka.group.group_table import GroupTable, ShareSupport
-from raftkafka.group.heartbeat_scheduler import HeartbeatScheduler
+from raftkafka.group.group_table import GroupTable
 from raftkafka.group.joining import join_error
 from raftkafka.group.rebalance import prepare_rebalance, schedule_heartbeat, start_session_timers
 from raftkafka.group.removal import expire, remove_offsets_of_topics
@@ -31,27 +26,9 @@ US_PER_GROUP, US_PER_RESTORED_MEMBER = 20, 2
 class GroupShard:
     """Implements `coordinator.runtime.Shard`. Group operations act on its `table`."""
 
-    def __init__(
-        self,
-        *,
-        handle: ShardHandle,
-        settings: BrokerSettings,
-        group_config: Callable[[str], GroupConfig],
-        topics: TopicResolver,
-        heartbeat_scheduler: HeartbeatScheduler,
-        rng: random.Random,
-        share: ShareSupport,
-    ) -> None:
+    def __init__(self, handle: ShardHandle, table: GroupTable) -> None:
         self._handle = handle
-        self.table = GroupTable(
-            handle=handle,
-            settings=settings,
-            group_config=group_config,
-            topics=topics,
-            heartbeat_scheduler=heartbeat_scheduler,
-            rng=rng,
-            share=share,
-        )
+        self.table = table
         self.replay = self.table.state.replay
 
     def load(self, records: Sequence[KeyValue]) -> None:

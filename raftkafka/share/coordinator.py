@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import PartitionKey, TopicId
-from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import NO_RULES, Rules
 from raftkafka.base.scheduler import CooperativeScheduler, CooperativeTask
+from raftkafka.coordinator.base import Coordinator
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.records import KeyValue, LogEntry, LogRecord
@@ -115,7 +115,7 @@ class ShareShard:
         self._handle.run_task(work)
 
 
-class ShareCoordinator:
+class ShareCoordinator(Coordinator[ShareShard]):
     """Coordinates the share-partitions that are stored in the `__share_group_state` partitions that this node leads."""
 
     def __init__(
@@ -148,43 +148,10 @@ class ShareCoordinator:
 
     # --- called by the node
 
-    def elected(self, partition: int, leader_epoch: int, now_ms: int, wall_ms: int) -> None:
-        """Starts loading a partition of `__share_group_state` that this node now leads."""
-        self._runtime.elected(partition, leader_epoch, Instant(now_ms, wall_ms))
-
-    def resigned(self, partition: int, now_ms: int, wall_ms: int) -> None:
-        """Unloads a partition that this node no longer leads."""
-        self._runtime.resigned(partition, Instant(now_ms, wall_ms))
-
-    def high_watermark_advanced(self, partition: int, high_watermark: int, now_ms: int, wall_ms: int) -> None:
-        """Completes the requests whose records are now committed."""
-        self._runtime.high_watermark_advanced(partition, high_watermark, Instant(now_ms, wall_ms))
-
-    def tick(self, now_ms: int, wall_ms: int) -> None:
-        """Runs the timers that are due."""
-        self._runtime.tick(Instant(now_ms, wall_ms))
-
-    def next_deadline_ms(self) -> int:
-        """Returns the earliest time at which `tick` has work to do."""
-        return self._runtime.next_deadline_ms()
-
-    def drain(self) -> list[ObservedEvent]:
-        """Returns the events that were reported since the last call."""
-        return self._runtime.drain()
-
     def topics_deleted(self, topics: Collection[TopicId]) -> None:
         """Deletes the state of deleted topics. A shard that is still loading keeps that state, which is never requested again."""
         for shard in self._runtime.active_shards():
             shard.run_task(shard.remove_topics(topics))
-
-    def active_shard(self, partition: int, leader_epoch: int) -> ShareShard | None:
-        """Returns the shard of a partition if it is active in this leader epoch. Used by invariant checkers."""
-        return self._runtime.active(partition, leader_epoch)
-
-    @property
-    def load_times_ms(self) -> Mapping[int, int]:
-        """A histogram of partition load times since the node started: milliseconds to count."""
-        return self._runtime.load_times_ms
 
     # --- the APIs
 

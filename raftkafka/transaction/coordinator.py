@@ -19,10 +19,10 @@ import attrs
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId, TopicPartition
-from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import Rule
 from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.config.broker import BrokerSettings
+from raftkafka.coordinator.base import Coordinator
 from raftkafka.coordinator.errors import client_error
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.runtime import CoordinatorLog, CoordinatorRuntime, ShardHandle
@@ -76,7 +76,7 @@ class _Request:
     new_producer_id: int | None = None
 
 
-class TransactionCoordinator:
+class TransactionCoordinator(Coordinator[TransactionShard]):
     """Coordinates the transactional ids that are stored in the `__transaction_state` partitions that this node leads."""
 
     def __init__(
@@ -121,14 +121,6 @@ class TransactionCoordinator:
         self._runtime.elected(partition, leader_epoch, Instant(now_ms, wall_ms))
         self._markers.epoch_changed(partition, leader_epoch)
 
-    def resigned(self, partition: int, now_ms: int, wall_ms: int) -> None:
-        """Unloads a partition that this node no longer leads."""
-        self._runtime.resigned(partition, Instant(now_ms, wall_ms))
-
-    def high_watermark_advanced(self, partition: int, high_watermark: int, now_ms: int, wall_ms: int) -> None:
-        """Completes the requests whose records are now committed."""
-        self._runtime.high_watermark_advanced(partition, high_watermark, Instant(now_ms, wall_ms))
-
     def leaders_changed(self) -> None:
         """Reroutes pending markers after partition leaders have changed or partitions were deleted."""
         self._markers.leaders_changed()
@@ -161,27 +153,6 @@ class TransactionCoordinator:
     def on_markers_response(self, batch: MarkerBatch, response: WriteTxnMarkersResponse | None) -> None:
         """Handles a broker's WriteTxnMarkers response. None means that the outcome is unknown."""
         self._markers.on_markers_response(batch, response)
-
-    def drain(self) -> list[ObservedEvent]:
-        """Returns the events that were reported since the last call."""
-        return self._runtime.drain()
-
-    @property
-    def load_times_ms(self) -> Mapping[int, int]:
-        """A histogram of partition load times since the node started: milliseconds to count."""
-        return self._runtime.load_times_ms
-
-    def partitions(self) -> list[int]:
-        """Returns the partitions of `__transaction_state` that this node coordinates or is loading."""
-        return self._runtime.partitions()
-
-    def read_end_offset(self, partition: int) -> int | None:
-        """Returns the offset up to which this node has read a partition that it serves. Used by invariant checkers."""
-        return self._runtime.read_end_offset(partition)
-
-    def active_shard(self, partition: int, leader_epoch: int) -> TransactionShard | None:
-        """Returns the shard of a partition if it is active in this leader epoch. Used by invariant checkers."""
-        return self._runtime.active(partition, leader_epoch)
 
     # --- processing a request
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Protocol, assert_never
+from typing import Any, assert_never
 
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.components import Components
 from raftkafka.broker.effects import NodeEffect
 from raftkafka.broker.quorum.control_frames import ControlReply
 from raftkafka.broker.replicas.fetch_links import FetchLinks
+from raftkafka.coordinator.base import Coordinator
 from raftkafka.coordinator.share_states import SHARE_STATE_TOPIC
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.metadata.control_messages import AlterPartitionReply
@@ -17,16 +18,6 @@ from raftkafka.replication import values
 from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 ALTER_PARTITION_TIMEOUT_MS = 5_000
-
-
-class Coordinator(Protocol):
-    """A coordinator that stores its state in the partitions of an internal topic."""
-
-    def elected(self, partition: int, leader_epoch: int, now_ms: int, wall_ms: int) -> None: ...
-
-    def resigned(self, partition: int, now_ms: int, wall_ms: int) -> None: ...
-
-    def high_watermark_advanced(self, partition: int, high_watermark: int, now_ms: int, wall_ms: int) -> None: ...
 
 
 class ReplicaBridge:
@@ -87,7 +78,7 @@ class ReplicaBridge:
             case _:
                 assert_never(output)
 
-    def _coordinator_of(self, topic: str) -> Coordinator | None:
+    def _coordinator_of(self, topic: str) -> Coordinator[Any] | None:
         """Returns the coordinator that owns an internal topic, or None for any other topic."""
         if topic == OFFSETS_TOPIC:
             return self._components.groups

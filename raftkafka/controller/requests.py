@@ -19,8 +19,7 @@ from raftkafka.metadata.control_messages import (
     RegisterBrokerReply,
 )
 from raftkafka.protocol.messages.alter_client_quotas import AlterClientQuotasRequest, AlterClientQuotasResponse, AlteredEntryData
-from raftkafka.protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
-from raftkafka.protocol.messages.alter_configs import AlterConfigsResourceResponse as LegacyResourceResponse
+from raftkafka.protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse
 from raftkafka.protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
@@ -48,7 +47,6 @@ from raftkafka.protocol.messages.elect_leaders import (
     ReplicaElectionResult,
 )
 from raftkafka.protocol.messages.incremental_alter_configs import (
-    AlterConfigsResourceResponse,
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
@@ -109,22 +107,16 @@ def error_reply(request: ControllerRequest, error: ApiError) -> ControllerReply:
         case CreatePartitionsRequest():
             added = [CreatePartitionsTopicResult(name=topic.name, error_code=code, error_message=message) for topic in request.topics]
             return CreatePartitionsResponse(results=added)
-        case IncrementalAlterConfigsRequest():
+        case IncrementalAlterConfigsRequest() | AlterConfigsRequest():
             altered = [
                 AlterConfigsResourceResponse(
                     error_code=code, error_message=message, resource_type=resource.resource_type, resource_name=resource.resource_name
                 )
                 for resource in request.resources
             ]
+            if isinstance(request, AlterConfigsRequest):
+                return AlterConfigsResponse(responses=altered)
             return IncrementalAlterConfigsResponse(responses=altered)
-        case AlterConfigsRequest():
-            legacy = [
-                LegacyResourceResponse(
-                    error_code=code, error_message=message, resource_type=resource.resource_type, resource_name=resource.resource_name
-                )
-                for resource in request.resources
-            ]
-            return AlterConfigsResponse(responses=legacy)
         case AlterClientQuotasRequest():
             entries = [AlteredEntryData(error_code=code, error_message=message, entity=entry.entity) for entry in request.entries]
             return AlterClientQuotasResponse(entries=entries)

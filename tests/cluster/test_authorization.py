@@ -111,8 +111,9 @@ _STATES += ("read_share_group_state_summary",)
 def _state(module: str) -> Any:
     """Builds a request that a partition leader sends to the share coordinator."""
     name = "".join(map(str.capitalize, module.split("_")))
-    partition = _of(module, "PartitionData", partition=0)
-    topic = _of(module, name.replace("ShareGroup", "") + "Data", topic_id=b"t" * 16, partitions=[partition])
+    of_topics = module.removesuffix("_summary")  # Both read requests have the same topics.
+    partition = _of(of_topics, "PartitionData", partition=0)
+    topic = _of(of_topics, f"{of_topics.split('_')[0].capitalize()}StateData", topic_id=b"t" * 16, partitions=[partition])
     return _of(module, f"{name}Request", group_id="queue", topics=[topic])
 
 

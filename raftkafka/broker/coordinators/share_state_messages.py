@@ -23,36 +23,33 @@ from raftkafka.protocol.messages import (
 from raftkafka.protocol.registry import APIS
 from raftkafka.protocol.schema import field_specs
 
-_TOPICS: Mapping[StateApi, tuple[Any, type[Any], type[Any]]] = {
-    StateApi.INITIALIZE: (
-        initialize_share_group_state,
-        initialize_share_group_state.InitializeStateData,
-        initialize_share_group_state.InitializeStateResult,
-    ),
-    StateApi.READ: (read_share_group_state, read_share_group_state.ReadStateData, read_share_group_state.ReadStateResult),
-    StateApi.WRITE: (write_share_group_state, write_share_group_state.WriteStateData, write_share_group_state.WriteStateResult),
-    StateApi.DELETE: (delete_share_group_state, delete_share_group_state.DeleteStateData, delete_share_group_state.DeleteStateResult),
-    StateApi.SUMMARIZE: (
-        read_share_group_state_summary,
-        read_share_group_state_summary.ReadStateSummaryData,
-        read_share_group_state_summary.ReadStateSummaryResult,
-    ),
+_REQUEST_CLASSES: Mapping[StateApi, tuple[type[Any], type[Any]]] = {
+    StateApi.INITIALIZE: (initialize_share_group_state.InitializeStateData, initialize_share_group_state.PartitionData),
+    StateApi.READ: (read_share_group_state.ReadStateData, read_share_group_state.PartitionData),
+    StateApi.WRITE: (write_share_group_state.WriteStateData, write_share_group_state.PartitionData),
+    StateApi.DELETE: (delete_share_group_state.DeleteStateData, delete_share_group_state.PartitionData),
+    StateApi.SUMMARIZE: (read_share_group_state.ReadStateData, read_share_group_state.PartitionData),
 }
-"""The module of each API, and its topic classes for requests and for responses."""
+"""The classes of a topic and of a partition in the request of each API."""
+_RESPONSE_CLASSES: Mapping[StateApi, tuple[type[Any], type[Any]]] = {
+    StateApi.INITIALIZE: (write_share_group_state.WriteStateResult, write_share_group_state.PartitionResult),
+    StateApi.READ: (read_share_group_state.ReadStateResult, read_share_group_state.PartitionResult),
+    StateApi.WRITE: (write_share_group_state.WriteStateResult, write_share_group_state.PartitionResult),
+    StateApi.DELETE: (write_share_group_state.WriteStateResult, write_share_group_state.PartitionResult),
+    StateApi.SUMMARIZE: (read_share_group_state_summary.ReadStateSummaryResult, read_share_group_state_summary.PartitionResult),
+}
 
 Results = Mapping[PartitionKey, ShareStateResult]
 
 
 def request_of(api: StateApi, group_id: str, requests: ShareStateRequests) -> Any:
     """Builds the request message of an API."""
-    module, topic_class, _ = _TOPICS[api]
-    return APIS[api].request(group_id=group_id, topics=_grouped(requests, topic_class, _writer(module.PartitionData, module)))
+    return APIS[api].request(group_id=group_id, topics=_grouped(requests, *_REQUEST_CLASSES[api]))
 
 
 def response_of(api: StateApi, results: Results) -> Any:
     """Builds the response message of an API."""
-    module, _, topic_class = _TOPICS[api]
-    return APIS[api].response(results=_grouped(results, topic_class, _writer(module.PartitionResult, module)))
+    return APIS[api].response(results=_grouped(results, *_RESPONSE_CLASSES[api]))
 
 
 def requests_in(request: Any) -> dict[PartitionKey, ShareStateRequest]:
@@ -74,7 +71,7 @@ def results_in(response: Any) -> dict[PartitionKey, ShareStateResult]:
     return results
 
 
-def _writer(cls: type[Any], module: Any) -> Callable[[int, Any], Any]:
+def _writer(cls: type[Any]) -> Callable[[int, Any], Any]:
     """Returns a function that builds the message of one partition."""
     names = field_specs(cls).keys() - {"partition", "state_batches"}
 
@@ -82,7 +79,7 @@ def _writer(cls: type[Any], module: Any) -> Callable[[int, Any], Any]:
         message = cls(partition=number, **{name: getattr(value, name) for name in names})
         if "state_batches" in field_specs(cls):
             message.state_batches = [
-                module.StateBatch(
+                read_share_group_state.StateBatch(
                     first_offset=first_offset, last_offset=end_offset - 1, delivery_state=int(state), delivery_count=delivery_count
                 )
                 for first_offset, end_offset, state, delivery_count in value.state_batches
@@ -92,7 +89,8 @@ def _writer(cls: type[Any], module: Any) -> Callable[[int, Any], Any]:
     return write
 
 
-def _grouped(values: Mapping[PartitionKey, Any], topic_class: type[Any], write: Callable[[int, Any], Any]) -> list[Any]:
+def _grouped(values: Mapping[PartitionKey, Any], topic_class: type[Any], partition_class: type[Any]) -> list[Any]:
+    write = _writer(partition_class)
     topics: dict[TopicId, list[Any]] = {}
     for key, value in values.items():
         topics.setdefault(key.topic_id, []).append(write(key.partition, value))

@@ -11,15 +11,10 @@ from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.controller.admin.config_control import ConfigChange, Operation
+from raftkafka.controller.admin.config_control import ConfigChange, Operation, resource_response
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
-from raftkafka.protocol.messages.alter_configs import (
-    AlterConfigsRequest,
-    AlterConfigsResource,
-    AlterConfigsResourceResponse,
-    AlterConfigsResponse,
-)
+from raftkafka.protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResource, AlterConfigsResponse
 
 API_KEY = ApiKey.ALTER_CONFIGS
 
@@ -33,7 +28,7 @@ def handle(services: Services, request: AlterConfigsRequest, context: RequestCon
         changes = [ConfigChange(name=each.name, operation=Operation.SET, value=each.value) for each in resource.configs]
         check_change(services, resource.resource_type, resource.resource_name, changes)
 
-    local_results, remaining = split_local_and_forwarded(request.resources, decide, _response)
+    local_results, remaining = split_local_and_forwarded(request.resources, decide, resource_response)
 
     def completed(response: AlterConfigsResponse) -> AlterConfigsResponse:
         return AlterConfigsResponse(throttle_time_ms=response.throttle_time_ms, responses=merge(local_results, response.responses))
@@ -47,13 +42,4 @@ def handle(services: Services, request: AlterConfigsRequest, context: RequestCon
 
 def error_response(request: AlterConfigsRequest, error: ApiError, version: int) -> AlterConfigsResponse:
     """Builds an error response."""
-    return AlterConfigsResponse(responses=[_response(resource, error) for resource in request.resources])
-
-
-def _response(resource: AlterConfigsResource, error: ApiError) -> AlterConfigsResourceResponse:
-    return AlterConfigsResourceResponse(
-        resource_type=resource.resource_type,
-        resource_name=resource.resource_name,
-        error_code=error.code,
-        error_message=error.message or None,
-    )
+    return AlterConfigsResponse(responses=[resource_response(resource, error) for resource in request.resources])

@@ -9,18 +9,18 @@ Not implemented: changing `listeners` on a running broker (the change is rejecte
 
 from __future__ import annotations
 
-from raftkafka.base.errors import ApiError, ErrorCode
+from raftkafka.base.errors import ApiError
 from raftkafka.broker.config.alter_validation import change_log_levels, check_change, merge, split_local_and_forwarded
 from raftkafka.broker.handlers.responder import Respond
 from raftkafka.broker.requests.context import RequestContext
 from raftkafka.broker.requests.forwarding import forward
 from raftkafka.broker.services import Services
-from raftkafka.controller.admin.config_control import ConfigChange
+from raftkafka.controller.admin.config_control import ConfigChange, resource_response
 from raftkafka.metadata.configs import ResourceType
 from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.protocol.messages.alter_configs import AlterConfigsResourceResponse
 from raftkafka.protocol.messages.incremental_alter_configs import (
     AlterConfigsResource,
-    AlterConfigsResourceResponse,
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
 )
@@ -32,9 +32,9 @@ def handle(services: Services, request: IncrementalAlterConfigsRequest, context:
     """Validates the resources and forwards the valid ones to the active controller. The response lists them in request order."""
 
     def decide(resource: AlterConfigsResource) -> AlterConfigsResourceResponse | None:
-        return _response(resource) if _handle_locally(services, resource, validate_only=request.validate_only) else None
+        return resource_response(resource) if _handle_locally(services, resource, validate_only=request.validate_only) else None
 
-    local_results, remaining = split_local_and_forwarded(request.resources, decide, _response)
+    local_results, remaining = split_local_and_forwarded(request.resources, decide, resource_response)
 
     def completed(response: IncrementalAlterConfigsResponse) -> IncrementalAlterConfigsResponse:
         merged = merge(local_results, response.responses)
@@ -49,7 +49,7 @@ def handle(services: Services, request: IncrementalAlterConfigsRequest, context:
 
 def error_response(request: IncrementalAlterConfigsRequest, error: ApiError, version: int) -> IncrementalAlterConfigsResponse:
     """Builds an error response."""
-    return IncrementalAlterConfigsResponse(responses=[_response(resource, error) for resource in request.resources])
+    return IncrementalAlterConfigsResponse(responses=[resource_response(resource, error) for resource in request.resources])
 
 
 def _handle_locally(services: Services, resource: AlterConfigsResource, *, validate_only: bool) -> bool:
@@ -60,12 +60,3 @@ def _handle_locally(services: Services, resource: AlterConfigsResource, *, valid
         return False
     change_log_levels(services.log_levels, services.node_id, resource.resource_name, changes, validate_only=validate_only)
     return True
-
-
-def _response(resource: AlterConfigsResource, error: ApiError | None = None) -> AlterConfigsResourceResponse:
-    return AlterConfigsResourceResponse(
-        resource_type=resource.resource_type,
-        resource_name=resource.resource_name,
-        error_code=ErrorCode.NONE if error is None else error.code,
-        error_message=None if error is None else error.message or None,
-    )

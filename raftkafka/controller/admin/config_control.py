@@ -32,13 +32,14 @@ from raftkafka.metadata.config_defs import canonical_text, definition_of, dynami
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.image import MetadataImage
 from raftkafka.metadata.records import ConfigRecord, Record
-from raftkafka.protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
-from raftkafka.protocol.messages.alter_configs import AlterConfigsResourceResponse as LegacyResourceResponse
-from raftkafka.protocol.messages.incremental_alter_configs import (
+from raftkafka.protocol.messages.alter_configs import (
+    AlterConfigsRequest,
+    AlterConfigsResource,
     AlterConfigsResourceResponse,
-    IncrementalAlterConfigsRequest,
-    IncrementalAlterConfigsResponse,
+    AlterConfigsResponse,
 )
+from raftkafka.protocol.messages.incremental_alter_configs import AlterConfigsResource as IncrementalResource
+from raftkafka.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse
 from raftkafka.security.listener_keys import is_security_key, security_key_error
 
 MAX_VALUE_BYTES = 32_767
@@ -62,6 +63,16 @@ class ConfigChange:
     value: str | None
 
 
+def resource_response(resource: AlterConfigsResource | IncrementalResource, error: ApiError | None = None) -> AlterConfigsResourceResponse:
+    """Returns the result of one resource, which has the same form in both APIs."""
+    return AlterConfigsResourceResponse(
+        resource_type=resource.resource_type,
+        resource_name=resource.resource_name,
+        error_code=ErrorCode.NONE if error is None else error.code,
+        error_message=None if error is None else error.message or None,
+    )
+
+
 def decide_incremental_alter_configs(image: MetadataImage, request: IncrementalAlterConfigsRequest, settings: BrokerSettings) -> Decision:
     """Sets, deletes, appends to or subtracts from individual configs."""
     alteration = _Alteration(image)
@@ -69,14 +80,7 @@ def decide_incremental_alter_configs(image: MetadataImage, request: IncrementalA
     for resource in request.resources:
         changes = [ConfigChange(name=config.name, operation=config.config_operation, value=config.value) for config in resource.configs]
         error = alteration.add(resource.resource_type, resource.resource_name, changes)
-        responses.append(
-            AlterConfigsResourceResponse(
-                resource_type=resource.resource_type,
-                resource_name=resource.resource_name,
-                error_code=ErrorCode.NONE if error is None else error.code,
-                error_message=None if error is None else error.message,
-            )
-        )
+        responses.append(resource_response(resource, error))
     return alteration.decision(IncrementalAlterConfigsResponse(responses=responses), settings, validate_only=request.validate_only)
 
 
@@ -91,14 +95,7 @@ def decide_alter_configs(image: MetadataImage, request: AlterConfigsRequest, set
             if name not in given and not _must_stay(resource.resource_type, resource.resource_name, name):
                 changes.append(ConfigChange(name=name, operation=Operation.DELETE, value=None))
         error = alteration.add(resource.resource_type, resource.resource_name, changes)
-        responses.append(
-            LegacyResourceResponse(
-                resource_type=resource.resource_type,
-                resource_name=resource.resource_name,
-                error_code=ErrorCode.NONE if error is None else error.code,
-                error_message=None if error is None else error.message,
-            )
-        )
+        responses.append(resource_response(resource, error))
     return alteration.decision(AlterConfigsResponse(responses=responses), settings, validate_only=request.validate_only)
 
 

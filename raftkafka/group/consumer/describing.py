@@ -2,17 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable
+from collections.abc import Generator
 from functools import partial
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import PartitionKey
 from raftkafka.group.consumer.consumer_group import ConsumerGroup
 from raftkafka.group.consumer.target import preferred_assignor
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.modern.describing import describe_group, describe_partitions
-from raftkafka.protocol.messages.consumer_group_describe import Assignment, DescribedGroup, Member, TopicPartitions
+from raftkafka.group.modern.describing import describe_assignment, describe_group
+from raftkafka.protocol.messages.consumer_group_describe import DescribedGroup, Member
 
 _CLASSIC_MEMBER, _CONSUMER_MEMBER = 0, 1
 
@@ -38,11 +37,7 @@ def _member(group: ConsumerGroup, member_id: str, topics: TopicResolver) -> Memb
         client_host=member.client_host,
         subscribed_topic_names=list(member.topics),
         subscribed_topic_regex=member.regex,
-        assignment=_assignment((*current_assignment.assigned, *current_assignment.revoked), topics),
-        target_assignment=_assignment(group.target(member_id), topics),
+        assignment=describe_assignment((*current_assignment.assigned, *current_assignment.revoked), topics),
+        target_assignment=describe_assignment(group.target(member_id), topics),
         member_type=_CONSUMER_MEMBER if member.classic is None else _CLASSIC_MEMBER,
     )
-
-
-def _assignment(partitions: Iterable[PartitionKey], topics: TopicResolver) -> Assignment:
-    return Assignment(topic_partitions=describe_partitions(TopicPartitions, partitions, topics))

@@ -25,7 +25,7 @@ from raftkafka.group.consumer.upgrade import open_for_join
 from raftkafka.group.consumer.values import STATIC_LEAVE_EPOCH, CurrentAssignment, Member
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.modern.changes import MemberChange, by_topic, partitions_in
+from raftkafka.group.modern.changes import MemberChange, heartbeat_assignment, partitions_in
 from raftkafka.group.modern.heartbeat import (
     error_response,
     fenced_epoch,
@@ -35,12 +35,7 @@ from raftkafka.group.modern.heartbeat import (
     respond_on_commit,
 )
 from raftkafka.group.modern.values import JOIN_EPOCH, LEAVE_EPOCH, Partitions
-from raftkafka.protocol.messages.consumer_group_heartbeat import (
-    Assignment,
-    ConsumerGroupHeartbeatRequest,
-    ConsumerGroupHeartbeatResponse,
-    TopicPartitions,
-)
+from raftkafka.protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse
 from raftkafka.security.authorizer import Client
 
 HeartbeatDone = Callable[[ConsumerGroupHeartbeatResponse], None]
@@ -111,7 +106,7 @@ def heartbeat(
     is_full = request.rebalance_timeout_ms != -1 and has_subscription and owned is not None
     response = ConsumerGroupHeartbeatResponse(member_id=member_id, member_epoch=current_assignment.epoch)
     if joins or is_full or (current_assignment is not before and current_assignment.assigned.keys() != before.assigned.keys()):
-        response.assignment = _assignment(current_assignment)
+        response.assignment = heartbeat_assignment(current_assignment.assigned)
     response.heartbeat_interval_ms = next_interval_ms(table, draft.group, intervals, instant)
     write(table, draft, member_id, respond_on_commit(response, done), instant)
 
@@ -166,8 +161,3 @@ def _updated_member(member: Member, request: ConsumerGroupHeartbeatRequest, cont
         assignor=member.assignor if request.server_assignor is None else request.server_assignor,
         classic=None,
     )
-
-
-def _assignment(current_assignment: CurrentAssignment) -> Assignment:
-    topics = by_topic(current_assignment.assigned).items()
-    return Assignment(topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=partitions) for topic_id, partitions in topics])

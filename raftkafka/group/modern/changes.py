@@ -14,6 +14,7 @@ from raftkafka.base.ids import PartitionKey, TopicId, partition_keys
 from raftkafka.coordinator.records import CoordinatorRecord
 from raftkafka.group.modern.values import Partitions
 from raftkafka.protocol.framing import read_message, read_versioned, write_message, write_versioned
+from raftkafka.protocol.messages.consumer_group_heartbeat import Assignment, TopicPartitions
 
 _TYPE = struct.Struct(">h")
 
@@ -99,6 +100,12 @@ def by_topic(partitions: Iterable[PartitionKey]) -> dict[TopicId, list[int]]:
     for topic_id, partition in partitions:
         topics[topic_id].append(partition)
     return {topic_id: sorted(topics[topic_id]) for topic_id in sorted(topics)}
+
+
+def heartbeat_assignment(partitions: Iterable[PartitionKey]) -> Assignment:
+    """Returns the partitions in the form of a heartbeat response."""
+    topics = by_topic(partitions).items()
+    return Assignment(topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=numbers) for topic_id, numbers in topics])
 
 
 def partitions_in(topics: Iterable[Any]) -> Partitions:

@@ -10,6 +10,7 @@ from raftkafka.base.scheduler import for_each
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.modern.changes import by_topic
 from raftkafka.group.modern.group import G
+from raftkafka.protocol.messages.consumer_group_describe import Assignment, TopicPartitions
 
 US_PER_MEMBER = 10
 """The estimated CPU time, in microseconds, to describe one member."""
@@ -36,7 +37,8 @@ def describe_group(
     )
 
 
-def describe_partitions(topic_type: Callable[..., R], partitions: Iterable[PartitionKey], topics: TopicResolver) -> list[R]:
+def describe_assignment(partitions: Iterable[PartitionKey], topics: TopicResolver) -> Assignment:
     """Groups the partitions by topic, and omits deleted topics."""
     named = [(topics.name_of(topic_id), topic_id, numbers) for topic_id, numbers in by_topic(partitions).items()]
-    return [topic_type(topic_id=topic_id, topic_name=name, partitions=numbers) for name, topic_id, numbers in named if name]
+    existing = [TopicPartitions(topic_id=topic_id, topic_name=name, partitions=numbers) for name, topic_id, numbers in named if name]
+    return Assignment(topic_partitions=existing)

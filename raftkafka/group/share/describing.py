@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable
+from collections.abc import Generator
 from functools import partial
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.base.ids import PartitionKey
 from raftkafka.group.context import TopicResolver
 from raftkafka.group.group_table import GroupTable
-from raftkafka.group.modern.describing import describe_group, describe_partitions
+from raftkafka.group.modern.describing import describe_assignment, describe_group
 from raftkafka.group.share.share_group import ShareGroup
-from raftkafka.protocol.messages.share_group_describe import Assignment, DescribedGroup, Member, TopicPartitions
+from raftkafka.protocol.messages.share_group_describe import DescribedGroup, Member
 
 ASSIGNOR = "simple"
 
@@ -34,9 +33,5 @@ def _member(group: ShareGroup, member_id: str, topics: TopicResolver) -> Member:
         client_id=member.client_id,
         client_host=member.client_host,
         subscribed_topic_names=list(member.topics),
-        assignment=_assignment(current_assignment.partitions, topics),
+        assignment=describe_assignment(current_assignment.partitions, topics),
     )
-
-
-def _assignment(partitions: Iterable[PartitionKey], topics: TopicResolver) -> Assignment:
-    return Assignment(topic_partitions=describe_partitions(TopicPartitions, partitions, topics))

@@ -19,7 +19,7 @@ from raftkafka.coordinator.runtime import Committed
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.context import RequestContext
 from raftkafka.group.group_table import US_PER_TIMER, GroupTable, heartbeat_key
-from raftkafka.group.modern.changes import MemberChange, by_topic
+from raftkafka.group.modern.changes import MemberChange, heartbeat_assignment
 from raftkafka.group.modern.heartbeat import (
     adopt_pacing,
     error_response,
@@ -45,12 +45,7 @@ from raftkafka.group.share.target import (
     start_assignment_task,
 )
 from raftkafka.group.share.values import Member, ShareAssignment
-from raftkafka.protocol.messages.share_group_heartbeat import (
-    Assignment,
-    ShareGroupHeartbeatRequest,
-    ShareGroupHeartbeatResponse,
-    TopicPartitions,
-)
+from raftkafka.protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
 
 HeartbeatDone = Callable[[ShareGroupHeartbeatResponse], None]
 
@@ -115,10 +110,7 @@ def heartbeat(
     response = ShareGroupHeartbeatResponse(member_id=member_id, member_epoch=current_assignment.epoch)
     is_new = current_assignment is not known and current_assignment.partitions != known.partitions
     if request.subscribed_topic_names is not None or is_new:
-        topics = by_topic(current_assignment.partitions).items()
-        response.assignment = Assignment(
-            topic_partitions=[TopicPartitions(topic_id=topic_id, partitions=each) for topic_id, each in topics]
-        )
+        response.assignment = heartbeat_assignment(current_assignment.partitions)
     response.heartbeat_interval_ms = next_interval_ms(table, draft.group, intervals, instant)
     _write(table, draft, member_id, respond_on_commit(response, done), instant)
     current = table.shares[group.group_id]

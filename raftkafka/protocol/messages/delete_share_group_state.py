@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import INT16, INT32, STRING, UUID, array, field, message, struct
+from raftkafka.protocol.messages.write_share_group_state import WriteStateResult
+from raftkafka.protocol.schema import INT32, STRING, UUID, array, field, message, struct
 
 
 @struct
@@ -22,19 +23,6 @@ class DeleteShareGroupStateRequest:
     topics: list[DeleteStateData] = field(array(DeleteStateData), "0+")
 
 
-@struct
-class PartitionResult:
-    partition: int = field(INT32, "0+")
-    error_code: int = field(INT16, "0+")
-    error_message: str | None = field(STRING, "0+", nullable="0+", default=None)
-
-
-@struct
-class DeleteStateResult:
-    topic_id: bytes = field(UUID, "0+")
-    partitions: list[PartitionResult] = field(array(PartitionResult), "0+")
-
-
 @message("0", flexible="0+")
 class DeleteShareGroupStateResponse:
-    results: list[DeleteStateResult] = field(array(DeleteStateResult), "0+")
+    results: list[WriteStateResult] = field(array(WriteStateResult), "0+")

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import BOOL, INT8, INT16, INT32, STRING, array, field, message, struct
+from raftkafka.protocol.messages.alter_configs import AlterConfigsResourceResponse
+from raftkafka.protocol.schema import BOOL, INT8, INT32, STRING, array, field, message, struct
 
 
 @struct
@@ -23,14 +24,6 @@ class AlterConfigsResource:
 class IncrementalAlterConfigsRequest:
     resources: list[AlterConfigsResource] = field(array(AlterConfigsResource), "0+")
     validate_only: bool = field(BOOL, "0+")
-
-
-@struct
-class AlterConfigsResourceResponse:
-    error_code: int = field(INT16, "0+")
-    error_message: str | None = field(STRING, "0+", nullable="0+")
-    resource_type: int = field(INT8, "0+")
-    resource_name: str = field(STRING, "0+")
 
 
 @message("0-1", flexible="1+")

@@ -2,25 +2,14 @@
 
 from __future__ import annotations
 
+from raftkafka.protocol.messages.read_share_group_state import ReadStateData
 from raftkafka.protocol.schema import INT16, INT32, INT64, STRING, UUID, array, field, message, struct
-
-
-@struct
-class PartitionData:
-    partition: int = field(INT32, "0+")
-    leader_epoch: int = field(INT32, "0+")
-
-
-@struct
-class ReadStateSummaryData:
-    topic_id: bytes = field(UUID, "0+")
-    partitions: list[PartitionData] = field(array(PartitionData), "0+")
 
 
 @message("0-1", flexible="0+")
 class ReadShareGroupStateSummaryRequest:
     group_id: str = field(STRING, "0+")
-    topics: list[ReadStateSummaryData] = field(array(ReadStateSummaryData), "0+")
+    topics: list[ReadStateData] = field(array(ReadStateData), "0+")
 
 
 @struct

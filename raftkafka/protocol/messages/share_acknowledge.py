@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import BOOL, INT8, INT16, INT32, INT64, STRING, UUID, array, field, message, struct
-
-
-@struct
-class AcknowledgementBatch:
-    first_offset: int = field(INT64, "0+")
-    last_offset: int = field(INT64, "0+")
-    acknowledge_types: list[int] = field(array(INT8), "0+")
+from raftkafka.protocol.messages.share_fetch import AcknowledgementBatch as AcknowledgementBatch
+from raftkafka.protocol.messages.share_fetch import LeaderIdAndEpoch as LeaderIdAndEpoch
+from raftkafka.protocol.messages.share_fetch import NodeEndpoint as NodeEndpoint
+from raftkafka.protocol.schema import BOOL, INT16, INT32, STRING, UUID, array, field, message, struct
 
 
 @struct
@@ -34,12 +30,6 @@ class ShareAcknowledgeRequest:
 
 
 @struct
-class LeaderIdAndEpoch:
-    leader_id: int = field(INT32, "0+")
-    leader_epoch: int = field(INT32, "0+")
-
-
-@struct
 class PartitionData:
     partition_index: int = field(INT32, "0+")
     error_code: int = field(INT16, "0+")
@@ -51,14 +41,6 @@ class PartitionData:
 class ShareAcknowledgeTopicResponse:
     topic_id: bytes = field(UUID, "0+")
     partitions: list[PartitionData] = field(array(PartitionData), "0+")
-
-
-@struct
-class NodeEndpoint:
-    node_id: int = field(INT32, "0+")
-    host: str = field(STRING, "0+")
-    port: int = field(INT32, "0+")
-    rack: str | None = field(STRING, "0+", nullable="0+", default=None)
 
 
 @message("1-2", flexible="0+")

@@ -2,25 +2,14 @@
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import BOOL, INT16, INT32, STRING, UUID, array, field, message, struct
+from raftkafka.protocol.messages.consumer_group_describe import Assignment
+from raftkafka.protocol.schema import BOOL, INT16, INT32, STRING, array, field, message, struct
 
 
 @message("1", flexible="0+")
 class ShareGroupDescribeRequest:
     group_ids: list[str] = field(array(STRING), "0+")
     include_authorized_operations: bool = field(BOOL, "0+")
-
-
-@struct
-class TopicPartitions:
-    topic_id: bytes = field(UUID, "0+")
-    topic_name: str = field(STRING, "0+")
-    partitions: list[int] = field(array(INT32), "0+")
-
-
-@struct
-class Assignment:
-    topic_partitions: list[TopicPartitions] = field(array(TopicPartitions), "0+")
 
 
 @struct

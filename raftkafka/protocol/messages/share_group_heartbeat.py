@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import INT16, INT32, STRING, UUID, array, field, message, struct
+from raftkafka.protocol.messages.consumer_group_heartbeat import Assignment
+from raftkafka.protocol.schema import INT16, INT32, STRING, array, field, message
 
 
 @message("1", flexible="0+")
@@ -12,17 +13,6 @@ class ShareGroupHeartbeatRequest:
     member_epoch: int = field(INT32, "0+")
     rack_id: str | None = field(STRING, "0+", nullable="0+", default=None)
     subscribed_topic_names: list[str] | None = field(array(STRING), "0+", nullable="0+", default=None)
-
-
-@struct
-class TopicPartitions:
-    topic_id: bytes = field(UUID, "0+")
-    partitions: list[int] = field(array(INT32), "0+")
-
-
-@struct
-class Assignment:
-    topic_partitions: list[TopicPartitions] = field(array(TopicPartitions), "0+")
 
 
 @message("1", flexible="0+")

@@ -2,20 +2,9 @@
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import INT16, INT32, STRING, UINT16, UUID, array, field, message, struct
-
-
-@struct
-class Listener:
-    name: str = field(STRING, "0+")
-    host: str = field(STRING, "0+")
-    port: int = field(UINT16, "0+")
-
-
-@struct
-class KRaftVersionFeature:
-    min_supported_version: int = field(INT16, "0+")
-    max_supported_version: int = field(INT16, "0+")
+from raftkafka.protocol.messages.add_raft_voter import Listener as Listener
+from raftkafka.protocol.messages.kraft_control_records import KRaftVersionFeature as KRaftVersionFeature
+from raftkafka.protocol.schema import INT16, INT32, STRING, UUID, array, field, message, struct
 
 
 @struct

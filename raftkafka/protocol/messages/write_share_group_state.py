@@ -2,15 +2,8 @@
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import INT8, INT16, INT32, INT64, STRING, UUID, array, field, message, struct
-
-
-@struct
-class StateBatch:
-    first_offset: int = field(INT64, "0+")
-    last_offset: int = field(INT64, "0+")
-    delivery_state: int = field(INT8, "0+")
-    delivery_count: int = field(INT16, "0+")
+from raftkafka.protocol.messages.read_share_group_state import StateBatch
+from raftkafka.protocol.schema import INT16, INT32, INT64, STRING, UUID, array, field, message, struct
 
 
 @struct

@@ -77,7 +77,7 @@ class LogRead:
 
 
 class PartitionLog:
-    """A partition's log in one directory. Create or open it with `LogManager` or `recovery.open_log`."""
+    """A partition's log in one directory. Create or open it with `LogManager` or `log_recovery.opening_log`."""
 
     def __init__(
         self,

@@ -16,10 +16,11 @@ from raftkafka.base.disk import Disk
 from raftkafka.base.errors import DiskError
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rules import Rules
+from raftkafka.base.scheduler import run_to_completion
 from raftkafka.storage.directories.moves import LogMove
 from raftkafka.storage.lifecycle.loading import replace_generation
 from raftkafka.storage.partition_log import PartitionLog
-from raftkafka.storage.recovery.log_recovery import open_log
+from raftkafka.storage.recovery.log_recovery import opening_log
 
 
 def replace_log(
@@ -45,7 +46,7 @@ def replace_log(
     path = target.file(name)
     try:
         disk.rename(copy.directory, path)
-        moved = open_log(
+        opening = opening_log(
             disk,
             path,
             topic=log.topic,
@@ -58,6 +59,7 @@ def replace_log(
             observe=observe,
             disabled_rules=disabled_rules,
         )
+        moved = run_to_completion(opening)
         if moved.offline_reason is not None:
             raise DiskError(path, moved.offline_reason)
     except DiskError:

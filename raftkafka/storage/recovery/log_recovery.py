@@ -25,7 +25,6 @@ from raftkafka.base.errors import ApiError, CorruptRecord, DiskError
 from raftkafka.base.ids import TopicId
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.base.rules import NO_RULES, Rule, Rules
-from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.topic import LogConfig
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.checkpoints import LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, decode_leader_epochs
@@ -42,38 +41,6 @@ OPEN_LOG_US = 80
 """The estimated time to list a log's directory and create its objects."""
 OPEN_SEGMENT_US = 100
 """The estimated time to read the ends of a segment's files."""
-
-
-def open_log(
-    disk: Disk,
-    directory: str,
-    *,
-    topic: str,
-    partition: int,
-    topic_id: TopicId,
-    config: LogConfig,
-    log_start_offset: int,
-    recovery_point: int,
-    clean: bool,
-    observe: Callable[[ObservedEvent], None],
-    disabled_rules: Rules = NO_RULES,
-) -> PartitionLog:
-    """Runs `opening_log` synchronously."""
-    return run_to_completion(
-        opening_log(
-            disk,
-            directory,
-            topic=topic,
-            partition=partition,
-            topic_id=topic_id,
-            config=config,
-            log_start_offset=log_start_offset,
-            recovery_point=recovery_point,
-            clean=clean,
-            observe=observe,
-            disabled_rules=disabled_rules,
-        )
-    )
 
 
 def opening_log(

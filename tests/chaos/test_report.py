@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from jepsen_like.chaos.recording import Recording
+from jepsen_like.chaos.reporting.availability_monitor import Sample, fault_impacts
 from jepsen_like.chaos.reporting.grouping import fault_of, grouped
 from jepsen_like.chaos.reporting.report import report_page, report_text, write_report
 from jepsen_like.chaos.reporting.verdicts import Report
@@ -104,6 +105,10 @@ def test_anomalies_are_shown_with_their_operations(tmp_path: Path) -> None:
     assert verdict.outcome.value == "invalid"
     page = (tmp_path / "report.html").read_text()
     assert "lost-write" in page and "process 0  ok send" in page
+
+
+def test_run_whose_faults_were_all_skipped_has_only_the_impact_of_the_whole_run() -> None:
+    assert [row.fault for row in fault_impacts([Sample(at_s=1.0, offline=0, under_replicated=0)], [])] == ["whole run"]
 
 
 def test_anomalies_are_grouped_by_kind_and_fault() -> None:

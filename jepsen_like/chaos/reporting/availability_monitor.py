@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import zip_longest
 
 import attrs
 
@@ -80,7 +81,7 @@ def fault_impacts(samples: Sequence[Sample], spans: Iterable[FaultSpan]) -> list
         )
     ]
     periods: dict[str, list[tuple[float, float]]] = {}
-    for span, following in zip(ordered, [*ordered[1:], None], strict=True):
+    for span, following in zip_longest(ordered, ordered[1:]):
         until_s = end_s if following is None else following.begin_ns / 1e9
         periods.setdefault(span.fault, []).append((span.begin_ns / 1e9, max(until_s, span.end_ns / 1e9)))
     for fault, times in sorted(periods.items()):

@@ -57,7 +57,9 @@ class PlanRunner:
             self._spawn(self._run_lane, [step for step in steps if step.lane == lane])
         for step in steps:
             if step.lane is None and self._wait_until(step.at_s) and (fault := self._begin(step)) is not None:
-                self._spawn(self._finish, step, fault, step.at_s + step.duration_s)
+                # The search for a target can delay a fault, which must not make it shorter.
+                began_s = self._elapsed_s() - (time.time() - fault.record.began_s)
+                self._spawn(self._finish, step, fault, max(step.at_s, began_s) + step.duration_s)
         for thread in self._threads:
             thread.join()
         if self._errors:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 import threading
+import time
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -104,6 +105,16 @@ def test_fault_is_over_only_when_its_node_is_back_in_the_isr(monkeypatch: pytest
     assert nodes.events == ["[2] go down while [] are out of sync", "[1] go down while [] are out of sync"]
     assert notes.lines == ["kill node 2, which leads orders-0: recovered", "kill node 1, the active controller: recovered"]
     assert not nodes.out_of_sync()
+
+
+@pytest.mark.slow
+def test_fault_whose_target_is_found_late_lasts_its_full_duration(monkeypatch: pytest.MonkeyPatch) -> None:
+    _, nodes = cluster_of(3, monkeypatch)
+    monkeypatch.setattr(queries, "views_of", lambda asked: time.sleep(0.3) or nodes.views_of(asked))
+    records: list[FaultRecord] = []
+    PlanRunner(Injector(nodes, on_begin=records.append), Notes(), stop=threading.Event()).run(parse_plan("0 ms +200 isolate-controller"))
+    (record,) = records
+    assert record.ended_s - record.began_s > 0.19
 
 
 @pytest.mark.slow

@@ -11,7 +11,9 @@ from raftkafka.base.advice import suggested_command
 from raftkafka.base.former_names import current_path
 from raftkafka.base.rules import Rule, UnknownRule, rule_named
 from raftkafka.base.text_files import UnreadableText, read_text_file
+from raftkafka.broker.config.loader import ConfigError
 from raftkafka.faults.kinds import InvalidFault
+from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import DEFAULT, MIXED, Profile, ProfileError, load_profile, profile_names
 from raftkafka.simulation.script import Script, parse_script
@@ -80,7 +82,9 @@ def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_f
         return RunInput(seed=DEFAULT_SEED if seed is None else seed, profile_name=name, profile=profile, broken_rules=rules_of(broken))
     try:
         profile = with_settings(profile, script.settings)
-    except UnknownSetting as error:
+        # This only checks the broker configs, so that a mistake in them is not reported as a failed run.
+        SimCluster(seed=0, node_count=profile.node_count, default_timeouts=profile.default_timeouts, overrides=profile.properties)
+    except (UnknownSetting, ConfigError) as error:
         raise click.UsageError(f"{plan_file}: {error}") from None
     machines = [f"n{number}" for number in range(1, profile.node_count + profile.spare_count + 1)]
     for fault in script.plan.faults:

@@ -78,14 +78,25 @@ def simulate(given: RunInput, wanted: RunOutputs | None = None, *, plan_file: st
         _write_history(result, wanted.history)
     if wanted.page is not None:
         _write_page(given, wanted.page, plan_file)
+    duration_ms = given.profile.drawn(given.seed).duration_ms
+    too_late = [fault for fault in result.plan.faults if fault.at_ms > duration_ms]
+    for fault in too_late:
+        _notice(f"'{fault}' was not injected, because the faults end at {duration_ms} ms. `set duration_ms` in the plan changes that.")
     if result.violations:
         _print_violations(given, result, plan_file)
         return 1
+    for rule in given.broken_rules:
+        _notice(f"this run passed without the rule {rule.value}. `raftkafka rules {rule.value}` shows one that fails.")
     print(
         f"seed {given.seed}, profile {given.profile_name}: passed; {result.acknowledged} batches acknowledged, "
-        f"{len(result.plan.faults)} faults in {result.virtual_ms / 1000:.1f} virtual s, {result.events} events, digest {result.digest}"
+        f"{len(result.plan.faults) - len(too_late)} faults in {result.virtual_ms / 1000:.1f} virtual s, {result.events} events, "
+        f"digest {result.digest}"
     )
     return 0
+
+
+def _notice(text: str) -> None:
+    print(f"notice: {text}", file=sys.stderr)
 
 
 def run(given: RunInput, watch: Callable[[World], Watcher] | None = None) -> Result:

@@ -8,7 +8,7 @@
     a console without its record                    it is stopped
     missing files in `security/`                    they are restored (`restore_security`)
     a stopped node without a partition's log        its shutdown counts as unclean (`mark_deleted_logs`)
-    a running node without a partition's log        `up` and `start` report it (`require_logs`)
+    a running node without a partition's log        `up`, `start` and `status` report it (`deleted_logs_report`)
 
 What cannot be repaired without losing data is reported before a node starts (`start_checks`).
 """
@@ -167,10 +167,16 @@ def report_unfinished_roll(layout: ClusterLayout) -> None:
 
 
 def require_logs(node: NodeLayout) -> None:
-    """Raises `ClusterError` if a log of a running node was deleted. The node itself would notice that only at its next write."""
-    if deleted := _deleted_logs(node):
-        kill, start = (advise(node.cluster, target, NODE=node.node_id) for target in ("kill", "start"))
-        raise ClusterError(f"{deleted} while node {node.node_id} is running. `{kill}` and then `{start}` copy it from another replica.")
+    """Raises `ClusterError` if a log of a running node was deleted."""
+    if problem := deleted_logs_report(node):
+        raise ClusterError(problem)
+
+
+def deleted_logs_report(node: NodeLayout) -> str:
+    """Names the deleted logs of a running node and the remedy, if there are any. The node would notice them only at its next write."""
+    kill, start = (advise(node.cluster, target, NODE=node.node_id) for target in ("kill", "start"))
+    deleted = _deleted_logs(node)
+    return deleted and f"{deleted} while node {node.node_id} is running. `{kill}` and then `{start}` copy it from another replica."
 
 
 def _deleted_logs(node: NodeLayout) -> str:

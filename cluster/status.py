@@ -17,6 +17,7 @@ from raftkafka.client.connection import RequestFailed, connect
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import HOST, ClusterLayout, NodeLayout, existing_layout
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
+from raftkafka.cluster.repair import deleted_logs_report
 from raftkafka.cluster.screen import causes_report, failures_report, nodes_table, quorum_line
 from raftkafka.cluster.securing import security_of
 from raftkafka.cluster.snapshot import ClusterView, all_views, best_view
@@ -45,12 +46,13 @@ def status_of(layout: ClusterLayout, *, everything: bool = False) -> Status:
     else:
         waiting = waiting_report(layout, view.partitions, fenced=view.fenced, running=[node.node_id for node in running_nodes])
         paragraphs += [quorum_line(view), partitions_report(view.partitions, everything=everything), waiting]
-    paragraphs.append(failures_report(layout, views))
+    deleted = [f"warning: {problem}" for node in running_nodes if (problem := deleted_logs_report(node))]
+    paragraphs += [failures_report(layout, views), *deleted]
     is_healthy = view is not None and view.all_unfenced([node.node_id for node in layout.nodes]) and all(p.healthy for p in view.partitions)
     return Status(
         answered=view is not None,
         text="\n\n".join(filter(None, paragraphs)),
-        line=json.dumps({"cluster": layout.name, "well": is_healthy, "view": view.as_json() if view else None}),
+        line=json.dumps({"cluster": layout.name, "well": is_healthy and not deleted, "view": view.as_json() if view else None}),
     )
 
 
@@ -97,8 +99,9 @@ def _advice(layout: ClusterLayout, running: Sequence[NodeLayout]) -> str:
         return f"No node responds. Start the cluster with {start}; the logs are in {layout.directory}."
     if voters <= len(layout.controllers) // 2:
         return (
-            f"No node responds, because only {voters} of {len(layout.controllers)} controllers {'is' if voters == 1 else 'are'} running, "
-            f"which is no majority.\n{start} starts the nodes that are down; the logs are in {layout.directory}."
+            f"No node can describe the cluster, because only {voters} of {len(layout.controllers)} controllers "
+            f"{'is' if voters == 1 else 'are'} running, which is no majority.\n"
+            f"{start} starts the nodes that are down; the logs are in {layout.directory}."
         )
     again = f"`{advise(layout.name, 'cluster-down')}` and then {start}"
     return f"No node responds, though {len(running)} are running. Their logs are in {layout.directory}; {again} restart them."

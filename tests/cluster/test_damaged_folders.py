@@ -127,6 +127,8 @@ def test_node_whose_partition_was_deleted_copies_it_again(state: str, folder: Lo
     for partition in range(3):
         shutil.rmtree(layout.node(1).data_dir / f"orders-{partition}")
     if state == "running":
+        folder.run("status")
+        assert "was deleted from" in capsys.readouterr().out
         assert folder.run("up", "--no-console") == 1
         assert "while node 1 is running. `make kill NODE=1` and then `make start NODE=1`" in capsys.readouterr().err
         assert folder.run("kill", "--node", "1") == 0

@@ -28,7 +28,7 @@ class SequenceRange(Protocol):
 def advance_high_watermark(
     *, high_watermark: int, log_end_offsets: Mapping[int, int], isr: Sequence[int], maximal_isr: Collection[int], min_isr: int
 ) -> int:
-    """Returns the leader's new high watermark, which is the lowest log end offset in the maximal ISR.
+    """Returns the leader's new high watermark, which is the lowest log end offset in the ISR and in any proposed ISR (`maximal_isr`).
 
     `log_end_offsets` has every replica, with -1 for a follower that has not fetched from this leader yet. While the ISR is below `min_isr`
     the high watermark stands still, so that the replicas in the ELR keep all committed records.
@@ -39,7 +39,7 @@ def advance_high_watermark(
 
 
 def maximal_isr(*, isr: Collection[NodeId], proposed_isr: Collection[NodeId]) -> frozenset[NodeId]:
-    """Returns the replicas that the controller may elect while an ISR change is in flight. The high watermark waits for all of them."""
+    """Returns the replicas that may be in the controller's ISR while a change is in flight. The high watermark waits for them all."""
     return frozenset((*isr, *proposed_isr))
 
 
@@ -71,17 +71,19 @@ def truncation_offset(
     """Returns the offset from which a follower deletes its records, after the leader has reported that their logs diverge.
 
     `leader_epoch` is the leader's largest epoch that is not above the follower's last one, and it ends at `leader_end_offset` in the
-    leader's log. The follower's `high_watermark` must not be used: it lags behind the leader's, so committed records may lie above it.
+    leader's log. The follower's `high_watermark` is passed because truncating to it is the classic mistake: it lags behind the
+    leader's, so committed records may lie above it.
     """
     later_starts = [start for epoch, start in epoch_start_offsets.items() if epoch > leader_epoch]
     own_end_offset = min(later_starts, default=log_end_offset)
-    if leader_epoch not in epoch_start_offsets and 0 < len(later_starts) < len(epoch_start_offsets):
+    has_earlier_epoch = any(epoch < leader_epoch for epoch in epoch_start_offsets)
+    if leader_epoch not in epoch_start_offsets and has_earlier_epoch and later_starts:
         return own_end_offset  # This log skipped that epoch. Remove the later epochs, and compare again on the next fetch.
     return min(own_end_offset, leader_end_offset)
 
 
 def offset_to_follow_from(*, log_end_offset: int, high_watermark: int, has_epochs: bool) -> int:
-    """Returns the offset from which a replica deletes its records when it starts to follow a new leader.
+    """Returns the offset from which a replica fetches when it starts to follow a new leader. It deletes any records from there on.
 
     Normally it deletes nothing, because its first fetch finds any divergence. A log without epochs cannot be compared with the leader's, so
     it keeps only its committed records.

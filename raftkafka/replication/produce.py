@@ -49,6 +49,7 @@ class ProduceService:
         self._replicas = replicas
         self._acknowledgements = acknowledgements
         self._gaps = replicas.gaps
+        """Remembers the rejected idempotent batches, so that the batches behind them get the same error. See `sequence_gaps.py`."""
         self._unsafe_ack_before_commit = replicas.unsafe_skips(Rule.ACKS_ALL_WAITS)
 
     def produce(self, entries: Sequence[ProduceEntry], *, acks: int, timeout_ms: int, wall_ms: int, now_ms: int, done: ProduceDone) -> None:
@@ -76,7 +77,7 @@ class ProduceService:
             except CorruptRecord as error:
                 self.reject(result, entry, ApiError(ErrorCode.CORRUPT_MESSAGE, str(error)))
                 continue
-            except Exception as error:
+            except Exception as error:  # A bug fails only this partition. `contain` logs it and returns the error for the client.
                 self.reject(
                     result, entry, self._replicas.failures.contain(error, part="produce", topic=entry.topic, partition=key.partition)
                 )
@@ -85,6 +86,7 @@ class ProduceService:
             result.log_append_time_ms = appended.log_append_time_ms
             result.log_start_offset = appended.log_start_offset
             partition = leader.partition
+            # With acks=1 the records wait only for a flush that `flush.messages` requires.
             ack_end_offset = partition.high_watermark if waits_for_isr else partition.ack_end_offset
             if acks != 0 and ack_end_offset <= appended.last_offset:
                 waiter = AckWaiter(partition, appended.last_offset + 1, result, pending, is_idempotent=appended.has_producer_id)
@@ -97,8 +99,9 @@ class ProduceService:
         self._acknowledgements.wait(pending, now_ms + timeout_ms, for_all=waits_for_isr)
 
     def _reject_if_replaceable(self, leader: Leader, acks: int) -> None:
-        """Rejects appends on a leader whose session has expired. If it seems to be the last survivor, `append` reports the missing
-        replicas.
+        """Rejects appends on a leader whose session has expired, so that the producer looks for the new leader.
+
+        If most nodes seem to be down, there can be no new leader. `append` then gives acks=all the more useful NOT_ENOUGH_REPLICAS.
         """
         replicas = self._replicas
         lacks_replicas = acks == ACKS_ALL and leader.short_of_replicas and replicas.quorum_seems_down
@@ -116,7 +119,10 @@ class ProduceService:
         origin: AppendOrigin = AppendOrigin.CLIENT,
         has_own_epoch: bool = False,
     ) -> AppendResult:
-        """Appends to the leader's log, and advances the high watermark if there is no follower to wait for."""
+        """Appends to the leader's log, and advances the high watermark if there is no follower to wait for.
+
+        `live_isr` is the ISR without the members that seem to be down. `has_own_epoch` applies only to transaction markers.
+        """
         partition = leader.partition
         if needs_min_isr and len(leader.live_isr) < leader.min_isr:
             raise ApiError(

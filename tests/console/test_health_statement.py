@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-import time
 from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from confluent_kafka import Producer
 
+from raftkafka.cluster.waiting import wait_until
 from tests.console.browser import NEEDS_BROWSER, TIMEOUT_S, Running, expect, running_cluster
 
 pytestmark = [*NEEDS_BROWSER, pytest.mark.long]
@@ -66,17 +66,17 @@ def shown(page: Any) -> tuple[dict[str, str], str]:
 
 def wait_until_true(page: Any, cluster: Running, states: dict[str, str], nodes: str) -> str:
     """Waits until the page shows these states and producers get the matching results. Returns the banner of that moment."""
-    deadline = time.monotonic() + 2 * TIMEOUT_S
     expected = {topic: {"underMin": "NOT_ENOUGH_REPLICAS", "offline": "any error"}.get(state) for topic, state in states.items()}
-    while True:
-        before, errors = shown(page), {}
-        if before[0] == states and nodes in before[1]:
-            errors = produce_errors(cluster)
-            results = {topic: "any error" if error and states[topic] == "offline" else error for topic, error in errors.items()}
-            if results == expected and shown(page) == before:
-                return before[1]
-        assert time.monotonic() < deadline, (before, errors)
-        page.wait_for_timeout(100)
+
+    def true_banner() -> str | None:
+        before = shown(page)
+        if before[0] != states or nodes not in before[1]:
+            return None
+        errors = produce_errors(cluster)
+        results = {topic: "any error" if error and states[topic] == "offline" else error for topic, error in errors.items()}
+        return before[1] if results == expected and shown(page) == before else None
+
+    return wait_until(true_banner, what=f"the states {states} and the matching produce results", timeout_s=2 * TIMEOUT_S)
 
 
 @pytest.mark.parametrize("fault", FAULTS)

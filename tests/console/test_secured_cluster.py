@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import subprocess
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
@@ -15,7 +14,7 @@ import pytest
 from starlette.routing import Route
 
 from raftkafka.base.program import program
-from raftkafka.cluster.waiting import TIMEOUT_S
+from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.console.app import application
 from raftkafka.console.console import Console
 from raftkafka.console.target import Target
@@ -106,12 +105,9 @@ def test_invalid_change_is_rejected_with_its_reason(page: Page, path: str, body:
 def test_demo_clients_authenticate_and_their_offsets_can_be_reset(page: Page) -> None:
     def wait_for(enough: Any) -> None:
         """Waits until the live state satisfies the predicate."""
-        deadline = time.monotonic() + TIMEOUT_S
         with page.open("/api/live") as live:
-            for line in live:
-                if line.startswith(b"data:") and enough(json.loads(line[5:])):
-                    return
-                assert time.monotonic() < deadline, line
+            states = (json.loads(line[5:]) for line in live if line.startswith(b"data:"))
+            wait_until(lambda: enough(next(states)), what="the live state", interval_s=0)
 
     page.post("/api/load", rate=100)
     wait_for(lambda live_state: (live_state.get("load") or {}).get("read", 0) > 0)

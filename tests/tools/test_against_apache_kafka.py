@@ -72,7 +72,7 @@ def apache(apache_cluster: Nodes) -> Nodes:
         ("kafka-consumer-groups", "--describe --all-groups"),
         ("kafka-consumer-groups", "--reset-offsets --group readers --topic read.ours --to-earliest --dry-run"),
         ("kafka-consumer-groups", "--describe --group missing"),
-        ("kafka-console-consumer", "--topic read.ours --partition 0 --offset earliest --timeout-ms 2000"),
+        ("kafka-console-consumer", "--topic read.ours --partition 0 --offset earliest --max-messages 3"),
         ("kafka-leader-election", "--election-type preferred --topic read.ours --partition 0"),
         ("kafka-log-dirs", "--describe --topic-list read.ours"),
         ("kafka-reassign-partitions", "--list"),

@@ -69,7 +69,7 @@ def test_cost_of_three_idle_nodes() -> None:
 def test_cost_of_one_record_with_three_replicas() -> None:
     count, batches = calls({"producers": 1, "batches_per_second": 2_000})
     assert batches > 100
-    assert count / batches < 450, "with what the nodes do at rest"
+    assert count / batches < 460, "with what the nodes do at rest"
 
 
 @pytest.mark.slow

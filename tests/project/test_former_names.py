@@ -51,6 +51,7 @@ def test_every_released_rule_name_finds_a_rule_of_its_own() -> None:
     assert len({rule_named(name) for name in names}) == len(names)
 
 
+@pytest.mark.slow
 def test_every_released_profile_name_finds_a_profile_of_its_own() -> None:
     names = RELEASED_PROFILES.split()
     assert len({load_profile(name).name for name in names}) == len(names)

@@ -15,10 +15,14 @@ from raftkafka.cli.sim_input import profiles_of
 
 pytestmark = pytest.mark.long
 
-SEEDS_PER_TEST = 8
+SEEDS, SEEDS_PER_TEST = 64, 8
 
 
-@pytest.mark.parametrize("first_seed", range(1, 1 + len(profiles_of("all")), SEEDS_PER_TEST))
+def test_fixed_seeds_reach_every_profile() -> None:
+    assert len(profiles_of("all")) <= SEEDS
+
+
+@pytest.mark.parametrize("first_seed", range(1, 1 + SEEDS, SEEDS_PER_TEST))
 @pytest.mark.parametrize("rotation", ["all", "all+mixed"])
 def test_fixed_seeds_pass_in_all_profiles(rotation: str, first_seed: int) -> None:
     check(rotation, "--seed", str(first_seed))

@@ -15,6 +15,7 @@ from raftkafka.simulation.settings_paths import changed_settings, with_settings
 CANARY_SEEDS = range(6)
 
 
+@pytest.mark.slow
 def test_all_stored_profiles_load_and_have_a_description() -> None:
     profiles = {name: load_profile(name) for name in profile_names()}
     assert {"swarm", "calm", "canary", "wide"} <= set(profiles)
@@ -22,6 +23,7 @@ def test_all_stored_profiles_load_and_have_a_description() -> None:
     assert [name for name, profile in profiles.items() if profile.must_fail] == ["canary", "late-commit"]
 
 
+@pytest.mark.slow
 def test_profiles_with_disk_loss_require_two_in_sync_replicas_for_group_offsets() -> None:
     profiles = [profile for profile in map(load_profile, profile_names()) if not profile.must_fail and profile.workload.group_members]
     losing = [profile for profile in profiles if set(DATA_LOSS_KINDS).intersection(profile.faults.kinds)]

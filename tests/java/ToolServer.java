@@ -84,6 +84,7 @@ public class ToolServer {
             System.err.flush();
             answer.put("stdout", out.toString("UTF-8"));
             answer.put("stderr", err.toString("UTF-8"));
+            answer.put("open_clients", Thread.getAllStackTraces().keySet().stream().filter(each -> each.getName().startsWith("kafka-")).count());
             answers.println(mapper.writeValueAsString(answer));
             answers.flush();
         }

@@ -20,6 +20,8 @@ from tests.java.apache_kafka import kafka_home
 
 _SOURCE = Path(__file__).with_name("ToolServer.java")
 _FLAGS = ("-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
+MAX_OPEN_CLIENTS = 8
+"""A tool that exits leaves its client open, and that client keeps reconnecting to its cluster. With more than this, the JVM is replaced."""
 
 
 @attrs.define(eq=False)
@@ -40,6 +42,9 @@ class ToolServer:
             self.process.wait()
             return apache_kafka.run_tool(tool, *arguments, stdin=stdin, timeout_s=timeout_s)
         answer = json.loads(line)
+        if answer["open_clients"] > MAX_OPEN_CLIENTS:
+            self.process.kill()
+            self.process.wait()
         if answer["exit_code"] < 0:
             raise TimeoutError(f"{tool} {' '.join(arguments)} did not end within {timeout_s} s: {answer['stdout']}{answer['stderr']}")
         return ToolResult(exit_code=answer["exit_code"], stdout=answer["stdout"], stderr=answer["stderr"])

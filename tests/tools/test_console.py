@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import io
 import os
 import pty
 import signal
@@ -21,6 +22,7 @@ from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.testing import Cluster
+from raftkafka.tools import console_consumer
 from raftkafka.tools.run import run_tool
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import offsets_of
@@ -120,6 +122,20 @@ def test_producer_prompts_on_a_terminal_and_flushes_on_a_signal(
         process.kill()
         os.close(ours)
     assert consume(cluster, topic) == ["hello"]
+
+
+def test_consumer_that_is_interrupted_right_after_a_write_counts_those_records(
+    cluster: RealCluster, topic: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    class Interrupted(io.BytesIO):
+        def write(self, data: bytes) -> int:
+            super().write(data)
+            raise KeyboardInterrupt
+
+    arguments = ["--bootstrap-server", cluster.bootstrap, "--topic", topic, "--partition", "0", "--offset", "0", "--max-messages", "1"]
+    with contextlib.redirect_stdout(io.TextIOWrapper(Interrupted())), pytest.raises(KeyboardInterrupt):
+        console_consumer.main(arguments)
+    assert capsys.readouterr().err == "Processed a total of 1 messages\n"
 
 
 @pytest.mark.usefixtures("interruptible")

@@ -4,7 +4,7 @@ Like Apache Kafka's tool, it runs until it is interrupted unless --max-messages 
 processed records at the end. `command_line.py` parses the options, and `formatters.py` formats the records.
 
 Invariants
-- The tool counts and commits only records that it printed or deliberately skipped.
+- The tool commits only records that it printed or deliberately skipped.
 - The tool handles a signal within `WAKE_S`. librdkafka defers signals while it polls.
 """
 
@@ -151,9 +151,9 @@ class _Run:
         except FormatError:
             self._print_singly(batch)
             return
+        self.count += len(batch)  # First, because a reader may see the records and send a signal before the write returns.
         out.write(shown)
         out.flush()
-        self.count += len(batch)
         self._store_offsets(batch)
 
     def _print_singly(self, batch: list[Message]) -> None:

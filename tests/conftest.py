@@ -77,6 +77,14 @@ def free_ports() -> Callable[[int], list[int]]:
     return unused_ports
 
 
+@pytest.fixture(autouse=True)
+def _restored_sigterm() -> Iterator[None]:
+    """A console consumer that runs in this process ends with SIGTERM ignored, which the processes of later tests would inherit."""
+    before = signal.getsignal(signal.SIGTERM)
+    yield
+    signal.signal(signal.SIGTERM, before)
+
+
 @pytest.fixture
 def interruptible() -> Iterator[None]:
     """Restores the SIGINT handler. A shell starts background processes with SIGINT ignored, and their children inherit that."""

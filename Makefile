@@ -202,11 +202,11 @@ test-all: $(VENV)/.dev ## run everything that make test and make test-rest run
 	@$(MAKE) -j3 -k waiting-tests computing-tests lint types layers MARKERS=
 
 # Tests of real processes mostly wait, and tests in virtual time are CPU-bound, so the two sets run in parallel. The CPU-bound set has a
-# lower priority, and prints its output only at the end. With nice 19, other programs on a busy machine would starve it.
+# lower priority, and prints its output only at the end. From nice 5 on, a busy machine starves it until tests time out.
 COMPUTING := tests/simulation tests/broker tests/raft tests/controller tests/group tests/replication tests/protocol
 
 computing-tests: $(VENV)/.dev
-	@output=$$(nice -n 5 $(PY) -m pytest -n 2 --dist worksteal --durations 10 -m '$(MARKERS)' $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
+	@output=$$(nice -n 2 $(PY) -m pytest -n 2 --dist worksteal --durations 10 -m '$(MARKERS)' $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
 
 waiting-tests: $(VENV)/.dev
 	@$(PY) -m pytest -n 3 --dist loadgroup --durations 10 -m '$(MARKERS)' tests $(addprefix --ignore ,$(COMPUTING))

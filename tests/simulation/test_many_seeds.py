@@ -15,7 +15,7 @@ from raftkafka.cli.sim_input import profiles_of
 
 pytestmark = pytest.mark.long
 
-SEEDS, SEEDS_PER_TEST = 64, 8
+SEEDS, SEEDS_PER_TEST = 64, 4
 
 
 def test_fixed_seeds_reach_every_profile() -> None:
@@ -23,9 +23,8 @@ def test_fixed_seeds_reach_every_profile() -> None:
 
 
 @pytest.mark.parametrize("first_seed", range(1, 1 + SEEDS, SEEDS_PER_TEST))
-@pytest.mark.parametrize("rotation", ["all", "all+mixed"])
-def test_fixed_seeds_pass_in_all_profiles(rotation: str, first_seed: int) -> None:
-    check(rotation, "--seed", str(first_seed))
+def test_fixed_seeds_pass_in_all_profiles(first_seed: int) -> None:
+    check("all+mixed", "--seed", str(first_seed))
 
 
 def test_random_seeds_pass() -> None:

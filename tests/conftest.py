@@ -14,6 +14,7 @@ from raftkafka.cluster.apache_kafka import missing_reason
 from raftkafka.operating_system import is_linux, raise_open_file_limit
 from tests import balancing
 from tests.chromium import CHROMIUM
+from tests.java.tool_server import end_open_clients
 from tests.ports import unused_ports
 from tests.watchdog import Watchdog
 
@@ -62,6 +63,12 @@ def _isolated_cluster_registry(tmp_path_factory: pytest.TempPathFactory) -> Iter
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("XDG_STATE_HOME", str(tmp_path_factory.mktemp("state")))
         yield
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _no_open_java_clients() -> Iterator[None]:
+    yield
+    end_open_clients()
 
 
 @pytest.fixture(scope="session")

@@ -20,8 +20,7 @@ from tests.java.apache_kafka import kafka_home
 
 _SOURCE = Path(__file__).with_name("ToolServer.java")
 _FLAGS = ("-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
-MAX_OPEN_CLIENTS = 8
-"""A tool that exits leaves its client open, and that client keeps reconnecting to its cluster. With more than this, the JVM is replaced."""
+MAX_OPEN_CLIENTS = 4
 
 
 @attrs.define(eq=False)
@@ -29,6 +28,7 @@ class ToolServer:
     """The JVM process, which reads requests from stdin and writes responses to stdout."""
 
     process: subprocess.Popen[str]
+    open_clients: int = 0
 
     def run(self, tool: str, *arguments: str, stdin: str = "", timeout_s: float = TOOL_TIMEOUT_S) -> ToolResult:
         """Runs a tool to completion. On timeout, raises `TimeoutError` with the output so far."""
@@ -42,9 +42,7 @@ class ToolServer:
             self.process.wait()
             return apache_kafka.run_tool(tool, *arguments, stdin=stdin, timeout_s=timeout_s)
         answer = json.loads(line)
-        if answer["open_clients"] > MAX_OPEN_CLIENTS:
-            self.process.kill()
-            self.process.wait()
+        self.open_clients = answer["open_clients"]
         if answer["exit_code"] < 0:
             raise TimeoutError(f"{tool} {' '.join(arguments)} did not end within {timeout_s} s: {answer['stdout']}{answer['stderr']}")
         return ToolResult(exit_code=answer["exit_code"], stdout=answer["stdout"], stderr=answer["stderr"])
@@ -60,6 +58,16 @@ def run_tool(tool: str, *arguments: str, stdin: str = "", timeout_s: float = TOO
         _server = ToolServer(_start())
         atexit.register(_server.process.kill)
     return _server.run(tool, *arguments, stdin=stdin, timeout_s=timeout_s)
+
+
+def end_open_clients() -> None:
+    """Ends the JVM if tools have left many clients open, which keep reconnecting to their clusters. The next call starts another.
+
+    Call it only between test modules: the console producer's client may still be sending its records when the tool returns.
+    """
+    if _server is not None and _server.open_clients > MAX_OPEN_CLIENTS:
+        _server.process.kill()
+        _server.process.wait()
 
 
 def _start() -> subprocess.Popen[str]:

@@ -37,6 +37,7 @@ RELOAD_CHECK_MS = 1_000
 READY_POLL_SECONDS = 0.02
 _HELLO = b"\x16"
 """The first byte of a TLS handshake. No frame begins with it, because such a frame would have at least 369 MB."""
+_UNUSED_CONTEXT = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 _PLAINTEXT_PEER_REASONS = ("HTTP_REQUEST", "WRONG_VERSION_NUMBER", "HTTPS_PROXY_REQUEST", "UNKNOWN_PROTOCOL", "PACKET_LENGTH_TOO_LONG")
 
 
@@ -112,6 +113,7 @@ class TlsSocket:
             if not received:
                 raise
             self._error = error
+            _clear_error_queue()
         # The connection has ended, but the peer may keep its socket open. This makes ours readable, so that the stream receives again.
         with contextlib.suppress(OSError):
             socket.socket.shutdown(self._socket, socket.SHUT_RD)
@@ -142,7 +144,17 @@ class TlsSocket:
         if isinstance(self._below, ssl.SSLSocket):
             with contextlib.suppress(OSError, ValueError):
                 self._below.unwrap()
+            _clear_error_queue()
         self._below.close()
+
+
+def _clear_error_queue() -> None:
+    """Since version 3.4, OpenSSL queues the error of a system call, and Python raises it again for the thread's next connection.
+
+    Python has no function that empties the queue, but it does so when it rejects a list of ciphers.
+    """
+    with contextlib.suppress(ssl.SSLError):
+        _UNUSED_CONTEXT.set_ciphers("")
 
 
 def _joined(buffers: Sequence[Buffer]) -> Sequence[Buffer]:

@@ -43,7 +43,7 @@ REASONS = {
     "half-close": "closed by the peer|EOF occurred",
     "negative length": "a frame claims a length of -1 bytes",
     "close_notify": "closed by the peer",
-    "corrupt record": "bad record mac",
+    "corrupt record": "bad record mac|record layer failure",
     "disconnect": "",
     "partial request": "a frame did not arrive completely",
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import os
 import socket
@@ -268,3 +269,27 @@ async def test_receive_leaves_no_decrypted_data_buffered(tmp_path: Path, keys: d
     client.close()
     assert server.recv_into(room) == 0
     server.close()
+
+
+@pytest.mark.parametrize("last_call", ["send", "close"])
+async def test_a_broken_connection_does_not_fail_another_one(keys: dict[str, str], last_call: str) -> None:
+    """This can fail only with OpenSSL 3.4 or later, which keeps the error of a system call in a queue that all connections share."""
+    server, client = tls(keys), ssl.create_default_context(cadata=AUTHORITY.trusted().decode())
+
+    async def connect() -> tuple[TlsSocket, socket.socket]:
+        ours, theirs = socket.socketpair()
+        ours.setblocking(False)
+        secured = server.accepted(ours, LISTENER)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(secured.handshake)
+            return secured, await trio.to_thread.run_sync(lambda: client.wrap_socket(theirs, server_hostname="localhost"))
+
+    (broken, gone), (healthy, peer) = await connect(), await connect()
+    with peer, contextlib.closing(healthy):
+        gone.close()
+        if last_call == "send":
+            with pytest.raises(OSError, match="Broken pipe|EOF occurred"):
+                broken.send(b"response")
+        broken.close()
+        with pytest.raises(BlockingIOError):
+            healthy.recv_into(memoryview(bytearray(1)))

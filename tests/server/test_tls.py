@@ -288,7 +288,7 @@ async def test_a_broken_connection_does_not_fail_another_one(keys: dict[str, str
     with peer, contextlib.closing(healthy):
         gone.close()
         if last_call == "send":
-            with pytest.raises(OSError, match="Broken pipe|EOF occurred"):
+            with pytest.raises(OSError, match=r"Broken pipe|EOF occurred"):
                 broken.send(b"response")
         broken.close()
         with pytest.raises(BlockingIOError):

@@ -94,6 +94,7 @@ class ActiveFault:
         self.rng = rng
         self.nodes = host.nodes
         self.record = FaultRecord(number=number, kind=spec.kind)
+        self.began_monotonic_s = 0.0
         self.conditions = Conditions()
         self.lasting = Conditions()
         """The conditions that stay in force after the fault has ended, until the cluster is healed."""
@@ -139,7 +140,7 @@ class ActiveFault:
         self.record.text = text
         self.record.nodes = tuple(dict.fromkeys([*target.nodes, *more_nodes]))
         self.record.partitions = tuple((each.topic, each.partition) for each in target.partitions)
-        self.record.began_s = time.time()
+        self.record.began_s, self.began_monotonic_s = time.time(), time.monotonic()
         self._host.announced(self)
 
     def hold(self, conditions: Conditions) -> None:

@@ -58,7 +58,7 @@ class PlanRunner:
         for step in steps:
             if step.lane is None and self._wait_until(step.at_s) and (fault := self._begin(step)) is not None:
                 # The search for a target can delay a fault, which must not make it shorter.
-                began_s = self._elapsed_s() - (time.time() - fault.record.began_s)
+                began_s = self._elapsed_s() - (time.monotonic() - fault.began_monotonic_s)
                 self._spawn(self._finish, step, fault, max(step.at_s, began_s) + step.duration_s)
         for thread in self._threads:
             thread.join()

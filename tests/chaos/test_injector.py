@@ -108,13 +108,20 @@ def test_fault_is_over_only_when_its_node_is_back_in_the_isr(monkeypatch: pytest
 
 
 @pytest.mark.slow
-def test_fault_whose_target_is_found_late_lasts_its_full_duration(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("clock_jump_s", [0, 3_600])
+def test_fault_whose_target_is_found_late_lasts_its_full_duration(monkeypatch: pytest.MonkeyPatch, clock_jump_s: int) -> None:
     _, nodes = cluster_of(3, monkeypatch)
     monkeypatch.setattr(queries, "views_of", lambda asked: time.sleep(0.3) or nodes.views_of(asked))
     records: list[FaultRecord] = []
-    PlanRunner(Injector(nodes, on_begin=records.append), Notes(), stop=threading.Event()).run(parse_plan("0 ms +200 isolate-controller"))
+    wall_clock = time.time
+
+    def begun(record: FaultRecord) -> None:
+        records.append(record)
+        monkeypatch.setattr(time, "time", lambda: wall_clock() + clock_jump_s)
+
+    PlanRunner(Injector(nodes, on_begin=begun), Notes(), stop=threading.Event()).run(parse_plan("0 ms +200 isolate-controller"))
     (record,) = records
-    assert record.ended_s - record.began_s > 0.19
+    assert record.ended_s - clock_jump_s - record.began_s > 0.19
 
 
 @pytest.mark.slow

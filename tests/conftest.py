@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import shutil
 import signal
@@ -42,6 +43,12 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         if "apache_cluster" in getattr(item, "fixturenames", ()):
             item.add_marker(pytest.mark.java)
         item.add_marker(pytest.mark.xdist_group("java" if item.get_closest_marker("java") else item.nodeid.partition("::")[0]))
+
+
+def pytest_collection_finish() -> None:
+    """Otherwise every full garbage collection scans all test modules, which takes a tenth of the time of a simulation."""
+    gc.freeze()
+    gc.set_threshold(50_000, 5, 50)
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

@@ -88,7 +88,6 @@ def test_serving_requests_creates_no_reference_cycles() -> None:
     run._start()
     run.world.run_for(2_000)
     gc.collect()
-    gc.freeze()
     gc.set_debug(gc.DEBUG_SAVEALL)
     try:
         run.world.run_for(1_500)
@@ -97,5 +96,4 @@ def test_serving_requests_creates_no_reference_cycles() -> None:
     finally:
         gc.set_debug(0)
         gc.garbage.clear()
-        gc.unfreeze()
     assert {f"{each.__module__}.{each.__qualname__}" for each in found if ".simulation." not in each.__module__} == set()

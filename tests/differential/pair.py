@@ -150,7 +150,16 @@ class Pair:
             assert not retry(response), f"still waiting after {_PATIENCE_S} s: {_show(request)} -> {_show(response)}"
 
     def create_topic(self, name: str, partitions: int) -> bytes:
-        """Creates a topic, waits until both brokers lead its partitions, and returns the alias of its id."""
+        """Creates a topic, waits until both brokers lead its partitions and their coordinators know it, and returns the alias of its id.
+
+        Kafka passes a metadata update to the coordinators after it has begun to serve the partitions, but before it applies the next
+        update. A second topic therefore shows that they know the first.
+        """
+        topic_id = self._create_and_wait_for_leaders(name, partitions)
+        self._create_and_wait_for_leaders(f"after-{name}", 1)
+        return topic_id
+
+    def _create_and_wait_for_leaders(self, name: str, partitions: int) -> bytes:
         topic = CreatableTopic(name=name, num_partitions=partitions, replication_factor=1)
         (created,) = self.send(CreateTopicsRequest(topics=[topic]), 7, ignore={"configs"}).topics
         assert created.error_code == ErrorCode.NONE, created

@@ -16,6 +16,7 @@ from raftkafka.operating_system import is_linux, raise_open_file_limit
 from tests import balancing
 from tests.chromium import CHROMIUM
 from tests.java.tool_server import end_open_clients
+from tests.open_clients import end_unused_clients, end_waiting_producers
 from tests.ports import unused_ports
 from tests.watchdog import Watchdog
 
@@ -73,9 +74,17 @@ def _isolated_cluster_registry(tmp_path_factory: pytest.TempPathFactory) -> Iter
 
 
 @pytest.fixture(scope="module", autouse=True)
-def _no_open_java_clients() -> Iterator[None]:
+def _no_clients_after_a_module() -> Iterator[None]:
     yield
     end_open_clients()
+    end_waiting_producers()
+
+
+@pytest.fixture(autouse=True)
+def _no_clients_after_a_test(request: pytest.FixtureRequest) -> Iterator[None]:
+    yield
+    if request.node.get_closest_marker("cluster"):
+        end_unused_clients()
 
 
 @pytest.fixture(scope="session")

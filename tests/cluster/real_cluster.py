@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import gc
 import os
 import random
 import signal
@@ -24,6 +23,7 @@ from raftkafka.cluster.snapshot import ClusterView, PartitionView
 from raftkafka.cluster.systems import NAME, temporary_layout
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.balancing import NO_BALANCING
+from tests.open_clients import end_unused_clients
 
 
 class RealCluster:
@@ -152,7 +152,7 @@ class RealCluster:
 
     def close(self) -> None:
         """Kills all nodes that have not exited."""
-        gc.collect()  # A client in a reference cycle would keep reconnecting to these ports, which another test may use next.
+        end_unused_clients()
         self.nodes.close()
 
     def create_topic(self, name: str, *, partitions: int = 1, replicas: int = 1, config: Mapping[str, str] | None = None) -> None:

@@ -20,7 +20,6 @@ from tests.java.apache_kafka import kafka_home
 
 _SOURCE = Path(__file__).with_name("ToolServer.java")
 _FLAGS = ("-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
-MAX_OPEN_CLIENTS = 4
 
 
 @attrs.define(eq=False)
@@ -61,11 +60,11 @@ def run_tool(tool: str, *arguments: str, stdin: str = "", timeout_s: float = TOO
 
 
 def end_open_clients() -> None:
-    """Ends the JVM if tools have left many clients open, which keep reconnecting to their clusters. The next call starts another.
+    """Ends the JVM if tools have left a client open, which could reach a later cluster on the same ports. The next call starts another.
 
     Call it only between test modules: the console producer's client may still be sending its records when the tool returns.
     """
-    if _server is not None and _server.open_clients > MAX_OPEN_CLIENTS:
+    if _server is not None and _server.open_clients:
         _server.process.kill()
         _server.process.wait()
 

@@ -94,6 +94,8 @@ class Nodes:
     """By default, the nodes inject network faults themselves."""
     security: Mapping[str, str] = attrs.field(factory=dict)
     """The librdkafka configs for TLS and SASL."""
+    tested_listeners: Sequence[str] = ()
+    """If any are named, only the clients of these listeners get altered responses."""
     on_launch: Callable[[int], None] = lambda pid: None
     on_state: Callable[[Sequence[int], str], None] = lambda node_ids, state: None
     """Called when nodes are now `up`, `paused` or `down`."""

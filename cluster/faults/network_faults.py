@@ -232,7 +232,8 @@ def counter_file(fault: ActiveFault) -> Path:
 def _alter_responses(fault: ActiveFault, verb: str, **effect: object) -> None:
     target, requests = fault.target(), fault.spec.requests
     match = {"api_key": api_key_of(requests.api), "client_id": requests.client, "times": requests.times, "skip": requests.skip}
-    rule = ResponseRule(nodes=frozenset(target.nodes), fields={**match, **effect, "tally": str(counter_file(fault))})
+    fields = {**match, **effect, "listeners": fault.nodes.tested_listeners, "tally": str(counter_file(fault))}
+    rule = ResponseRule(nodes=frozenset(target.nodes), fields=fields)
     count = "" if requests.times is None else f"{requests.times} "
     client = "" if requests.client is None else f" of client {requests.client!r}"
     fault.impose(f"{verb} {count}{requests.api} requests{client} on {target.text}", target, Conditions(rules={fault.record.number: rule}))

@@ -11,7 +11,7 @@ from random import Random
 import attrs
 
 from raftkafka.cluster.faults.scenarios import SCENARIOS
-from raftkafka.faults.kinds import FAILOVER_KINDS, KINDS, InvalidFault, suggestion
+from raftkafka.faults.kinds import FAILOVER_KINDS, KINDS, InvalidFault, Runtime, suggestion
 from raftkafka.faults.parser import Fault, parse_fault
 from raftkafka.faults.plan_format import parse_plan_lines, split_fault_line
 
@@ -50,9 +50,9 @@ def plan_length_s(steps: Sequence[Step]) -> float:
     return max((step.at_s + step.duration_s for step in steps), default=0.0)
 
 
-def parse_plan(text: str, *, seed: int = 0, lane: int | None = None) -> tuple[Step, ...]:
+def parse_plan(text: str, *, seed: int = 0, lane: int | None = None, runtime: Runtime = Runtime.REAL) -> tuple[Step, ...]:
     """Parses a plan. Its `seed`, `profile` and `ignore` lines concern only the simulator. Raises `InvalidFault` with the line number."""
-    keyword_lines, steps = parse_plan_lines(text, _parse_step)
+    keyword_lines, steps = parse_plan_lines(text, lambda line: _parse_step(line, runtime))
     for line in keyword_lines:
         if advice := _INSTEAD_OF_KEYWORD.get(line.keyword):
             quoted = repr(" ".join([line.keyword, *line.values])[:200])
@@ -66,20 +66,20 @@ def parse_plan(text: str, *, seed: int = 0, lane: int | None = None) -> tuple[St
     return tuple(sorted(seeded, key=lambda step: step.at_s))
 
 
-def _parse_step(line: str) -> Step:
+def _parse_step(line: str, runtime: Runtime) -> Step:
     at_ms, duration_ms, text = split_fault_line(line)
     if not (0 <= at_ms <= MAX_TIME_MS and 0 <= duration_ms <= MAX_TIME_MS):
         raise InvalidFault(f"the start and the duration must be between 0 and {MAX_TIME_MS} ms.")
-    return Step(at_s=at_ms / 1000, duration_s=duration_ms / 1000, fault=parse_fault(text))
+    return Step(at_s=at_ms / 1000, duration_s=duration_ms / 1000, fault=parse_fault(text, runtime))
 
 
-def faults_named(text: str) -> tuple[Fault, ...]:
+def faults_named(text: str, runtime: Runtime = Runtime.REAL) -> tuple[Fault, ...]:
     """Parses a comma-separated list of faults. A scenario stands for its faults, and `NO_FAULTS` for none. Raises `InvalidFault`."""
     from_scenarios = _scenario_faults()
     entries = [entry.strip() for entry in text.split(",") if entry.strip()] or [""]
     if [entry.lower() for entry in entries] == [NO_FAULTS]:
         return ()
-    return tuple(fault for entry in entries for fault in from_scenarios.get(entry) or [parse_fault(entry)])
+    return tuple(fault for entry in entries for fault in from_scenarios.get(entry) or [parse_fault(entry, runtime)])
 
 
 def _scenario_faults() -> dict[str, list[Fault]]:

@@ -27,6 +27,8 @@ class Runtime(enum.Enum):
 
     SIMULATOR = "in the simulator"
     REAL = "on real processes"
+    APPLICATION = "with `raftkafka chaos --run`"
+    """Real processes, together with a user's application."""
 
 
 class Needs(enum.Enum):
@@ -95,6 +97,7 @@ _STALL = _ms(700, 700, 850, 950, 1_050, 1_200, 1_600, 2_500, 3_200)
 
 _cluster_wide = partial(Kind, target=ALL, is_cluster_wide=True)
 _on_link = partial(Kind, has_peer=True, min_nodes=2)
+_on_instance = partial(Kind, only=Runtime.APPLICATION, duration_s=(0.5, 2), options=("at",))
 _refusal = partial(Kind, only=_SIMULATOR, amount=_PORT, min_nodes=2, is_lasting=True)
 
 SECTIONS: Mapping[str, Mapping[str, Kind]] = {
@@ -207,9 +210,22 @@ SECTIONS: Mapping[str, Mapping[str, Kind]] = {
         "delay-responses": _on_requests("delay the responses to requests", amount=_ms(500, high=HOUR_MS)),
         "inject-error": _on_requests("reject requests with an error code", "error", "execute"),
     },
+    "Instances of an application (with --run)": {
+        "kill-instance": _on_instance("crash an instance with SIGKILL, and restart it later"),
+        "restart-instance": _on_instance("stop an instance with SIGTERM, and restart it later", options=()),
+        "pause-instance": _on_instance("pause an instance until it has lost its partitions, and resume it later"),
+    },
 }
 KINDS: Mapping[str, Kind] = {name: kind for section in SECTIONS.values() for name, kind in section.items()}
 ALIASES = {"rolling": "rolling-restart"}
+MOMENTS = {
+    "fetch": "while it processes fetched records",
+    "output": "after its output, and before its commit",
+    "commit": "just after a commit",
+    "transaction": "in the middle of a transaction",
+    "rebalance": "during a rebalance",
+}
+"""The values of the option `at`, which aims a fault at a step of an instance's work."""
 
 NETWORK_PARTITIONS = (
     *("isolate", "isolate-in", "isolate-out", "isolate-leader", "isolate-controller", "cut", "cut-one-way", "one-way", "minority"),
@@ -247,7 +263,8 @@ GENERAL_KINDS = (
 
 def kinds_of(runtime: Runtime) -> dict[str, Kind]:
     """Returns the kinds that a runtime supports."""
-    return {name: kind for name, kind in KINDS.items() if kind.only in (None, runtime)}
+    included = (None, runtime, Runtime.REAL if runtime is Runtime.APPLICATION else None)
+    return {name: kind for name, kind in KINDS.items() if kind.only in included}
 
 
 def kind_named(word: str, runtime: Runtime) -> str:

@@ -17,7 +17,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.faults.kinds import ALL, KINDS, InvalidFault, Kind, Runtime, kind_named, kinds_of
+from raftkafka.faults.kinds import ALL, KINDS, MOMENTS, InvalidFault, Kind, Runtime, kind_named, kinds_of
 
 MAX_TEXT_LENGTH = 1_000
 MAX_NODE_ID = 25
@@ -31,6 +31,7 @@ _NODES = re.compile(r"n?[0-9]{1,9}(\+n?[0-9]{1,9})*")
 _ROLE = re.compile(
     r"any|all|controller|(leader|follower)(:[A-Za-z0-9._-]+(:[0-9]{1,9})?)?|(group-coordinator|transaction-coordinator|zone)(:.+)?"
 )
+_INSTANCE = re.compile(r"any|i[1-9][0-9]{0,8}")
 _INTEGER = re.compile(r"[-+]?[0-9](_?[0-9]){0,99}")
 _OPTION = re.compile(r"[a-z]+=.*")
 
@@ -50,6 +51,8 @@ class Requests:
     error: str | None = None
     execute: bool | None = None
     """Whether the broker executes the request. By default it does so for a dropped response, but not for an injected error."""
+    at: str | None = None
+    """For a fault of an application's instance, which of its requests to wait for: one of `MOMENTS`."""
 
 
 @attrs.frozen(kw_only=True)
@@ -79,7 +82,7 @@ class Fault:
 
 def parse_fault(text: str, runtime: Runtime = Runtime.REAL) -> Fault:
     """Parses one fault, and fills in the default target and amount. Raises `InvalidFault`."""
-    if runtime is Runtime.REAL and len(text) > MAX_TEXT_LENGTH:
+    if runtime is not Runtime.SIMULATOR and len(text) > MAX_TEXT_LENGTH:
         raise InvalidFault(f"a fault may have at most {MAX_TEXT_LENGTH} characters, but this one has {len(text)}.")
     if not text.strip():
         raise InvalidFault(f"no fault is named. The faults are: {', '.join(kinds_of(runtime))}.")
@@ -127,7 +130,8 @@ def _parse_arguments(name: str, words: list[str], runtime: Runtime) -> Fault:
     setting = words.pop() if kind.has_setting and words and "=" in words[-1] else ""
     rest = [word for word in words if not _OPTION.fullmatch(word)]
     amount = _take_amount(rest, kind, runtime)
-    targets = [_checked_target(word) for word in rest[: 1 + kind.has_peer]]
+    checked = _checked_instance if kind.only is Runtime.APPLICATION else _checked_target
+    targets = [checked(word) for word in rest[: 1 + kind.has_peer]]
     if len(rest) > len(targets):
         raise InvalidFault(f"unexpected text {' '.join(rest[len(targets) :])!r}.")
     target, peer = [*(targets or [kind.target]), ""][:2]
@@ -155,7 +159,7 @@ def _take_amount(words: list[str], kind: Kind, runtime: Runtime) -> int | None:
         as_amount = f"{value} {amount.unit}" if amount.unit else f"{ALL} {value}"
         as_target = ALL if kind.is_cluster_wide else f"n{value}"
         raise InvalidFault(f"{value} could be a node or an amount. Write {as_amount!r} for the amount, or {as_target!r} for the target.")
-    if runtime is Runtime.REAL and not amount.low <= value <= amount.high:
+    if runtime is not Runtime.SIMULATOR and not amount.low <= value <= amount.high:
         raise InvalidFault(f"the amount must be between {amount.low} and {f'{amount.high} {amount.unit}'.strip()}.")
     return value
 
@@ -165,6 +169,12 @@ def _checked_target(word: str) -> str:
         return target_of(node_ids)
     if not _ROLE.fullmatch(word):
         raise InvalidTarget(f"{word!r} is not a node name or a role. The targets are: {TARGETS}.")
+    return word
+
+
+def _checked_instance(word: str) -> str:
+    if not _INSTANCE.fullmatch(word):
+        raise InvalidTarget(f"{word!r} is not an instance. Write any, or a number such as i2.")
     return word
 
 
@@ -181,7 +191,10 @@ def _parse_options(name: str, words: Sequence[str]) -> Requests:
         error_code_of(options["error"])
     if options.get("execute", "true") not in ("true", "false"):
         raise InvalidFault("execute must be true or false.")
+    if "at" in options and options["at"] not in MOMENTS:
+        raise InvalidFault(f"at must be one of: {', '.join(MOMENTS)}.")
     return Requests(
+        at=options.get("at"),
         api=options.get("api", Requests().api),
         client=options.get("client"),
         times=_count(options, "times"),

@@ -57,6 +57,8 @@ class FaultRule:
     api_key: int
     client_id: str | None = None
     """The client id to match, or None for all clients."""
+    listeners: Sequence[str] = ()
+    """The listeners whose clients to match, or none for all listeners."""
     skip: int = 0
     """The number of matching requests to handle normally first."""
     times: int | None = None
@@ -70,9 +72,10 @@ class FaultRule:
     tally: str
     """The path of a counter file that all nodes share. Each matching request appends one byte."""
 
-    def matches(self, header: RequestHeader) -> bool:
-        """Returns whether the rule matches a request with this header."""
-        return header.api_key == self.api_key and self.client_id in (None, header.client_id)
+    def matches(self, header: RequestHeader, listener: str) -> bool:
+        """Returns whether the rule matches a request with this header that arrived on this listener."""
+        is_on_listener = not self.listeners or listener in self.listeners
+        return header.api_key == self.api_key and self.client_id in (None, header.client_id) and is_on_listener
 
     def count_match(self) -> bool:
         """Counts a matching request in the shared counter file, and returns whether `skip` and `times` select it."""
@@ -202,7 +205,7 @@ class FaultInjectingNode(NodeWrapper):
             return []
         if header.api_key in SASL_KEYS and header.client_id == NODE_CLIENT_ID:
             return []
-        return [rule for rule in self.rules.values() if rule.matches(header)]
+        return [rule for rule in self.rules.values() if rule.matches(header, conn.listener)]
 
     def connection_closed(self, conn: Connection, now_ms: int) -> None:
         self._broken.discard(conn)

@@ -231,12 +231,15 @@ def counter_file(fault: ActiveFault) -> Path:
 
 def _alter_responses(fault: ActiveFault, verb: str, **effect: object) -> None:
     target, requests = fault.target(), fault.spec.requests
-    match = {"api_key": api_key_of(requests.api), "client_id": requests.client, "times": requests.times, "skip": requests.skip}
-    fields = {**match, **effect, "listeners": fault.nodes.tested_listeners, "tally": str(counter_file(fault))}
+    match = {"api_key": api_key_of(requests.api), "client_id": requests.client, "topic": requests.topic}
+    counting = {"times": requests.times, "skip": requests.skip, "tally": str(counter_file(fault))}
+    fields = {**match, **counting, **effect, "listeners": fault.nodes.tested_listeners}
     rule = ResponseRule(nodes=frozenset(target.nodes), fields=fields)
     count = "" if requests.times is None else f"{requests.times} "
     client = "" if requests.client is None else f" of client {requests.client!r}"
-    fault.impose(f"{verb} {count}{requests.api} requests{client} on {target.text}", target, Conditions(rules={fault.record.number: rule}))
+    topic = "" if requests.topic is None else f" for topic {requests.topic}"
+    text = f"{verb} {count}{requests.api} requests{client}{topic} on {target.text}"
+    fault.impose(text, target, Conditions(rules={fault.record.number: rule}))
 
 
 # --- shared steps

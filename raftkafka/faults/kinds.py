@@ -84,7 +84,13 @@ def _clock_offset(*choices: int) -> Amount:
 
 def _on_requests(summary: str, *options: str, amount: Amount | None = None) -> Kind:
     return Kind(
-        summary, ALL, (1, 3), _REAL, amount=amount, options=("api", "client", "times", "skip", *options), needs=Needs.CONTROL_SOCKET
+        summary,
+        ALL,
+        (1, 3),
+        _REAL,
+        amount=amount,
+        options=("api", "client", "topic", "times", "skip", *options),
+        needs=Needs.CONTROL_SOCKET,
     )
 
 

@@ -31,6 +31,7 @@ _NODES = re.compile(r"n?[0-9]{1,9}(\+n?[0-9]{1,9})*")
 _ROLE = re.compile(
     r"any|all|controller|(leader|follower)(:[A-Za-z0-9._-]+(:[0-9]{1,9})?)?|(group-coordinator|transaction-coordinator|zone)(:.+)?"
 )
+_TOPIC = re.compile(r"[A-Za-z0-9._-]{1,249}")
 _INSTANCE = re.compile(r"any|i[1-9][0-9]{0,8}")
 _INTEGER = re.compile(r"[-+]?[0-9](_?[0-9]){0,99}")
 _OPTION = re.compile(r"[a-z]+=.*")
@@ -46,6 +47,7 @@ class Requests:
 
     api: str = "Produce"
     client: str | None = None
+    topic: str | None = None
     times: int | None = None
     skip: int = 0
     error: str | None = None
@@ -53,6 +55,12 @@ class Requests:
     """Whether the broker executes the request. By default it does so for a dropped response, but not for an injected error."""
     at: str | None = None
     """For a fault of an application's instance, which of its requests to wait for: one of `MOMENTS`."""
+
+    def __attrs_post_init__(self) -> None:
+        if self.topic is not None and not _TOPIC.fullmatch(self.topic):
+            raise InvalidFault(f"{self.topic[:200]!r} is not a valid topic name.")
+        if self.topic is not None and self.api.lower() not in ("produce", "fetch"):
+            raise InvalidFault(f"the option topic works only with the APIs Produce and Fetch, not with {self.api}.")
 
 
 @attrs.frozen(kw_only=True)
@@ -197,6 +205,7 @@ def _parse_options(name: str, words: Sequence[str]) -> Requests:
         at=options.get("at"),
         api=options.get("api", Requests().api),
         client=options.get("client"),
+        topic=options.get("topic"),
         times=_count(options, "times"),
         skip=_count(options, "skip") or 0,
         error=options.get("error"),

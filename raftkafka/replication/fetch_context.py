@@ -241,6 +241,10 @@ class FetchSessions:
             self._sessions[session_id] = context
         return context
 
+    def partitions_of(self, session_id: int) -> list[FetchedId]:
+        """Returns the partitions of a session, or none if there is no such session."""
+        return list(self._sessions[session_id].partitions) if session_id in self._sessions else []
+
     def of_follower(self, replica_id: int) -> list[FetchContext]:
         """Returns the sessions of a follower. A follower uses one session at a time, so those of its earlier connections are dead."""
         return [context for context in self._sessions.values() if context.replica_id == replica_id] if replica_id >= 0 else []

@@ -31,7 +31,7 @@ class ControlSocket:
     """The node's end of the control socket."""
 
     def __init__(self, descriptor: int, node: BrokerNode) -> None:
-        self.node = FaultInjectingNode(node, node.components.replicas.sequence_gaps)
+        self.node = FaultInjectingNode(node)
         """The wrapper that the server must run in place of the node."""
         self._socket = socket.socket(fileno=descriptor)
 

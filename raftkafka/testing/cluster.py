@@ -247,24 +247,35 @@ class Cluster:
     # --- error injection
 
     def inject_error(
-        self, api: str, error: str, *, client: str | None = None, times: int | None = None, skip: int = 0, execute: bool = False
+        self,
+        api: str,
+        error: str,
+        *,
+        client: str | None = None,
+        topic: str | None = None,
+        times: int | None = None,
+        skip: int = 0,
+        execute: bool = False,
     ) -> InjectedFault:
         """Rejects the next `times` requests of an API from the client with this `client.id`, after letting `skip` requests pass.
 
         Example: `inject_error("Produce", "NOT_LEADER_OR_FOLLOWER", client="billing", times=3)`. Without `times`, the fault lasts
-        until it is removed. With `execute`, the broker executes the request and then responds with the error.
+        until it is removed. With `execute`, the broker executes the request and then responds with the error. With `topic`,
+        only Produce or Fetch requests that include this topic count, and their other topics are served.
         """
-        return self._alter_responses("inject-error", api, client, times, skip, error=error, execute=execute)
+        return self._alter_responses("inject-error", api, client, times, skip, topic=topic, error=error, execute=execute)
 
-    def delay_responses(self, api: str, *, ms: int, client: str | None = None, times: int | None = None, skip: int = 0) -> InjectedFault:
+    def delay_responses(
+        self, api: str, *, ms: int, client: str | None = None, topic: str | None = None, times: int | None = None, skip: int = 0
+    ) -> InjectedFault:
         """Delays the responses to these requests."""
-        return self._alter_responses("delay-responses", api, client, times, skip, ms=ms)
+        return self._alter_responses("delay-responses", api, client, times, skip, topic=topic, ms=ms)
 
     def drop_response(
-        self, api: str, *, client: str | None = None, times: int | None = 1, skip: int = 0, execute: bool = True
+        self, api: str, *, client: str | None = None, topic: str | None = None, times: int | None = 1, skip: int = 0, execute: bool = True
     ) -> InjectedFault:
         """Closes the connection instead of responding: after the request was executed, or before it with `execute=False`."""
-        return self._alter_responses("drop-response", api, client, times, skip, execute=execute)
+        return self._alter_responses("drop-response", api, client, times, skip, topic=topic, execute=execute)
 
     # --- recording
 

@@ -24,7 +24,11 @@ RELEASED_NAMES = "kill,kill-all,pause,stop,rolling,partition,isolate,isolate-lea
 
 def test_every_kind_has_an_action_and_survives_formatting() -> None:
     assert set(ACTIONS) == set(KINDS) >= set(FAILOVER_KINDS)
-    for text in [*KINDS, "cut n1 n2+n3", "inject-error leader:a.b:3 api=Fetch client=x times=2 skip=1 error=NOT_CONTROLLER execute=true"]:
+    for text in [
+        *KINDS,
+        "cut n1 n2+n3",
+        "inject-error leader:a.b:3 api=Fetch client=x topic=t times=2 skip=1 error=NOT_CONTROLLER execute=true",
+    ]:
         assert parse_fault(str(parse_fault(text))) == parse_fault(text)
 
 
@@ -81,6 +85,8 @@ def test_omitted_parts_get_their_defaults(text: str, expected: Fault) -> None:
         ("kill times=2", "kill has no option times"),
         ("drop-response api=Prodcue", "there is no API 'Prodcue'"),
         ("drop-response times=-1", "times must be a number"),
+        ("inject-error api=OffsetCommit topic=a", "only with the APIs Produce and Fetch, not with OffsetCommit"),
+        ("drop-response topic=", "'' is not a valid topic name"),
         ("inject-error error=NOPE", "there is no error 'NOPE'"),
         ("kill " + "n1+" * 1000, "at most 1000 characters"),
     ],

@@ -57,6 +57,7 @@ _TIMES = integer("How many requests are affected, counted over all brokers. With
 _REQUESTS = {
     "api": string("The name of a Kafka API, such as Produce."),
     "client": nullable(string("The client.id to match. By default, all clients match."), default=None),
+    "topic": nullable(string("The topic that a Produce or Fetch request must include. Only this topic gets an error."), default=None),
     "times": nullable(_TIMES, default=None),
     "skip": integer("How many requests pass before the first one is affected.", default=0),
 }

@@ -1,1 +1,1 @@
-"""Finds and decodes records for the message browser. Read `search`, `fetching`, `formats` and `schemas`, in this order."""
+"""Finds and decodes records for the message browser. Read `search`, `formats` and `schemas`, in this order."""

@@ -14,7 +14,7 @@ from typing import Any
 
 import attrs
 
-from raftkafka.console.records.fetching import Outcome
+from raftkafka.client.fetching import Outcome
 from raftkafka.console.records.schemas import Decoded, schema_id_of
 from raftkafka.storage.record_batch import Record
 

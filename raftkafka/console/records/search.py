@@ -9,9 +9,9 @@ import trio
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.client.fetching import FetchedRecords, Outcome, read
 from raftkafka.console.handlers import BadRequest
 from raftkafka.console.polling.topic_stats import Offsets
-from raftkafka.console.records.fetching import FetchedRecords, Outcome, read
 from raftkafka.console.records.formats import FoundRecord
 from raftkafka.console.records.schemas import SchemaRegistry
 from raftkafka.protocol.messages.metadata import MetadataResponseTopic

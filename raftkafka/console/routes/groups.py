@@ -16,11 +16,11 @@ from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
+from raftkafka.client.fetching import read
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import BadRequest, integer_field, integers_field, string_field
 from raftkafka.console.polling.live_state import LiveState
 from raftkafka.console.polling.topic_stats import MAX_PAUSE_S, log_offsets
-from raftkafka.console.records.fetching import read
 from raftkafka.console.routes.share_groups import describe_share_group, share_lags, supports_share_groups
 from raftkafka.console.target import Target
 from raftkafka.protocol.messages.delete_groups import DeleteGroupsRequest

@@ -1,4 +1,4 @@
-"""Fetches records with the console's own Kafka client.
+"""Fetches and decodes records, for the console and the test API.
 
 Invariant: a fetch is limited in size and in time, however large the topic is.
 """

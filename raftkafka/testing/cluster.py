@@ -236,6 +236,11 @@ class Cluster:
         """Starts any fault of docs/chaos/faults.md, such as `"stall leader:orders:0 300 ms"`. `seed` fixes its random choices."""
         return self._begin("inject", fault=fault, seed=seed)
 
+    def active_faults(self) -> list[InjectedFault]:
+        """Returns the faults that are in force, oldest first, whichever method or plan started them."""
+        supervisor = self._require_open()
+        return [self._handle(supervisor, fields) for fields in supervisor.call("active_faults")]
+
     def run_scenario(self, name: str, *, seed: int = 1) -> list[dict[str, Any]]:
         """Runs a named scenario, such as `"leader-crash"`, until the cluster has recovered. Returns a record of each fault."""
         return list(self._call("run_scenario", name=name, seed=seed))
@@ -335,14 +340,14 @@ class Cluster:
 
     def _begin(self, method: str, /, **arguments: object) -> InjectedFault:
         supervisor = self._require_open()
-        begun = supervisor.call(method, **arguments)
-        number = begun.pop("number")
+        return self._handle(supervisor, supervisor.call(method, **arguments))
 
+    def _handle(self, supervisor: SupervisorClient, fields: Mapping[str, Any]) -> InjectedFault:
         def remove() -> None:
             if self._supervisor is supervisor:
-                supervisor.call("remove_fault", number=number)
+                supervisor.call("remove_fault", number=fields["number"])
 
-        return InjectedFault(**begun, remove=remove)
+        return InjectedFault(**fields, remove=remove)
 
 
 def _awaited(method: Callable[Concatenate[Cluster, P], T]) -> Callable[Concatenate[AsyncCluster, P], Awaitable[T]]:
@@ -387,6 +392,7 @@ class AsyncCluster:
     restore = _awaited(Cluster.restore)
 
     inject = _awaited(Cluster.inject)
+    active_faults = _awaited(Cluster.active_faults)
     run_scenario = _awaited(Cluster.run_scenario)
     run_plan = _awaited(Cluster.run_plan)
 

@@ -7,17 +7,37 @@ from pathlib import Path
 from types import TracebackType
 
 
+def affected_count(counter_file: Path, *, skip: int, times: int | None) -> int:
+    """Returns how many requests a fault has affected. Its counter file has one byte for each request that matched."""
+    count = max(0, (counter_file.stat().st_size if counter_file.exists() else 0) - skip)
+    return count if times is None else min(count, times)
+
+
 class InjectedFault:
     """An active fault. It ends when `remove` is called, at the end of its `with` block, or after `times` requests.
 
-    `text` describes what the fault did, and `nodes` are the ids of the nodes that its target named.
+    `text` describes what the fault did, and `nodes` are the ids of the nodes that its target named. `number` is unique in the
+    cluster. If `needs_restore` is true, the fault's effect outlasts `remove`, and only `Cluster.restore` ends it.
     """
 
     def __init__(
-        self, *, text: str, nodes: Sequence[int], counter_file: str, skip: int, times: int | None, remove: Callable[[], None]
+        self,
+        *,
+        number: int,
+        kind: str,
+        text: str,
+        nodes: Sequence[int],
+        needs_restore: bool,
+        counter_file: str,
+        skip: int,
+        times: int | None,
+        remove: Callable[[], None],
     ) -> None:
+        self.number = number
+        self.kind = kind
         self.text = text
         self.nodes = list(nodes)
+        self.needs_restore = needs_restore
         self._counter_file = Path(counter_file)
         self._skip = skip
         self._times = times
@@ -26,15 +46,16 @@ class InjectedFault:
     @property
     def count(self) -> int:
         """The number of requests whose responses the fault has altered so far."""
-        matched = self._counter_file.stat().st_size if self._counter_file.exists() else 0
-        count = max(0, matched - self._skip)
-        return count if self._times is None else min(count, self._times)
+        return affected_count(self._counter_file, skip=self._skip, times=self._times)
 
     def remove(self) -> None:
         """Removes the fault, and waits until its nodes serve again, unless another fault keeps a node down, paused or isolated."""
         self._remove()
 
     withdraw = remove  # an alias from release 0.2.0
+
+    def __repr__(self) -> str:
+        return f"<InjectedFault {self.number}: {self.text}>"
 
     def __enter__(self) -> InjectedFault:
         return self

@@ -173,6 +173,9 @@ class ManagedCluster:
         name = None if error is None else error_code_of(error).name
         return self._faults.begin(Fault(kind=kind, target="all", amount=ms, requests=Requests(error=name, **requests)))
 
+    def active_faults(self) -> list[dict[str, Any]]:
+        return self._faults.active()
+
     def remove_fault(self, *, number: int) -> None:
         self._faults.end(number)
 

@@ -17,6 +17,9 @@ from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.faults.kinds import KINDS, NETWORK_PARTITIONS, Needs
 from raftkafka.faults.parser import Fault
+from raftkafka.testing.injected_fault import affected_count
+
+_LASTING_KINDS = ("wall-clock-jump",)
 
 
 class ManagedFaults:
@@ -29,12 +32,17 @@ class ManagedFaults:
         self.needs_recovery = False
         """Whether a fault may have made the cluster unhealthy since it was last restored."""
         self._stop_plans = threading.Event()
+        self._lasting: list[ActiveFault] = []
+        """The faults since the last `remove_all` that nothing else can end."""
 
     def begin(self, spec: Fault, *, seed: int | None = None) -> dict[str, Any]:
         """Starts a fault, and returns the arguments of its `InjectedFault`."""
-        fault = self.injector.inject(spec, seed=seed)
-        counting = {"counter_file": str(counter_file(fault)), "skip": spec.requests.skip, "times": spec.requests.times}
-        return {"number": fault.record.number, "text": fault.record.text, "nodes": fault.record.nodes, **counting}
+        return _described(self.injector.inject(spec, seed=seed))
+
+    def active(self) -> list[dict[str, Any]]:
+        """Returns the arguments of an `InjectedFault` for each fault that is in force."""
+        faults = {*filter(_is_in_force, self.injector.faults), *self._lasting}
+        return [_described(fault) for fault in sorted(faults, key=lambda fault: fault.record.number)]
 
     def end(self, number: int) -> None:
         """Ends a fault unless it is over. It waits for recovery, except while another fault may prevent that."""
@@ -66,6 +74,7 @@ class ManagedFaults:
         self.needs_recovery |= len(self._nodes.running()) < len(self._nodes.node_ids)
         if self.needs_recovery:
             self.injector.heal()
+            self._lasting.clear()
         else:
             self.injector.remove(self.injector.faults)
 
@@ -74,6 +83,7 @@ class ManagedFaults:
 
     def _began(self, record: FaultRecord) -> None:
         self.records.append(record)
+        self._lasting += [fault for fault in self.injector.faults if fault.record is record and record.kind in _LASTING_KINDS]
         self.needs_recovery |= not _only_alters_responses(record.kind)
 
 
@@ -93,6 +103,22 @@ class _PlanOutcome:
 
     def over(self, record: FaultRecord) -> None:
         self.records.append(record)
+
+
+def _is_in_force(fault: ActiveFault) -> bool:
+    """Returns whether a fault has begun, has not been removed, and has not used up its `times`."""
+    requests = fault.spec.requests
+    is_used_up = affected_count(counter_file(fault), skip=requests.skip, times=requests.times) == requests.times
+    return bool(fault.record.began_s) and not fault.released.is_set() and not is_used_up
+
+
+def _described(fault: ActiveFault) -> dict[str, Any]:
+    """Returns the arguments of an `InjectedFault`. A node that the test has started or resumed since is no longer part of its fault."""
+    record, requests, held = fault.record, fault.spec.requests, fault.conditions.down | fault.conditions.paused
+    nodes = [each for each in record.nodes if each in held] if record.kind in ("kill", "stop", "pause") else record.nodes
+    counting = {"counter_file": str(counter_file(fault)), "skip": requests.skip, "times": requests.times}
+    needs_restore = record.kind in _LASTING_KINDS
+    return {"number": record.number, "kind": record.kind, "text": record.text, "nodes": nodes, "needs_restore": needs_restore, **counting}
 
 
 def _only_alters_responses(kind: str) -> bool:

@@ -20,7 +20,16 @@ class FakeSupervisor:
 
     def call(self, method: str, /, **arguments: object) -> dict[str, object]:
         self.calls.append((method, arguments))
-        return {"number": 1, "text": "", "nodes": [], "counter_file": "unused", "skip": 0, "times": None}
+        return {
+            "number": 1,
+            "kind": "",
+            "needs_restore": False,
+            "text": "",
+            "nodes": [],
+            "counter_file": "unused",
+            "skip": 0,
+            "times": None,
+        }
 
 
 Use = Callable[[Any], Any]

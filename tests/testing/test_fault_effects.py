@@ -7,6 +7,7 @@ import socket
 import struct
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import psutil
@@ -312,6 +313,48 @@ def test_rule_that_is_removed_during_a_pause_is_gone_afterwards(kafka: Kafka) ->
     kafka.cluster.resume(1)
     with client_socket(kafka.cluster, 1) as connection:
         round_trip_s(connection)
+
+
+# --- the list of active faults
+
+
+def active(cluster: Cluster) -> list[tuple[str, list[int]]]:
+    return [(fault.kind, fault.nodes) for fault in cluster.active_faults()]
+
+
+def test_active_faults_follow_the_nodes_and_can_be_removed(kafka: Kafka) -> None:
+    cluster = kafka.cluster
+    cluster.pause(1, 2)
+    cluster.resume(1)
+    cluster.isolate(2)
+    assert active(cluster) == [("pause", [2]), ("cut", [2])]
+    cluster.kill(2)
+    cluster.heal()
+    assert active(cluster) == [("kill", [2])]
+    cluster.active_faults()[0].remove()
+    assert active(cluster) == [] and command_line_of(pid_of(cluster, 2))
+
+
+def test_fault_is_active_as_long_as_it_has_an_effect(kafka: Kafka) -> None:
+    cluster, topic = kafka.cluster, kafka.topic()
+    cluster.inject("wall-clock-jump n1 100 ms").remove()
+    cluster.delay_responses("Produce", ms=1, times=1)
+    assert [(fault.kind, fault.needs_restore) for fault in cluster.active_faults()] == [
+        ("wall-clock-jump", True),
+        ("delay-responses", False),
+    ]
+    send(kafka.bootstrap, topic, "a")
+    assert active(cluster) == [("wall-clock-jump", [1])]
+    cluster.restore()
+    assert active(cluster) == []
+
+
+def test_fault_of_a_running_plan_is_active_and_can_be_removed(kafka: Kafka) -> None:
+    with ThreadPoolExecutor() as pool:
+        plan = pool.submit(kafka.cluster.run_plan, "0 ms +500000 delay-clients n3 1 ms")
+        (fault,) = wait_until(kafka.cluster.active_faults)
+        fault.remove()
+        assert [record["number"] for record in plan.result()] == [fault.number]
 
 
 # --- plans and scenarios

@@ -209,6 +209,20 @@ def test_every_operation_has_its_effect(api: Api) -> None:
 
 
 @pytest.mark.cluster
+def test_listed_fault_can_be_removed_by_its_id(api: Api) -> None:
+    api("POST", "/v1/restore")
+    assert api("GET", "/v1/faults") == {"faults": []}
+    api("POST", "/v1/delay", node_ids=[1], ms=1, to=[2], one_way=True)
+    rejecting = api("POST", "/v1/inject-error", api="Fetch", error="NOT_LEADER_OR_FOLLOWER", topic="orders")
+    delay, listed = api("GET", "/v1/faults")["faults"]
+    assert (delay["kind"], delay["nodes"], listed) == ("slow-network", [1], rejecting)
+    assert "for topic orders" in listed["text"]
+    api("DELETE", f"/v1/faults/{delay['id']}")
+    assert api("GET", "/v1/faults") == {"faults": [rejecting]}
+    api("DELETE", f"/v1/faults/{rejecting['id']}")
+
+
+@pytest.mark.cluster
 def test_closing_over_http_deletes_a_secured_cluster() -> None:
     with disposable("--api", "--nodes", "1", "--secure") as api:
         assert api("GET", "/v1/client-settings?user=admin")["librdkafka"]["sasl.username"] == "admin"

@@ -64,10 +64,18 @@ _REQUESTS = {
 _FAULT_ID = integer("The id of the fault.")
 _FAULT_TEXT = string("What the fault did.")
 _FAULT_NODES = array("The nodes that its target named.", _NODE_ID)
-_FAULT = fields(id=_FAULT_ID, text=_FAULT_TEXT, nodes=_FAULT_NODES, count=integer("How many responses it has altered."))
+_FAULT_KIND = string("The kind of fault.")
+_FAULT = fields(
+    id=_FAULT_ID,
+    kind=_FAULT_KIND,
+    text=_FAULT_TEXT,
+    nodes=_FAULT_NODES,
+    count=integer("How many responses it has altered."),
+    needs_restore=boolean("Whether its effect outlasts its removal, so that only POST /v1/restore ends it."),
+)
 _RECORD = fields(
     number=integer("The position of the fault among all faults of the cluster."),
-    kind=string("The kind of fault."),
+    kind=_FAULT_KIND,
     text=_FAULT_TEXT,
     nodes=_FAULT_NODES,
     partitions=array("The partitions that its target named.", array("A topic and a partition.", {"type": ["string", "integer"]})),
@@ -234,6 +242,14 @@ OPERATIONS: tuple[Operation, ...] = (
         "Close the connection instead of responding.",
         times=nullable(_TIMES, default=1),
         execute=boolean("Whether the broker executes the request first.", default=True),
+    ),
+    Operation(
+        "active_faults",
+        "GET",
+        "/v1/faults",
+        "List the faults that are in force, whichever route or plan started them.",
+        Session.active_faults,
+        result=fields(faults=array("The faults, oldest first.", _FAULT)),
     ),
     Operation("get_fault", "GET", "/v1/faults/{fault_id}", "Describe a fault.", Session.fault, fields(fault_id=_FAULT_ID), _FAULT),
     Operation(

@@ -35,8 +35,8 @@ def number(description: str, **more: object) -> Schema:
     return {"type": "number", "description": description, **more}
 
 
-def boolean(description: str, *, default: bool) -> Schema:
-    return {"type": "boolean", "description": description, "default": default}
+def boolean(description: str, **more: object) -> Schema:
+    return {"type": "boolean", "description": description, **more}
 
 
 def array(description: str, items: Schema, **more: object) -> Schema:

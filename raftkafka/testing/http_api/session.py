@@ -23,7 +23,6 @@ class Session:
         self.cluster = cluster
         self.closing = threading.Event()
         self._faults: dict[int, InjectedFault] = {}
-        self._fault_ids = itertools.count(1)
         self._name_numbers = itertools.count(1)
 
     def describe(self) -> dict[str, Any]:
@@ -46,14 +45,16 @@ class Session:
             return self.cluster.write_trace(Path(directory) / "trace.html", title=title, since_s=since_s).read_text(encoding="utf-8")
 
     def keep(self, fault: InjectedFault) -> dict[str, Any]:
-        """Gives a new fault an id, and describes it."""
-        fault_id = next(self._fault_ids)
-        self._faults[fault_id] = fault
-        return self.fault(fault_id)
+        """Keeps a fault for later requests that name its id, and describes it."""
+        self._faults[fault.number] = fault
+        return self.fault(fault.number)
+
+    def active_faults(self) -> dict[str, Any]:
+        return {"faults": [self.keep(fault) for fault in self.cluster.active_faults()]}
 
     def fault(self, fault_id: int) -> dict[str, Any]:
         fault = self._fault(fault_id)
-        return {"id": fault_id, "text": fault.text, "nodes": fault.nodes, "count": fault.count}
+        return {"id": fault_id, **{name: getattr(fault, name) for name in ("kind", "text", "nodes", "count", "needs_restore")}}
 
     def remove_fault(self, fault_id: int) -> dict[str, Any]:
         """The id stays valid, so that a test can read the final count, and removing a fault twice is harmless."""

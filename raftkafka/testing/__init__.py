@@ -24,14 +24,16 @@ if TYPE_CHECKING:
     from raftkafka.testing.cluster import AsyncCluster, Cluster
     from raftkafka.testing.injected_fault import InjectedFault
     from raftkafka.testing.injected_fault import InjectedFault as Purpose
+    from raftkafka.testing.record import Record
 
-__all__ = ["AsyncCluster", "Cluster", "ClusterError", "InjectedFault", "Purpose"]
+__all__ = ["AsyncCluster", "Cluster", "ClusterError", "InjectedFault", "Purpose", "Record"]
 
 _MODULES = {
     "AsyncCluster": "raftkafka.testing.cluster",
     "Cluster": "raftkafka.testing.cluster",
     "ClusterError": "raftkafka.cluster.layout",
     "InjectedFault": "raftkafka.testing.injected_fault",
+    "Record": "raftkafka.testing.record",
 }
 _ALIASES = {"Purpose": "InjectedFault"}
 """Names from release 0.2.0 that still work."""

@@ -21,13 +21,16 @@ from raftkafka.cluster.settings import broker_settings
 from raftkafka.operating_system import WINDOWS_MESSAGE, is_windows
 from raftkafka.testing.client_settings import ClientSettings
 from raftkafka.testing.injected_fault import InjectedFault
+from raftkafka.testing.record import Record, from_json, to_json
 from raftkafka.testing.supervisor_client import SupervisorClient
 from raftkafka.testing.worker_thread import in_thread
 
 P = ParamSpec("P")
 T = TypeVar("T")
+Data = str | bytes | None
 
 HEALTHY_TIMEOUT_S = 30.0
+RECORDS_TIMEOUT_S = 30.0
 
 
 class Cluster:
@@ -180,6 +183,20 @@ class Cluster:
         """Everything that a node has logged since the cluster started."""
         path = self.log_path(node_id)
         return path.read_text(errors="replace") if path.exists() else ""
+
+    # --- records
+
+    def produce(
+        self, topic: str, *records: Data | tuple[Data, Data], partition: int | None = None, timeout_s: float = RECORDS_TIMEOUT_S
+    ) -> None:
+        """Produces records to an existing topic, and waits until all are acknowledged. A record is a value or a `(key, value)` tuple."""
+        pairs = [list(map(to_json, each if isinstance(each, tuple) and len(each) == 2 else (None, each))) for each in records]
+        self._call("produce", topic=topic, records=pairs, partition=partition, timeout_s=timeout_s)
+
+    def read(self, topic: str, *, at_least: int = 0, timeout_s: float = RECORDS_TIMEOUT_S) -> list[Record]:
+        """Returns all committed records of a topic, by partition and offset. It first waits until there are `at_least` records."""
+        rows = self._call("read", topic=topic, at_least=at_least, timeout_s=timeout_s)
+        return [Record(partition, offset, from_json(key), from_json(value)) for partition, offset, key, value in rows]
 
     # --- faults
 
@@ -378,6 +395,9 @@ class AsyncCluster:
     isr_of = _awaited(Cluster.isr_of)
     controller = _awaited(Cluster.controller)
     wait_until_healthy = _awaited(Cluster.wait_until_healthy)
+
+    produce = _awaited(Cluster.produce)
+    read = _awaited(Cluster.read)
 
     kill = _awaited(Cluster.kill)
     stop = _awaited(Cluster.stop)

@@ -24,17 +24,19 @@ from raftkafka.cluster.fork_server import ForkServer, preload_client
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.ports import Reservation
-from raftkafka.cluster.securing import allow_user, is_secured
+from raftkafka.cluster.securing import allow_user, is_secured, security_of
 from raftkafka.cluster.systems import temporary_layout
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.faults.parser import Fault, Requests, api_key_of, error_code_of, parse_fault, target_of
 from raftkafka.testing.managed_faults import ManagedFaults
 from raftkafka.testing.node_settings import with_http_ports, write_cluster_files
+from raftkafka.testing.record import from_json, to_json
 from raftkafka.testing.scratch import Scratch, sweep
 
 if TYPE_CHECKING:  # These are imported while the brokers start.
     from raftkafka.cluster.snapshot import ClusterView, PartitionView
     from raftkafka.testing.recording import Recording
+    from raftkafka.testing.topic_records import Reader, Writer
 
 T = TypeVar("T")
 
@@ -116,6 +118,19 @@ class ManagedCluster:
 
     def wait_until_healthy(self, *, timeout_s: float) -> None:
         wait_until(lambda: self._open_nodes.is_healthy(except_for=self._silent), what="every replica to be in sync", timeout_s=timeout_s)
+
+    # --- records
+
+    def produce(self, *, topic: str, records: Sequence[Sequence[str | None]], partition: int | None, timeout_s: float) -> None:
+        from raftkafka.testing.topic_records import Writer
+
+        self._complete(Writer(topic, [(from_json(key), from_json(value)) for key, value in records], partition=partition), timeout_s)
+
+    def read(self, *, topic: str, at_least: int, timeout_s: float) -> list[tuple[int, int, str | None, str | None]]:
+        from raftkafka.testing.topic_records import Reader
+
+        self._complete(reader := Reader(topic, at_least=at_least), timeout_s)
+        return [(each.partition, each.offset, to_json(each.key), to_json(each.value)) for each in reader.records]
 
     # --- faults
 
@@ -213,6 +228,13 @@ class ManagedCluster:
     def _silent(self) -> Collection[int]:
         """The nodes that a fault keeps from responding to clients."""
         return () if self._open_faults is None else self._faults.injector.conditions.silent
+
+    def _complete(self, work: Reader | Writer, timeout_s: float) -> None:
+        from raftkafka.testing.topic_records import complete
+
+        layout = self._open_nodes.layout
+        bootstrap = ",".join(node.address for node in self._faults.injector.responsive_nodes()) or layout.bootstrap
+        _run(lambda: complete(work, bootstrap=bootstrap, security=security_of(layout.directory), timeout_s=timeout_s))
 
     def _view(self) -> ClusterView | None:
         return self._open_nodes.view(except_for=self._silent)

@@ -41,6 +41,8 @@ class Kafka:
 
     def __init__(self, cluster: Cluster, numbers: Iterator[int]) -> None:
         self.cluster = cluster
+        self.produce = cluster.produce
+        self.read = cluster.read
         self._numbers = numbers
 
     @property

@@ -35,8 +35,8 @@ OTHER_FORMS = {
     "client_settings": {"confluent_config", "kafka_python_config", "aiokafka_config", "properties_file"},
 }
 """The operations that stand for several members of `Cluster`."""
-NOT_OVER_HTTP = {"open", "wait_until_well", "lead", "answer_late", "write_film", "cut", "refuse", "lose_answer"}
-"""The command itself opens the cluster, and the others are aliases."""
+NOT_OVER_HTTP = {"open", "produce", "read", "wait_until_well", "lead", "answer_late", "write_film", "cut", "refuse", "lose_answer"}
+"""The command itself opens the cluster, other languages produce and read with their own clients, and the others are aliases."""
 
 
 class Api:

@@ -50,6 +50,12 @@ def test_each_client_library_connects_with_its_settings(secure_kafka: Kafka) -> 
     assert topic in subprocess.run(program("kafka-topics", *arguments, "--list"), capture_output=True, text=True, timeout=120).stdout
 
 
+def test_records_are_produced_and_read_on_a_secured_cluster(secure_kafka: Kafka) -> None:
+    topic = secure_kafka.topic()
+    secure_kafka.produce(topic, "a")
+    assert [record.text for record in secure_kafka.read(topic)] == ["a"]
+
+
 def test_only_the_admin_may_manage_acls(secure_kafka: Kafka) -> None:
     topic = secure_kafka.topic()
     acl = AclBinding(ResourceType.TOPIC, topic, ResourcePatternType.LITERAL, "User:alice", "*", AclOperation.WRITE, AclPermissionType.DENY)

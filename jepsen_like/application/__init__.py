@@ -1,9 +1,10 @@
-"""`raftkafka chaos --run`: runs any Kafka application under faults, and checks it by what the brokers observed.
+"""`raftkafka chaos --run`: runs any Kafka application under faults, and checks it by what the brokers observed and by its output.
 
 Read in this order:
-- `run`: one run, from starting the cluster to writing the reports. `process` runs the application, and `plan` chooses the default faults.
-- `observations`: what the brokers saw. `capture_reader` builds it from their capture files.
-- `analysis`: the verdict, with one section per client id. `findings` lists the kinds of finding and their advice.
-- The checks, which are pure functions of the observations: `producers`, `consumers`, `members`, `stalls` and `storms`.
-- `text_report`, `html_report` and `ci_reports` (JSON and JUnit XML).
+- `settings`: what the user has asked for. `inputs` makes the input records, and finds their ids in any output.
+- `running`: one run, from starting the cluster to writing the reports.
+- `observations`: what the brokers saw. `capture_reader` builds it from their capture files, and `logs` says what is stored in the end.
+- `checks`: pure functions of the observations. `analysis` combines their results into the verdict.
+- `findings` and `kinds`: what a check reports, and its advice. `libraries` has the settings of each client library.
+- `reports`: text, HTML, JSON and JUnit XML.
 """

@@ -9,13 +9,13 @@ from collections.abc import Iterator, Mapping, Sequence
 import attrs
 
 from jepsen_like.application import findings
-from jepsen_like.application.consumers import check_consumers
+from jepsen_like.application.checks.consumers import check_consumers
+from jepsen_like.application.checks.members import check_members
+from jepsen_like.application.checks.producers import check_producers
+from jepsen_like.application.checks.stalls import Stall, check_stalls, measure_stalls
+from jepsen_like.application.checks.storms import check_storms
 from jepsen_like.application.findings import Finding, Incident, Severity, counted, fault_during, findings_of
-from jepsen_like.application.members import check_members
 from jepsen_like.application.observations import FaultSpan, Observations, Request, error_name, grouped
-from jepsen_like.application.producers import check_producers
-from jepsen_like.application.stalls import Stall, check_stalls, measure_stalls
-from jepsen_like.application.storms import check_storms
 from jepsen_like.application.traits import TRAIT_ORDER
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey

@@ -70,8 +70,8 @@ def check_application_options(context: click.Context) -> None:
 def run_application_test(context: click.Context, options: Options) -> int:
     """Executes the run, prints its report and returns the exit code. Raises `ChaosError`."""
     from jepsen_like.application.findings import Severity
-    from jepsen_like.application.run import Application, run_application
-    from jepsen_like.application.text_report import report_text
+    from jepsen_like.application.reports.text_report import report_text
+    from jepsen_like.application.running.run import Application, run_application
 
     given = _given(context)
     if "time_s" not in given and not options.script:

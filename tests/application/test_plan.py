@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from jepsen_like.application.plan import first_faults, further_faults
+from jepsen_like.application.running.plan import first_faults, further_faults
 from tests.application.build import Run
 
 

@@ -8,11 +8,11 @@ from xml.etree import ElementTree
 import pytest
 
 from jepsen_like.application.analysis import LIMITS, Criteria, Ending, Result, Verdict
-from jepsen_like.application.ci_reports import report_json, report_junit
 from jepsen_like.application.findings import Severity
-from jepsen_like.application.html_report import report_page
-from jepsen_like.application.report import Report
-from jepsen_like.application.text_report import report_text
+from jepsen_like.application.reports.ci_reports import report_json, report_junit
+from jepsen_like.application.reports.html_report import report_page
+from jepsen_like.application.reports.report import Report
+from jepsen_like.application.reports.text_report import report_text
 from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import Run
 

@@ -12,9 +12,9 @@ import attrs
 from jepsen_like.application.analysis import LIMITS, ClientSection, Result
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.observations import FaultSpan
-from jepsen_like.application.report import Report, client_facts
-from jepsen_like.application.stalls import Stall
-from jepsen_like.application.text_report import finding_text
+from jepsen_like.application.reports.report import Report, client_facts
+from jepsen_like.application.checks.stalls import Stall
+from jepsen_like.application.reports.text_report import finding_text
 from jepsen_like.html_page import printable
 
 JSON_VERSION = 1

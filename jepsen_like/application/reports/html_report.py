@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from jepsen_like.application.analysis import LIMITS, ClientSection
 from jepsen_like.application.findings import Finding
-from jepsen_like.application.report import STALL_COLUMNS, Report, client_facts
+from jepsen_like.application.reports.report import STALL_COLUMNS, Report, client_facts
 from jepsen_like.html_page import banner, escaped, file_links, html_table, labelled, page, preformatted
 
 _WIDTH, _LEFT, _ROW = 1100, 170, 26

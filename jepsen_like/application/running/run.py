@@ -21,14 +21,14 @@ import attrs
 
 from jepsen_like.application.analysis import Criteria, Ending, analyze, data_requests
 from jepsen_like.application.capture_reader import read_captures
-from jepsen_like.application.ci_reports import report_json, report_junit
 from jepsen_like.application.findings import Severity
-from jepsen_like.application.html_report import report_page
 from jepsen_like.application.observations import FaultSpan, Observations
-from jepsen_like.application.plan import SESSION_TIMEOUT_MS, first_faults, further_faults
-from jepsen_like.application.process import BOOTSTRAP_VARIABLE, Command
-from jepsen_like.application.report import Report
-from jepsen_like.application.text_report import report_text
+from jepsen_like.application.reports.ci_reports import report_json, report_junit
+from jepsen_like.application.reports.html_report import report_page
+from jepsen_like.application.reports.report import Report
+from jepsen_like.application.reports.text_report import report_text
+from jepsen_like.application.running.plan import SESSION_TIMEOUT_MS, first_faults, further_faults
+from jepsen_like.application.running.process import BOOTSTRAP_VARIABLE, Command
 from jepsen_like.chaos.nemesis import Nemesis
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.reporting.progress import ProgressLine

@@ -14,8 +14,8 @@ from itertools import accumulate, pairwise
 import attrs
 
 from jepsen_like.application import findings
+from jepsen_like.application.checks.members import rebalance_times
 from jepsen_like.application.findings import Incident, counted, fault_during, without_coincidences
-from jepsen_like.application.members import rebalance_times
 from jepsen_like.application.observations import Commit, Delivery, Lookup, Observations, Partition, Position, Send, grouped
 from raftkafka.base.errors import ErrorCode
 

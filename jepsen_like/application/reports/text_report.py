@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 
 from jepsen_like.application.analysis import LIMITS
 from jepsen_like.application.findings import Finding
-from jepsen_like.application.report import STALL_COLUMNS, Report, client_facts
+from jepsen_like.application.reports.report import STALL_COLUMNS, Report, client_facts
 from jepsen_like.html_page import printable
 from raftkafka.base.tables import table
 

@@ -1,0 +1,7 @@
+"""The checks, which are pure functions of the observations.
+
+- `evidence`: whether the run has tested anything. `progress`: whether every client works again after the faults.
+- `end_to_end`: whether the output has each input. `timelines` tells what happened to one record.
+- `producers`, `retries`, `transactions`, `consumers`, `members`, `stalls` and `storms`: the mistakes that requests reveal.
+- `lifecycle`: how the application's processes ended.
+"""

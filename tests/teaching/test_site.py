@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from raftkafka.base.rules import Rule
+from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.teaching.course import course
 from raftkafka.teaching.site.build import build
@@ -63,19 +64,20 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 
 def test_run_has_the_terminal_digest_and_continues_after_a_leader_kill(site: str) -> None:
-    with opened(f"{site}#seed=7") as page:
+    """A browser simulates several times slower than Python, so this uses a small profile."""
+    with opened(f"{site}#seed=7&profile=lesson") as page:
         page.wait_for_function("site.trace && site.trace.digest", timeout=SIMULATION_TIMEOUT_MS)
-        assert page.evaluate("site.trace.digest") == run_seed(7).digest
+        assert page.evaluate("site.trace.digest") == run_seed(7, profile=load_profile("lesson")).digest
         page.get_by_text("Share and reproduce").click()
-        expect(page.locator("#lab-digest")).to_contain_text("make sim SEED=7")
+        expect(page.locator("#lab-digest")).to_contain_text("make sim SEED=7 PROFILE=lesson")
 
-        leader = page.evaluate("goTo(6e6); model.leaderAt('records-0', 6e6).who")
+        leader = page.evaluate("goTo(1e6); model.leaderAt('records-0', 1e6).who")
         page.locator(f".card[data-host={leader}]").click()
         page.get_by_role("button", name="Kill", exact=True).click()
         page.wait_for_function("site.trace.digest && !site.isComputing", timeout=SIMULATION_TIMEOUT_MS)
         killed = page.evaluate("who => model.events.find((event) => event.who === who && event.text === 'is killed').at", leader)
-        assert abs(killed - 6_000_000) < 2_000
-        successor = page.evaluate("model.leaderAt('records-0', 7.5e6).who")
+        assert abs(killed - 1_000_000) < 2_000
+        successor = page.evaluate("model.leaderAt('records-0', 3e6).who")
         assert successor != leader
         assert f"kill%20{leader}" in page.url, "the URL describes the current run"
         with page.expect_download() as download:

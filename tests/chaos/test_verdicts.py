@@ -68,3 +68,8 @@ def test_comparison_gives_each_fault_its_own_outage_and_errors() -> None:
 def test_limit_must_be_positive(limit: str) -> None:
     done = CliRunner().invoke(chaos, ["--max-outage", limit, "--list"])
     assert (done.exit_code, "not a positive number" in done.output) == (2, True)
+
+
+def test_run_that_has_checked_nothing_does_not_say_passed() -> None:
+    found = verdicts(Script(), has_own_clients=False)
+    assert (found.status, found.exit_code) == (Status.NOT_CHECKED, 0)

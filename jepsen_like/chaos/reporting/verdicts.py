@@ -70,11 +70,11 @@ class Verdicts:
     @property
     def status(self) -> Status:
         both = (self.safety.status, self.availability.status)
-        return next((status for status in (Status.FAILED, Status.UNKNOWN) if status in both), Status.PASSED)
+        return next((status for status in (Status.FAILED, Status.UNKNOWN, Status.PASSED) if status in both), Status.NOT_CHECKED)
 
     @property
     def exit_code(self) -> int:
-        return {Status.PASSED: 0, Status.FAILED: 1, Status.UNKNOWN: 3}[self.status]
+        return {Status.PASSED: 0, Status.NOT_CHECKED: 0, Status.FAILED: 1, Status.UNKNOWN: 3}[self.status]
 
 
 def verdicts_of(report: Report, verdict: Verdict) -> Verdicts:

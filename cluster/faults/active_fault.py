@@ -10,6 +10,7 @@ When the action returns or raises an exception, the injector releases the condit
 
 from __future__ import annotations
 
+import re
 import threading
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -23,8 +24,8 @@ from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.targets import Target, find_target
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.faults.kinds import Actions
-from raftkafka.faults.parser import Fault
+from raftkafka.faults.kinds import ALL, Actions
+from raftkafka.faults.parser import Fault, target_of
 
 if TYPE_CHECKING:
     from raftkafka.client.cluster import ClusterClient
@@ -47,7 +48,17 @@ class FaultRecord:
     text: str = ""
     nodes: tuple[int, ...] = ()
     partitions: tuple[tuple[str, int], ...] = ()
+    instance: int | None = None
+    """The instance of an application that it affects."""
+    resolved: tuple[Fault, ...] = ()
+    """The faults that repeat this one without its random choices."""
+    deviation: str = ""
+    """How it differed from its announcement. `text` is then corrected too."""
+    missed: str = ""
+    """The step of an instance's work that it was aimed at in vain."""
     began_s: float = 0.0
+    due_s: float | None = None
+    """When the fault was told to end."""
     ended_s: float | None = None
     """When the fault was removed."""
     recovered_s: float | None = None
@@ -61,9 +72,10 @@ class FaultRecord:
     @property
     def outcome(self) -> str:
         """The log line for the end of the fault."""
+        deviation = f"; it happened {self.deviation}" if self.deviation else ""
         if self.ended_s is None or self.recovered_s is None:
-            return f"{self.kind}: removed; recovery was not observed"
-        return f"{self.kind}: over; recovered {self.recovered_s - self.ended_s:.1f} s after it was removed"
+            return f"{self.kind}: removed; recovery was not observed{deviation}"
+        return f"{self.kind}: over; recovered {self.recovered_s - self.ended_s:.1f} s after it was removed{deviation}"
 
 
 class Host(Protocol):
@@ -140,6 +152,7 @@ class ActiveFault:
         self.record.text = text
         self.record.nodes = tuple(dict.fromkeys([*target.nodes, *more_nodes]))
         self.record.partitions = tuple((each.topic, each.partition) for each in target.partitions)
+        self.record.resolved = self.record.resolved or (_resolved(self.spec, target),)
         self.record.began_s, self.began_monotonic_s = time.time(), time.monotonic()
         self._host.announced(self)
 
@@ -171,3 +184,16 @@ class ActiveFault:
 
         affected = self.affected_by_others()
         return queries.with_admin_client(sorted(self.responsive_nodes(), key=lambda node: node.node_id in affected), work)
+
+
+def _resolved(spec: Fault, target: Target) -> Fault:
+    """A leader or a follower stays a role in its partition, because another run may place the replicas on other nodes."""
+    role = spec.target.partition(":")[0]
+    if spec.target == ALL or not target.nodes:
+        return spec
+    if target.coordinated:
+        return attrs.evolve(spec, target=f"{role}:{target.coordinated}") if re.fullmatch(r"[^\s#=]+", target.coordinated) else spec
+    if len(target.partitions) == 1 and role in ("any", "leader", "follower"):
+        partition = target.partitions[0]
+        return attrs.evolve(spec, target=f"{'follower' if role == 'follower' else 'leader'}:{partition.topic}:{partition.partition}")
+    return spec if role in ("controller", "leader") else attrs.evolve(spec, target=target_of(target.nodes))

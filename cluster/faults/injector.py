@@ -12,7 +12,7 @@ import itertools
 import signal
 import threading
 import time
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -44,9 +44,19 @@ def require_supported(fault: Fault, *, node_ids: Sequence[int], supports: Collec
 
 
 class Injector:
-    """The faults of one cluster. `on_begin` is called with each fault's record just before its first effect."""
+    """The faults of one cluster. `on_begin` is called with each fault's record just before its first effect.
 
-    def __init__(self, nodes: Nodes, *, on_begin: Callable[[FaultRecord], None] = lambda record: None) -> None:
+    `actions` adds the kinds of fault that need more than the nodes.
+    """
+
+    def __init__(
+        self,
+        nodes: Nodes,
+        *,
+        on_begin: Callable[[FaultRecord], None] = lambda record: None,
+        actions: Mapping[str, Callable[[ActiveFault], None]] | None = None,
+    ) -> None:
+        self._more_actions = actions or {}
         self.nodes = nodes
         self.conditions = Conditions()
         """The combined conditions that are in force."""
@@ -93,6 +103,7 @@ class Injector:
 
         Unless it is `patient`, it does not wait while another fault hinders the recovery. `give_up` ends the wait early.
         """
+        fault.record.due_s = fault.record.due_s or time.time()
         fault.ending.set()
         while not fault.released.wait(POLL_S):
             if give_up is not None and give_up.is_set():
@@ -185,7 +196,7 @@ class Injector:
     def _run(self, fault: ActiveFault) -> None:
         try:
             try:
-                ACTIONS[fault.spec.kind](fault)
+                (self._more_actions.get(fault.spec.kind) or ACTIONS[fault.spec.kind])(fault)
             finally:
                 with self._lock:
                     self._lasting = combined([self._lasting, fault.lasting])

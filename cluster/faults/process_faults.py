@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 import threading
+import time
 from collections.abc import Sequence
 
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
@@ -45,7 +46,9 @@ def kill_with_lag(fault: ActiveFault) -> None:
     target = fault.target()
     fault.announce(f"kill {target.text}, after {fault.amount} ms without replication", target)
     fault.hold(Conditions(cuts=both_ways(target.nodes, fault.others(target.nodes))))
-    fault.wait(fault.amount / 1000)
+    if not fault.wait(fault.amount / 1000):
+        fault.record.deviation = f"after only {1000 * (time.monotonic() - fault.began_monotonic_s):.0f} ms without replication"
+        fault.record.text = f"kill {target.text}, {fault.record.deviation}"
     crash(fault, target.nodes)
     fault.hold(Conditions(down=frozenset(target.nodes)))
     fault.wait()

@@ -35,6 +35,8 @@ class Target:
     partitions: tuple[PartitionView, ...] = ()
     internal_topic: str = ""
     """For a coordinator, the topic in which it stores its state."""
+    coordinated: str = ""
+    """For a coordinator, the group or the transactional id through which it was chosen."""
 
 
 class Chooser(Protocol):
@@ -141,7 +143,12 @@ def _coordinator(fault: Chooser, role: str, name: str) -> Target:
             raise ClusterError(f"there is no {what} yet.")
         key = fault.rng.choice(names)
         node_id = await client.coordinator_id(key, GROUP_COORDINATOR if is_group else TRANSACTION_COORDINATOR)
-        return Target(nodes=(node_id,), text=f"node {node_id}, the coordinator of {what} {key!r}", internal_topic=_COORDINATOR_TOPICS[role])
+        return Target(
+            nodes=(node_id,),
+            text=f"node {node_id}, the coordinator of {what} {key!r}",
+            internal_topic=_COORDINATOR_TOPICS[role],
+            coordinated=key,
+        )
 
     return fault.admin(find)
 

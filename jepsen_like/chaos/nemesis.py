@@ -8,10 +8,13 @@ Invariants
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
 from typing import Any, Protocol
 
-from raftkafka.cluster.faults.active_fault import FaultRecord
+from jepsen_like.html_page import printable
+from raftkafka.base.atomic_files import write_atomically
+from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
 from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.faults.runner import PlanRunner
@@ -31,16 +34,25 @@ class Nemesis(threading.Thread):
     """Executes a fault plan.
 
     `records` has the target and the times of each fault, and `log` has a line for each action. `crashes` lists the nodes that exited
-    unexpectedly, which the history does not show.
+    unexpectedly, which the history does not show, and `skipped` the faults that could not begin.
     """
 
-    def __init__(self, *, cluster: Nodes, plan: Sequence[Step], recording: FaultHistory, stop: threading.Event) -> None:
+    def __init__(
+        self,
+        *,
+        cluster: Nodes,
+        plan: Sequence[Step],
+        recording: FaultHistory,
+        stop: threading.Event,
+        actions: Mapping[str, Callable[[ActiveFault], None]] | None = None,
+    ) -> None:
         super().__init__(name="nemesis", daemon=True)
         self.records: list[FaultRecord] = []
         self.log: list[str] = []
         self.crashes: list[str] = []
+        self.skipped: list[str] = []
         self.error: BaseException | None = None
-        self._injector = Injector(cluster, on_begin=self._began)
+        self._injector = Injector(cluster, on_begin=self._began, actions=actions)
         self._plan = plan
         self._recording = recording
         self._stop_event = stop
@@ -81,6 +93,8 @@ class Nemesis(threading.Thread):
 
     def failed(self, step: Step, error: ClusterError, *, has_begun: bool) -> None:
         self.note(f"{step.fault.kind}: {'not completed' if has_begun else 'skipped'}: {error}")
+        if not has_begun:
+            self.skipped.append(f"{step.fault}: {error}")
 
     def over(self, record: FaultRecord) -> None:
         """A fault that has not recovered has no end in the history, so it lasts until the end of the run."""
@@ -95,3 +109,14 @@ class Nemesis(threading.Thread):
 
     def _record(self, record: FaultRecord, phase: str) -> None:
         self._recording.nemesis(record.kind, {"fault": record.kind, "nodes": list(record.nodes), "phase": phase, "text": record.text})
+
+
+def save_plan(directory: Path, records: Sequence[FaultRecord], *, start_s: float) -> None:
+    """Writes `faults.plan`, which injects these faults again at the same times after `start_s`, and at the same targets."""
+    lines = []
+    for record in sorted(records, key=lambda each: each.began_s):
+        at_ms = round(1000 * max(0.0, record.began_s - start_s))
+        duration_ms = round(1000 * max(0.0, (record.due_s or record.ended_s or record.began_s) - record.began_s))
+        lines += [f"# {printable(record.text)}", *(f"{at_ms} ms +{duration_ms} {each}" for each in record.resolved)]
+    if lines:
+        write_atomically(directory / "faults.plan", "".join(f"{line}\n" for line in lines))

@@ -32,7 +32,7 @@ from jepsen_like.chaos.clients.session import TOPIC
 from jepsen_like.chaos.clients.share_worker import RECORD_LOCK_MS
 from jepsen_like.chaos.clients.steady import history_options, record_counts
 from jepsen_like.chaos.clients.worker import Consumers, Target, WorkloadSettings
-from jepsen_like.chaos.nemesis import Nemesis
+from jepsen_like.chaos.nemesis import Nemesis, save_plan
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.recording import Recording
 from jepsen_like.chaos.reporting.availability_monitor import AvailabilityMonitor, sampled_outages
@@ -54,7 +54,7 @@ from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes, supported_needs
 from raftkafka.cluster.settings import node_settings
 from raftkafka.cluster.waiting import poll_until
-from raftkafka.faults.kinds import InvalidFault
+from raftkafka.faults.kinds import InvalidFault, Runtime
 from raftkafka.launcher import fault_signal_ignored
 from raftkafka.operating_system import raise_open_file_limit
 
@@ -190,10 +190,10 @@ def _nemesis(options: Options, node_ids: Sequence[int]) -> MakeNemesis:
     return lambda cluster, recording, stop: Nemesis(cluster=cluster, plan=plan, recording=recording, stop=stop)
 
 
-def checked_plan(options: Options, node_ids: Sequence[int]) -> tuple[Step, ...]:
+def checked_plan(options: Options, node_ids: Sequence[int], runtime: Runtime = Runtime.REAL) -> tuple[Step, ...]:
     """Returns the faults of a run. Raises `InvalidOptions` if the cluster cannot execute them."""
     try:
-        plan = _plan(options)
+        plan = _plan(options, runtime)
         supports = supported_needs(is_raftkafka=options.system == "raftkafka", has_control_sockets=not options.cluster)
         for step in plan:
             require_supported(step.fault, node_ids=node_ids, supports=supports)
@@ -202,7 +202,7 @@ def checked_plan(options: Options, node_ids: Sequence[int]) -> tuple[Step, ...]:
     return plan
 
 
-def _plan(options: Options) -> tuple[Step, ...]:
+def _plan(options: Options, runtime: Runtime) -> tuple[Step, ...]:
     if options.system not in SYSTEMS:
         raise InvalidOptions(f"there is no system {options.system!r}. The systems are: {', '.join(SYSTEMS)}.")
     if options.broken_rules and options.system != "raftkafka":
@@ -211,7 +211,7 @@ def _plan(options: Options) -> tuple[Step, ...]:
         raise InvalidOptions("a run needs at least one node and a positive duration.")
     return options.script or random_plan(
         seed=options.seed,
-        faults=faults_named(options.faults),
+        faults=faults_named(options.faults, runtime),
         time_s=options.time_s,
         interval_s=options.fault_interval_s,
         overlap=options.overlap,
@@ -332,6 +332,7 @@ def _run_workload(
         if options.system == "raftkafka":
             _note_events(options, cluster, directory, recording, report)
         report.fault_log.extend(nemesis.log)
+        save_plan(directory, nemesis.records, start_s=recording.start_epoch_s)
         report.crashes.extend(nemesis.crashes)
         report.samples.extend(monitor.samples)
         recording.close()

@@ -151,6 +151,11 @@ def test_crash_of_a_leader_with_lagging_followers_truncates_acks_1_records(kafka
     assert any(is_truncated_by_a_crash(kafka) for _ in range(10))
 
 
+def test_crash_with_lag_that_is_ended_early_reports_the_real_lag(kafka: Kafka) -> None:
+    (record,) = kafka.cluster.run_plan(f"0 ms +100 kill-with-lag leader:{kafka.topic()}:0 30000 ms")
+    assert "after only" in record["text"]
+
+
 @pytest.mark.parametrize(
     ("role", "topic"), [("group-coordinator", "__consumer_offsets"), ("transaction-coordinator", "__transaction_state")]
 )

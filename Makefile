@@ -1,5 +1,5 @@
 # The entry point for everyday tasks. `make help` lists the targets, and README.md has examples.
-# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY FAIL_ON SCENARIO PYTHON TRACE ALL.
+# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY CONFIG SEEDS FAIL_ON SCENARIO PYTHON TRACE ALL.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
@@ -112,8 +112,8 @@ wipe: $(VENV)/.runtime ## stop a node and delete its data: NODE=2 | KILL=1 (SIGK
 	$(NEED_NODE)@$(CLUSTER) wipe $(NAMED) $(call option,NODE,--node) $(call flag,KILL,--kill) $(call flag,FORCE,--force)
 
 .PHONY: chaos
-chaos: $(VENV)/.dev ## inject faults under client load and check consistency | RUN=command VERIFY=command FAIL_ON=warning | TIME=120 FAULTS=kill,pause SEED=1 NODES=3 BREAK=rule | CONSUMERS=classic (or consumer, share) SUT=kafka | NAME=dev (use a running cluster) | PLAN=file SCENARIO=name | LIKE_KAFKA=1 SET="key=value ..." MAX_OUTAGE=seconds
-	@MAKEFLAGS= $(RUN) chaos $(application_options) $(call option,FAIL_ON,--fail-on) $(call option,SCENARIO,--scenario) \
+chaos: $(VENV)/.dev ## inject faults under client load and check consistency | CONFIG=chaos.toml RUN=command VERIFY=command FAIL_ON=warning SEEDS=3 | TIME=120 FAULTS=kill,pause SEED=1 NODES=3 BREAK=rule | CONSUMERS=classic (or consumer, share) SUT=kafka | NAME=dev (use a running cluster) | PLAN=file SCENARIO=name | LIKE_KAFKA=1 SET="key=value ..." MAX_OUTAGE=seconds
+	@MAKEFLAGS= $(RUN) chaos $(application_options) $(call shell_option,CONFIG,--config) $(call option,SEEDS,--seeds) $(call option,FAIL_ON,--fail-on) $(call option,SCENARIO,--scenario) \
 		$(call option,TIME,--time) $(call option,FAULTS,--faults) $(call option,SUT,--system) \
 		$(call option,BREAK,--break) $(call option,NODES,--nodes) $(SIM_SEED) \
 		$(call flag,LIKE_KAFKA,--like-kafka) $(set_options) $(call option,MAX_OUTAGE,--max-outage) \
@@ -252,6 +252,10 @@ test-lowest: $(VENV)/.dev ## test with the lowest allowed dependency versions | 
 	@build/lowest/bin/pip install --quiet --constraint requirements.lock --editable '.[dev]'
 	@build/lowest/bin/pip install --quiet --no-warn-conflicts --only-binary :all: --requirement build/lowest/requirements.txt
 	@build/lowest/bin/python -m pytest $(call setting,T)
+
+.PHONY: chaos-applications
+chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known bugs | SEED=1,2,3
+	@$(PY) -m tests.applications.suite $(call option,SEED,--seeds)
 
 coverage: $(VENV)/.dev ## measure test coverage
 	@$(PY) -m coverage run -m pytest -m "not java" $(call setting,T) && $(PY) -m coverage report

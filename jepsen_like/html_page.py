@@ -14,6 +14,7 @@ h1{font-size:1.6rem;margin:0}h2{font-size:1.2rem;margin:2rem 0 .5rem;border-bott
 .passed{background:#1a7f37}.failed{background:#b3261e}.unknown{background:#8a6d00}
 .finding{border-left:4px solid;padding:.1rem 1rem;margin:1rem 0}
 .error{border-color:#b3261e;background:#fdf3f2}.warning{border-color:#8a6d00;background:#fdf9e8}
+.allowed{border-color:#57606a;background:#f6f6f6}
 table{border-collapse:collapse;margin:.4rem 0}td,th{padding:.15rem 1.2rem .15rem 0;text-align:left;vertical-align:top}th{white-space:nowrap}
 .n{text-align:right;font-variant-numeric:tabular-nums}thead+tbody tr:nth-child(odd){background:#f6f6f6}
 pre{background:#f6f6f6;padding:.7rem;white-space:pre-wrap;font-size:12.5px;line-height:1.4}.quiet{color:#666}

@@ -4,7 +4,7 @@ Read in this order:
 - `settings`: what the user has asked for. `inputs` makes the input records, and finds their ids in any output.
 - `running`: one run, from starting the cluster to writing the reports.
 - `observations`: what the brokers saw. `capture_reader` builds it from their capture files, and `logs` says what is stored in the end.
-- `checks`: pure functions of the observations. `analysis` combines their results into the verdict.
+- `checks`: pure functions of the observations. `analysis` combines their results into the verdict, with `client_sections`.
 - `findings` and `kinds`: what a check reports, and its advice. `libraries` has the settings of each client library.
 - `reports`: text, HTML, JSON and JUnit XML.
 """

@@ -1,42 +1,58 @@
-"""Runs all checks, and combines their results into a verdict with one section per client id."""
+"""Runs all checks, and combines their results into a verdict with one section per client."""
 
 from __future__ import annotations
 
 import enum
+import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 
 import attrs
 
-from jepsen_like.application import findings
+from jepsen_like.application import kinds
+from jepsen_like.application.checks import progress, retries, transactions
 from jepsen_like.application.checks.consumers import check_consumers
+from jepsen_like.application.checks.end_to_end import EndToEnd, Pipeline, Unfinished, check_end_to_end
+from jepsen_like.application.checks.evidence import evidence_of
+from jepsen_like.application.checks.lifecycle import check_processes, is_fenced_zombie
 from jepsen_like.application.checks.members import check_members
-from jepsen_like.application.checks.producers import check_producers
-from jepsen_like.application.checks.stalls import Stall, check_stalls, measure_stalls
+from jepsen_like.application.checks.producers import check_producers, check_replicas
+from jepsen_like.application.checks.stalls import check_stalls, measure_stalls
 from jepsen_like.application.checks.storms import check_storms
-from jepsen_like.application.findings import Finding, Incident, Severity, counted, fault_during, findings_of
-from jepsen_like.application.observations import FaultSpan, Observations, Request, error_name, grouped
-from jepsen_like.application.traits import TRAIT_ORDER
-from raftkafka.base.errors import ErrorCode
-from raftkafka.protocol.api_keys import ApiKey
+from jepsen_like.application.client_sections import ClientSection, client_sections
+from jepsen_like.application.findings import Finding, Incident, counted, fault_during, findings_of
+from jepsen_like.application.kinds import Severity
+from jepsen_like.application.logs import Logs, Outcome
+from jepsen_like.application.observations import End, FaultSpan, Observations
+from jepsen_like.application.settings import Guarantee, Output
 
 LIMITS = (
-    "What the application did with a record. Fetched does not mean processed, so a commit before processing looks correct, "
-    "and prefetched records that a rebalance discards count as delivered.",
+    "What the application did with a record. Fetched does not mean processed, so only a check of the output finds a commit before "
+    "processing, and prefetched records that a rebalance discards count as delivered.",
     "Records that never reached a broker, and whether the application noticed an error response.",
     "Whether a response reached the application. A record counts as acknowledged once the broker has sent the response.",
     "Whether the application meant to send equal records, or to move its offsets. Only repeats after a failed attempt count as duplicates.",
-    "Which process is which. Processes that share a client id count as one client, and one can hide the mistakes of another.",
+    "Which of an instance's producers or consumers sent a request, if they share a client id. One can then hide the mistakes of another.",
     "Settings that are not sent to a broker, such as retries, backoffs and automatic commits.",
-    "Side effects, such as database writes. Check them with --verify.",
+    "Side effects, such as database writes. Check them with --output-command or --verify.",
 )
 """What a broker cannot know. Every report says so."""
 
-_DATA_KEYS = frozenset({ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.SHARE_FETCH})
-_INCIDENTAL_KEYS = frozenset({ApiKey.API_VERSIONS, ApiKey.METADATA, ApiKey.FIND_COORDINATOR, ApiKey.LIST_OFFSETS})
-_NORMAL_CODES = (ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED)
-_OWN_CLIENT_PREFIX = "raftkafka"
-_BEFORE_CRASH_S = 5.0
+_ALLOWED_BY_GUARANTEE = {
+    Guarantee.AT_LEAST_ONCE: (kinds.DUPLICATED.name, kinds.COMMIT_OUTSIDE_TRANSACTION.name),
+    Guarantee.AT_MOST_ONCE: tuple(
+        each.name
+        for each in (
+            kinds.LOST_WITH_ACKS_0,
+            kinds.LOST_WITH_ACKS_1,
+            kinds.REJECTED_AND_DROPPED,
+            kinds.ABORTED_INPUT_SKIPPED,
+            kinds.COMMIT_SKIPS,
+            kinds.COMMIT_OUTSIDE_TRANSACTION,
+        )
+    ),
+    Guarantee.EXACTLY_ONCE: (),
+}
 
 
 class Result(enum.Enum):
@@ -49,13 +65,9 @@ class Result(enum.Enum):
 
 @attrs.frozen(kw_only=True)
 class Ending:
-    """How the application and the check ended. An exit code is negative for a signal."""
+    """What the run knows apart from the observations."""
 
-    exit_code: int | None = None
-    """The application's exit code if it exited before it was told to stop."""
-    killed_after_s: float | None = None
-    """How long after SIGTERM the application was killed, if it had to be."""
-    last_output: str = ""
+    pipeline: Pipeline | None = None
     verify_failure: str = ""
     doubts: Sequence[str] = ()
     """What went wrong with the run itself."""
@@ -63,28 +75,18 @@ class Ending:
 
 @attrs.frozen(kw_only=True)
 class Criteria:
-    """What makes a run fail, and whether it is meaningless without a fault."""
+    """What makes a run fail, and whether it is meaningless without a fault. `settings.Application` explains `allowed`."""
 
     max_outage_s: float | None = None
     fail_on: Severity = Severity.ERROR
     needs_faults: bool = True
+    allowed: Sequence[tuple[str, str | None]] = ()
+    usual_replicas: int = 3
+    output: Output | None = None
+    """Its guarantee allows some findings."""
 
     def fails(self, finding: Finding) -> bool:
-        return finding.kind.severity is Severity.ERROR or self.fail_on is Severity.WARNING
-
-
-@attrs.frozen(kw_only=True)
-class ClientSection:
-    """Everything about one client id. `active_s` holds the times at which it produced or fetched records successfully."""
-
-    client: str
-    settings: Mapping[str, Sequence[str]]
-    totals: Mapping[str, int]
-    errors: Mapping[str, int]
-    findings: Sequence[Finding]
-    stalls: Sequence[Stall]
-    notes: Sequence[str]
-    active_s: Sequence[float]
+        return not finding.allowed_by and (finding.kind.severity is Severity.ERROR or self.fail_on is Severity.WARNING)
 
 
 @attrs.frozen(kw_only=True)
@@ -96,7 +98,11 @@ class Verdict:
     criteria: Criteria
     findings: Sequence[Finding]
     clients: Sequence[ClientSection]
-    faults: Sequence[FaultSpan]
+    faults: Mapping[FaultSpan, Sequence[str]]
+    """Each fault, with the clients that it has tested."""
+    tested: Sequence[str]
+    untested: Sequence[str]
+    lags: Sequence[progress.GroupLag]
     doubts: Sequence[str]
     start_s: float
     end_s: float
@@ -108,23 +114,48 @@ class Verdict:
 
 def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
     """Returns the verdict on a run."""
-    requests = {client: own for client, own in grouped(seen.requests, lambda each: each.client).items() if _is_application(client, own)}
-    producers, stalls = check_producers(seen), measure_stalls(seen)
+    logs, pipeline = Logs(seen), ending.pipeline
+    is_cut_short = bool(seen.gaps or ending.doubts)
+    backlogs = [] if is_cut_short else progress.backlogs(seen, logs)
+    stuck = [each for each in backlogs if progress.is_stuck(seen, each, seen.end_s)]
+    slow = [each for each in backlogs if each not in stuck]
+    lags = progress.group_lags(seen, logs)
+    outputs = check_end_to_end(seen, logs, pipeline, unfinished=_unfinished(seen, ending, stuck, slow, lags)) if pipeline else EndToEnd()
+    # A check of the output knows better than the brokers whether records were sent again, because it does not need equal bytes.
+    complete = (
+        {pipeline.output.topic or "", *(each.partition.topic for each in seen.deliveries)} if pipeline and outputs.is_complete else set()
+    )
+    producers, stalls = check_producers(seen, logs), measure_stalls(seen)
     incidents = [
-        *_process_incidents(seen, ending, requests),
+        *outputs.incidents,
+        *check_processes(seen),
+        *([Incident(kind=kinds.VERIFY_FAILED, client=None, fault=None, example=ending.verify_failure)] if ending.verify_failure else []),
+        *check_replicas(seen, usual=criteria.usual_replicas),
+        *(_stopped(seen, each) for each in stuck),
         *producers.incidents,
+        *([] if is_cut_short else retries.check_dropped(seen, logs, except_topics=complete)),
+        *retries.check_order(seen, logs),
+        *transactions.check_aborted_input(seen, logs, except_topics=complete),
+        *transactions.check_commits_outside(seen, logs, pipeline=(pipeline.input.topic, pipeline.output.topic) if pipeline else None),
+        *transactions.check_aborted_reads(seen, logs),
         *check_consumers(seen),
         *check_members(seen),
         *check_stalls(seen, stalls, max_outage_s=criteria.max_outage_s),
-        *(each for each in check_storms(seen) if each.client in requests),
+        *check_storms(seen),
     ]
-    found = findings_of(incidents)
-    parts = _by_client(seen, requests)
-    clients = [_section(parts[client], client, found, stalls, producers.notes.get(client, [])) for client in sorted(requests)]
-    doubts = [*ending.doubts, *seen.gaps, *_untested(seen, criteria)]
-    errors = sum(each.kind.severity is Severity.ERROR for each in found)
-    reason = f"{counted(errors, 'error')} and {counted(len(found) - errors, 'warning')}" if found else "No findings"
-    reason += f" for {counted(len(clients), 'client')} under {counted(len(seen.faults), 'fault')}."
+    found = [attrs.evolve(each, allowed_by=_allowed_by(seen, each, criteria)) for each in findings_of(incidents)]
+    clients = client_sections(seen, found, stalls, producers.notes)
+    evidence = evidence_of(seen, needs_faults=criteria.needs_faults)
+    doubts = [*ending.doubts, *seen.gaps, *outputs.doubts, *_unread_at_exit(seen, logs, lags, pipeline)]
+    if evidence.doubt is not None and (seen.faults or not outputs.doubts):  # Without an output, the faults do not begin.
+        doubts.append(evidence.doubt)
+    doubts += (
+        f"{each.client} had not resumed when --catch-up was over. {each.text}"
+        for each in slow
+        if not each.is_lag or each.since_s < seen.healed_s
+    )
+    tested_faults = sum(map(bool, evidence.tested.values()))
+    reason = f"{_counts(found)} for {counted(len(clients), 'client')} under {counted(tested_faults, 'fault')}."
     if any(map(criteria.fails, found)):
         result = Result.FAILED
     elif doubts:
@@ -137,96 +168,101 @@ def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
         criteria=criteria,
         findings=[*(each for each in found if each.client is None), *(each for section in clients for each in section.findings)],
         clients=clients,
-        faults=seen.faults,
+        faults=evidence.tested,
+        tested=list(_tested(seen, logs, evidence.tested, pipeline, outputs)),
+        untested=[*evidence.untested, *_untested(seen, logs, pipeline)],
+        lags=lags,
         doubts=doubts,
         start_s=seen.start_s,
         end_s=seen.end_s,
     )
 
 
-def data_requests(seen: Observations) -> list[Request]:
-    """Returns the requests that produce or fetch records."""
-    return [each for each in seen.requests if each.api_key in _DATA_KEYS]
-
-
-def _is_application(client: str, requests: Sequence[Request]) -> bool:
-    """The run itself queries the brokers too. The application may use raftkafka's tools, so the client id alone does not decide."""
-    return not client.startswith(_OWN_CLIENT_PREFIX) or any(each.api_key not in _INCIDENTAL_KEYS for each in requests)
-
-
-def _untested(seen: Observations, criteria: Criteria) -> Iterator[str]:
-    requests = data_requests(seen)
-    if not requests:
-        yield "No client produced or fetched records. The application must connect to the brokers in KAFKA_BOOTSTRAP_SERVERS."
-    elif criteria.needs_faults and not (seen.faults and requests[-1].at_s >= seen.faults[0].at_s):
-        yield "The application stopped producing and fetching before the first fault. Let it work until it gets SIGTERM."
-
-
-def _process_incidents(seen: Observations, ending: Ending, requests: Mapping[str, Sequence[Request]]) -> Iterator[Incident]:
-    if ending.exit_code:
-        how = f"exited with code {ending.exit_code}" if ending.exit_code > 0 else f"was killed by signal {-ending.exit_code}"
-        example = f"At {seen.when(seen.end_s)}, it {how}."
-        failed = [
-            each
-            for own in requests.values()
-            for each in own
-            if each.error not in _NORMAL_CODES and each.at_s > seen.end_s - _BEFORE_CRASH_S
-        ]
-        if failed:
-            last = max(failed, key=lambda each: each.at_s)
-            example += f" The last error response was {error_name(last.error)} to a {ApiKey(last.api_key).name} request of {last.client}."
-        example += f" Its last output was: {ending.last_output}" if ending.last_output else ""
-        fault = fault_during(seen.faults, seen.end_s, seen.end_s) or fault_during(seen.faults, seen.end_s - _BEFORE_CRASH_S, seen.end_s)
-        yield Incident(kind=findings.CRASHED if requests else findings.NEVER_CONNECTED, client=None, fault=fault, example=example)
-    if ending.killed_after_s is not None:
-        example = f"It was killed {ending.killed_after_s:.0f} s after SIGTERM."
-        yield Incident(kind=findings.IGNORED_SIGTERM, client=None, fault=None, example=example)
-    if ending.verify_failure:
-        yield Incident(kind=findings.VERIFY_FAILED, client=None, fault=None, example=ending.verify_failure)
-
-
-def _by_client(seen: Observations, requests: Mapping[str, list[Request]]) -> dict[str, Observations]:
-    """Returns for each client id the observations with only its requests, sends, deliveries and commits."""
-    sends, commits = grouped(seen.sends, lambda each: each.client), grouped(seen.commits, lambda each: each.client)
-    deliveries = grouped(seen.deliveries, lambda each: each.client)
-    return {
-        client: attrs.evolve(seen, requests=own, sends=sends[client], deliveries=deliveries[client], commits=commits[client])
-        for client, own in requests.items()
-    }
-
-
-def _section(seen: Observations, client: str, found: Sequence[Finding], stalls: Sequence[Stall], notes: Sequence[str]) -> ClientSection:
-    traits = seen.traits.get(client, {})
-    own = [each for each in found if each.client == client]
-    requests, sends, deliveries = seen.requests, seen.sends, seen.deliveries
-    share = seen.shares.get(client)
-    totals = {
-        "records acknowledged": sum(each.header.record_count for each in sends if each.is_acknowledged),
-        "records sent with acks=0": sum(each.header.record_count for each in sends if not each.acks),
-        "retries recognized by the broker": sum(each.is_acknowledged and each.offset is None for each in sends),
-        "offsets fetched": sum(each.end_offset - each.start_offset for each in deliveries),
-        "commits": sum(not each.error for each in seen.commits),
-        "records acquired": share.acquired if share else 0,
-        "records acquired again": share.redelivered if share else 0,
-    }
-    shared_s = [each.responded_s for each in requests if each.api_key == ApiKey.SHARE_FETCH and each.responded_s and not each.error]
-    return ClientSection(
-        client=client,
-        settings={name: sorted(traits[name]) for name in TRAIT_ORDER if name in traits},
-        totals={name: count for name, count in totals.items() if count},
-        errors=dict(Counter(error_name(each.error) for each in requests if each.error not in _NORMAL_CODES).most_common()),
-        findings=own,
-        stalls=[each for each in stalls if each.client == client],
-        notes=[*notes, *_risks(traits, own)],
-        active_s=[*(each.at_s for each in sends if each.is_acknowledged or not each.acks), *(each.at_s for each in deliveries), *shared_s],
+def _counts(found: Sequence[Finding]) -> str:
+    labels = Counter(each.label for each in found)
+    text = f"{counted(labels['error'], 'error')} and {counted(labels['warning'], 'warning')}"
+    return (
+        f"{text.replace(' and ', ', ')} and {counted(labels['allowed'], 'allowed finding')}"
+        if labels["allowed"]
+        else text
+        if found
+        else "No findings"
     )
 
 
-def _risks(traits: Mapping[str, set[str]], found: Sequence[Finding]) -> Iterator[str]:
-    """Yields the settings that allow an error which this run did not show."""
-    names = {each.kind.name for each in found}
-    for acks, kind in (("0", findings.LOST_WITH_ACKS_0), ("1", findings.LOST_WITH_ACKS_1)):
-        if acks in traits.get("acks", ()) and kind.name not in names:
-            yield f"No loss was seen in this run, but acks={acks} allows it when a leader fails. acks=all prevents it."
-    if "off" in traits.get("idempotence", ()) and traits["acks"] != {"0"} and findings.DUPLICATED.name not in names:
-        yield "No duplicate was seen in this run, but a retry without enable.idempotence=true can cause one."
+def _stopped(seen: Observations, backlog: progress.Backlog) -> Incident:
+    fault = fault_during(seen.faults, backlog.since_s, backlog.since_s + 1)
+    return Incident(kind=kinds.STOPPED_WORKING, client=backlog.client, fault=fault, example=backlog.text)
+
+
+def _has_finished(seen: Observations) -> bool:
+    """Whether the application ended the run by exiting without an error."""
+    last = {each.instance: each for each in seen.processes}.values()
+    return bool(last) and all(each.end is End.EXITED and not each.exit_code and not is_fenced_zombie(seen, each) for each in last)
+
+
+def _unfinished(
+    seen: Observations,
+    ending: Ending,
+    stuck: Sequence[progress.Backlog],
+    slow: Sequence[progress.Backlog],
+    lags: Sequence[progress.GroupLag],
+) -> Unfinished | None:
+    written = {each.partition.topic for each in seen.sends}
+    has_later_stages = any(each.uncommitted and each.topic in written for each in lags)
+    if ending.doubts or seen.healed_s == math.inf:
+        reason = "the run did not get to its normal end."
+    elif _has_finished(seen):
+        reason = f"the application exited at {seen.when(seen.end_s)}. Let it work until it gets SIGTERM."
+    elif stuck or any(each.end is End.EXITED for each in {each.instance: each for each in seen.processes}.values()):
+        return None
+    elif slow:
+        reason = "the application was still catching up. Lower --input-rate, or raise --catch-up."
+    else:
+        reason = "the application had not committed them, so a restart would process them. Let it write its output sooner, or on SIGTERM."
+        return Unfinished(reason=reason, is_working=False)
+    return Unfinished(reason=reason, has_later_stages=has_later_stages)
+
+
+def _unread_at_exit(seen: Observations, logs: Logs, lags: Sequence[progress.GroupLag], pipeline: Pipeline | None) -> Iterator[str]:
+    """A batch job that has finished leaves nothing unread. A service that gives up with exit code 0 does."""
+    if _has_finished(seen) and seen.faults and pipeline is None:
+        for lag in lags:
+            recent = (each for sends in logs.stored.values() for each in sends if each.at_s > seen.end_s - progress.SETTLE_S)
+            if lag.unfetched > sum(each.header.record_count for each in recent if each.partition.topic == lag.topic):
+                yield f"The application exited before group {lag.group} had fetched {counted(lag.unfetched, 'record')} of {lag.topic}."
+
+
+def _allowed_by(seen: Observations, finding: Finding, criteria: Criteria) -> str:
+    name, client_id = finding.kind.name, finding.client and seen.identity(finding.client).client_id
+    if (name, None) in criteria.allowed or (name, client_id) in criteria.allowed:
+        return "--allow"
+    if criteria.output is not None and name in _ALLOWED_BY_GUARANTEE[criteria.output.guarantee]:
+        return f"--guarantee {criteria.output.guarantee.value}"
+    if criteria.output is not None and name == kinds.REORDERED_BY_RETRY.name and not criteria.output.is_ordered:
+        return "a guarantee without --ordered"
+    return ""
+
+
+def _tested(
+    seen: Observations, logs: Logs, faults: Mapping[FaultSpan, Sequence[str]], pipeline: Pipeline | None, outputs: EndToEnd
+) -> Iterator[str]:
+    if names := list(dict.fromkeys(fault.kind for fault, clients in faults.items() if clients)):
+        yield f"Working through {counted(sum(map(bool, faults.values())), 'fault')}: {', '.join(names)}."
+    if pipeline is not None and outputs.summary:
+        yield f"Processing {pipeline.output.guarantee}{', in order per key' if pipeline.output.is_ordered else ''}. {outputs.summary}."
+    if Outcome.ABORTED in logs.outcomes.values():
+        yield "An aborted transaction."
+
+
+def _untested(seen: Observations, logs: Logs, pipeline: Pipeline | None) -> Iterator[str]:
+    if pipeline is None and seen.deliveries:
+        yield "Whether the fetched records were processed. That needs --input-topic, and --output-topic or --output-command."
+    if not seen.faults:
+        return
+    if not any(each.instance for each in seen.faults):
+        yield "Crashes of the application. The default faults include them with --instances or --input-topic."
+    elif seen.member_events and all(each.instance == 1 for each in seen.processes):
+        yield "A zombie whose partitions another instance has taken over. That needs --instances 2."
+    if any(each.header.is_transactional for each in seen.sends) and Outcome.ABORTED not in logs.outcomes.values():
+        yield "Records in an aborted transaction."

@@ -1,33 +1,33 @@
-"""Decodes the brokers' capture files (`raftkafka.base.capture_file`) into `Observations`.
+"""Decodes the entries of the brokers' capture files (`raftkafka.base.capture_file`) into `Observations`.
 
 Invariants
-- The files are mapped, and record batches stay views into them, so the memory in use does not grow with the size of the records.
+- Record batches stay views into the entries, so the memory in use does not grow with the size of the records.
 - A request that cannot be decoded is skipped, because the broker rejected it too.
-- A file may be read while its broker writes it.
+- The reader stops at `MAX_OBSERVATIONS`, and says so in the observations' `gaps`.
 """
 
 from __future__ import annotations
 
 import contextlib
-import heapq
 import math
-import mmap
 from bisect import bisect_right
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
-from pathlib import Path
 from typing import Any
 
 import attrs
 import msgpack
 
 from jepsen_like.application.observations import (
+    THE_RUN,
     Broker,
+    Client,
     Commit,
     Connection,
     Delivery,
     Leadership,
     Lookup,
+    Marker,
     MemberAction,
     MemberEvent,
     Observations,
@@ -35,45 +35,27 @@ from jepsen_like.application.observations import (
     Position,
     Request,
     Send,
+    Session,
     ShareTotals,
     grouped,
 )
 from jepsen_like.application.traits import traits_of
-from raftkafka.base.capture_file import SUFFIX, Entry, EntryKind, read_entries
-from raftkafka.base.disk import Buffer
-from raftkafka.base.errors import DecodeError
+from raftkafka.base.capture_file import Entry, EntryKind
+from raftkafka.base.errors import CorruptRecord, DecodeError
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.framing import RequestHeader, read_message, read_request_body, read_request_header, read_response_header
 from raftkafka.protocol.registry import APIS
-from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, read_header
+from raftkafka.storage.record_batch import HEADER_SIZE, BatchHeader, ControlType, read_end_transaction_marker, read_header
 
 NO_CLIENT_ID = "(no client id)"
+MAX_OBSERVATIONS = 500_000
+"""The limit for the requests, batches, fetch positions and committed offsets together. It bounds the memory of the analysis."""
 _WITHOUT_RESPONSE = (ApiKey.API_VERSIONS, ApiKey.METADATA, ApiKey.FIND_COORDINATOR)
+_JOINING_KEYS = (ApiKey.JOIN_GROUP, ApiKey.CONSUMER_GROUP_HEARTBEAT, ApiKey.SHARE_GROUP_HEARTBEAT)
+_LATE_MARKERS_S = 60.0
+"""A coordinator writes the markers after it has responded, which may be after the application has exited."""
 _SERVING_GAP_S = 0.25
 """A broker that records nothing for this long is not serving."""
-
-
-def read_captures(directory: Path, *, until_s: float = math.inf) -> Observations:
-    """Reads all capture files in a directory. Requests after `until_s` are left out, because they are not the application's."""
-    files: dict[Broker, Buffer] = {}
-    for path in directory.glob(f"*{SUFFIX}"):
-        if path.stat().st_size:
-            with path.open("rb") as file:
-                files[Broker(*map(int, path.stem.split("-")))] = memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ))
-    return decode_captures(files, until_s=until_s)
-
-
-def decode_captures(files: Mapping[Broker, Buffer], *, until_s: float = math.inf) -> Observations:
-    """Decodes the contents of capture files."""
-    reader = _Reader(until_s)
-    for broker, entry in heapq.merge(*(_entries(*each) for each in files.items()), key=lambda each: each[1].at_s):
-        with contextlib.suppress(DecodeError):
-            reader.read(broker, entry)
-    return reader.finish()
-
-
-def _entries(broker: Broker, data: Buffer) -> Iterator[tuple[Broker, Entry]]:
-    return ((broker, entry) for entry in read_entries(data))
 
 
 @attrs.define(kw_only=True)
@@ -94,11 +76,18 @@ class _ConnectionState:
     session: dict[Partition, Position] = attrs.field(factory=dict)
 
 
-class _Reader:
-    """Takes the entries of all files in order of time."""
+class CaptureReader:
+    """Takes the entries of all files in order of time.
 
-    def __init__(self, until_s: float) -> None:
+    `instances` maps the name of a listener to the instance that uses it. Without it, every client belongs to one instance. Requests after
+    `until_s` are left out, because they are not the application's.
+    """
+
+    def __init__(self, instances: Mapping[str, int] | None = None, *, until_s: float = math.inf) -> None:
+        self._instances = instances
         self._until_s = until_s
+        self._opened: dict[tuple[Broker, int], Connection] = {}
+        self._names: dict[Client, str] = {}
         self._seen = Observations()
         self._topic_names: dict[bytes, str] = {}
         self._topic_ids: dict[str, bytes] = {}
@@ -109,15 +98,30 @@ class _Reader:
         self._members: set[tuple[str, str]] = set()
 
     def read(self, broker: Broker, entry: Entry) -> None:
-        connection = Connection(broker, entry.connection)
+        with contextlib.suppress(DecodeError, CorruptRecord):
+            self._read(broker, entry)
+        seen = self._seen
+        count = len(seen.requests) + len(seen.sends) + len(seen.inputs) + len(seen.positions) + len(seen.commits) + len(seen.markers)
+        if count > MAX_OBSERVATIONS and entry.at_s < self._until_s:
+            self._until_s = entry.at_s
+            seen.gaps.append(
+                f"The run passed the limit of {MAX_OBSERVATIONS:,} requests, batches and offsets, so the rest of it was not analyzed. "
+                "Lower the application's rate or --time, or let it send larger batches."
+            )
+
+    def _read(self, broker: Broker, entry: Entry) -> None:
+        connection = self._opened.get((broker, entry.connection)) or Connection(broker, entry.connection)
         match entry.kind:
+            case EntryKind.OPENED if entry.at_s <= self._until_s:
+                instance = 1 if self._instances is None else self._instances.get(str(entry.payload, "utf-8"), THE_RUN)
+                self._opened[broker, entry.connection] = connection._replace(instance=instance)
             case EntryKind.REQUEST if entry.at_s <= self._until_s:
                 self._request(connection, entry)
             case EntryKind.RESPONSE:
                 self._response(connection, entry)
             case EntryKind.FETCH_RESPONSE:
                 self._fetch_response(connection, entry.at_s, *msgpack.unpackb(entry.payload))
-            case EntryKind.CLOSED:
+            case EntryKind.CLOSED if self._opened.pop((broker, entry.connection), None):
                 self._seen.closed_s[connection] = entry.at_s
                 for pending in self._connections.pop(connection, _ConnectionState()).pending.values():
                     self._settle(pending)
@@ -128,15 +132,17 @@ class _Reader:
             case EntryKind.APPENDED:
                 topic_id, number, headers = msgpack.unpackb(entry.payload)
                 for header in headers:
-                    self._appended(broker, self._partition("", topic_id, number), read_header(header))
+                    self._appended(broker, self._partition("", topic_id, number), header, entry.at_s)
             case EntryKind.SERVING:
                 self._serving_s.setdefault(broker, []).append(entry.at_s)
             case EntryKind.STOPPED:
                 self._seen.gaps.append(f"Node {broker.node_id} stopped recording: {str(entry.payload, 'utf-8')}.")
                 self._until_s = min(self._until_s, entry.at_s)
 
-    def finish(self) -> Observations:
-        """Ends each leadership when its broker last served, because a killed, paused or isolated broker does not resign in time."""
+    def observations(self) -> Observations:
+        """Returns what was read so far. It ends each leadership when its broker last served, because a killed, paused or isolated
+        broker does not resign in time.
+        """
         for leaderships in grouped(self._seen.leaderships, lambda each: each.partition).values():
             leaderships.sort(key=lambda each: each.epoch)
             for old, new in pairwise(leaderships):
@@ -156,13 +162,15 @@ class _Reader:
 
     # Leaders
 
-    def _lead(self, broker: Broker, at_s: float, topic: str, topic_id: bytes, number: int, epoch: int, epochs: list[list[int]]) -> None:
+    def _lead(
+        self, broker: Broker, at_s: float, topic: str, topic_id: bytes, number: int, epoch: int, epochs: list[list[int]], replicas: int
+    ) -> None:
         if topic_id not in self._topic_names:
             self._topic_names[topic_id], self._topic_ids[topic] = topic, topic_id
         partition = Partition(topic, number, topic_id)
         self._resign(broker, partition, at_s)
         leadership = self._leading[broker, partition] = Leadership(
-            partition=partition, broker=broker, epoch=epoch, epochs=epochs, at_s=at_s
+            partition=partition, broker=broker, epoch=epoch, epochs=epochs, at_s=at_s, replicas=replicas
         )
         self._seen.leaderships.append(leadership)
 
@@ -170,12 +178,26 @@ class _Reader:
         if (leadership := self._leading.pop((broker, partition), None)) is not None:
             leadership.until_s = at_s
 
-    def _appended(self, broker: Broker, partition: Partition, header: BatchHeader) -> None:
+    def _appended(self, broker: Broker, partition: Partition, batch: bytes, at_s: float) -> None:
         """Finds the attempt that a batch came from. The checksum differs if the broker recompressed the batch or set its timestamp."""
+        header = read_header(batch)
+        if header.is_control:
+            if (marker := read_end_transaction_marker(batch)) is not None and at_s <= self._until_s + _LATE_MARKERS_S:
+                self._seen.markers.append(
+                    Marker(
+                        partition=partition,
+                        at_s=at_s,
+                        offset=header.base_offset,
+                        leader_epoch=header.partition_leader_epoch,
+                        producer_id=header.producer_id,
+                        is_commit=marker.control_type is ControlType.COMMIT,
+                    )
+                )
+            return
         waiting = self._unappended.get((broker, partition), [])
         send = next((each for each in waiting if each.header.crc == header.crc), None)
         send = send or next((each for each in waiting if _identity(each.header) == _identity(header)), None)
-        if send is not None and not header.is_control:
+        if send is not None:
             waiting.remove(send)
             send.offset, send.leader_epoch = header.base_offset, header.partition_leader_epoch
 
@@ -189,9 +211,16 @@ class _Reader:
 
     def _request(self, connection: Connection, entry: Entry) -> None:
         header, offset = read_request_header(entry.payload)
+        if connection.instance == THE_RUN and header.api_key != ApiKey.PRODUCE:
+            return
         body = read_request_body(header, entry.payload, offset)
-        request = Request(client=header.client_id or NO_CLIENT_ID, connection=connection, api_key=header.api_key, at_s=entry.at_s)
-        self._seen.requests.append(request)
+        client = self._name_of(Client(header.client_id or NO_CLIENT_ID, connection.instance))
+        request = Request(client=client, connection=connection, api_key=header.api_key, at_s=entry.at_s)
+        if connection.instance != THE_RUN:
+            self._seen.requests.append(request)
+        self._seen.versions.setdefault(client, {}).setdefault(header.api_key, set()).add(header.api_version)
+        if transactional_id := getattr(body, "transactional_id", None):
+            self._seen.transactional_ids[transactional_id] = (connection.instance, entry.at_s)
         for name, value in traits_of(header.api_key, body):
             self._add_trait(request.client, name, value)
         state = self._connections.setdefault(connection, _ConnectionState())
@@ -210,6 +239,13 @@ class _Reader:
                 self._add_member_event(pending, body.member_id, MemberAction.LEAVE, -1)
         if header.api_key not in _WITHOUT_RESPONSE:
             state.pending[header.correlation_id] = pending
+
+    def _name_of(self, client: Client) -> str:
+        if client not in self._names:
+            is_plain = client.instance != THE_RUN and len(self._instances or ()) <= 1
+            self._names[client] = client.client_id if is_plain else f"{client.client_id} (instance {client.instance})"
+            self._seen.clients[self._names[client]] = client
+        return self._names[client]
 
     def _add_trait(self, client: str, name: str, value: str) -> None:
         self._seen.traits.setdefault(client, {}).setdefault(name, set()).add(value)
@@ -230,10 +266,11 @@ class _Reader:
                     header=header,
                     batch=each.records,
                 )
-                self._seen.sends.append(send)
+                (self._seen.inputs if request.connection.instance == THE_RUN else self._seen.sends).append(send)
                 self._unappended.setdefault((request.connection.broker, partition), []).append(send)
                 self._add_trait(request.client, "idempotence", "on" if header.producer_id >= 0 else "off")
         request.partitions = tuple(pending.parts)
+        pending.body = None  # With acks=0, the request stays pending until its connection closes.
 
     def _fetch(self, request: Request, body: Any, session: dict[Partition, Position]) -> None:
         """An incremental fetch (KIP-227) lists only the partitions whose offset has changed, and a full fetch lists all."""
@@ -270,6 +307,8 @@ class _Reader:
                     offset=each.committed_offset,
                     is_member=bool(body.member_id),
                     is_transactional=is_transactional,
+                    producer_id=getattr(body, "producer_id", -1),
+                    has_response=False,
                 )
                 self._seen.commits.append(commit)
 
@@ -289,6 +328,8 @@ class _Reader:
             return
         request, session = pending.request, self._connections[connection].session
         request.error = error
+        for each in () if error else session.values():
+            each.answered_s = at_s
         for name, topic_id, number, partition_error, start_offset, end_offset in parts:
             request.error = request.error or partition_error
             partition = self._partition(name, topic_id, number)
@@ -299,7 +340,14 @@ class _Reader:
                     start_offset = max(start_offset, position.offset)
             if end_offset >= 0:
                 self._seen.deliveries.append(
-                    Delivery(client=request.client, partition=partition, at_s=at_s, start_offset=start_offset, end_offset=end_offset)
+                    Delivery(
+                        client=request.client,
+                        partition=partition,
+                        at_s=at_s,
+                        start_offset=start_offset,
+                        end_offset=end_offset,
+                        is_read_committed=bool(pending.body.isolation_level),
+                    )
                 )
 
     def _response(self, connection: Connection, entry: Entry) -> None:
@@ -309,6 +357,8 @@ class _Reader:
         key, version = pending.header.api_key, pending.header.api_version
         body: Any = read_message(APIS[key].response, version, entry.payload, read_response_header(entry.payload, key, version)[1])[0]
         pending.request.error = getattr(body, "error_code", 0)
+        if key in _JOINING_KEYS:
+            self._note_session(pending, body.member_id or pending.body.member_id, entry.at_s)
         match key:
             case ApiKey.PRODUCE:
                 for topic in body.responses:
@@ -326,17 +376,17 @@ class _Reader:
                     pending.request.error = pending.request.error or group.error_code
                     self._add_lookups(pending.request, group.topics, group.group_id)
             case ApiKey.SHARE_FETCH:
-                self._count_acquired(pending.request.client, body)
+                self._acquired(pending, body, entry.at_s)
             case _ if not pending.request.error:
                 self._group_response(pending, body)
 
     def _complete(self, pending: _Pending, partition: Partition, error: int) -> None:
         pending.request.error = pending.request.error or error
         part = pending.parts.get(partition)
-        if part is not None:
-            part.error = error
         if isinstance(part, Send):
-            part.responded_s = pending.request.responded_s
+            part.error, part.responded_s = error, pending.request.responded_s
+        elif part is not None:
+            part.error, part.has_response = error, True
 
     def _add_lookups(self, request: Request, topics: Sequence[Any], group: str | None) -> None:
         assert request.responded_s is not None
@@ -350,12 +400,36 @@ class _Reader:
                         Lookup(client=request.client, partition=partition, at_s=request.responded_s, offset=offset, group=group)
                     )
 
-    def _count_acquired(self, client: str, body: Any) -> None:
+    def _acquired(self, pending: _Pending, body: Any, at_s: float) -> None:
+        """A share group's isolation level is a config of the group, so it is not the client's mistake."""
+        client = pending.request.client
         totals = self._seen.shares.setdefault(client, ShareTotals())
-        for each in (each for topic in body.responses for partition in topic.partitions for each in partition.acquired_records):
-            count = each.last_offset - each.first_offset + 1
-            totals.acquired += count
-            totals.redelivered += count if each.delivery_count > 1 else 0
+        for topic, part in ((each, one) for each in body.responses for one in each.partitions):
+            for each in part.acquired_records:
+                count = each.last_offset - each.first_offset + 1
+                totals.acquired += count
+                totals.redelivered += count if each.delivery_count > 1 else 0
+                self._seen.deliveries.append(
+                    Delivery(
+                        client=client,
+                        partition=self._partition("", topic.topic_id, part.partition_index),
+                        at_s=at_s,
+                        start_offset=each.first_offset,
+                        end_offset=each.last_offset + 1,
+                        is_read_committed=True,
+                        share_group=pending.body.group_id,
+                    )
+                )
+
+    def _note_session(self, pending: _Pending, member: str, at_s: float) -> None:
+        if member:
+            self._seen.sessions[pending.body.group_id, member] = Session(
+                instance=pending.request.connection.instance,
+                at_s=at_s,
+                api_key=pending.header.api_key,
+                is_static=bool(getattr(pending.body, "group_instance_id", None)),
+                timeout_s=getattr(pending.body, "session_timeout_ms", math.inf) / 1000,
+            )
 
     def _group_response(self, pending: _Pending, response: Any) -> None:
         request = pending.body

@@ -5,6 +5,7 @@ All times are Unix times of one host, and every list is in order of time. Offset
 
 from __future__ import annotations
 
+import contextlib
 import enum
 import math
 from collections import defaultdict
@@ -14,11 +15,15 @@ from typing import NamedTuple, TypeVar
 import attrs
 
 from raftkafka.base.disk import Buffer
-from raftkafka.base.errors import ErrorCode
-from raftkafka.storage.record_batch import BatchHeader
+from raftkafka.base.errors import CorruptRecord, ErrorCode
+from raftkafka.storage.record_batch import BatchHeader, Record, decode_records
 
 T = TypeVar("T")
 K = TypeVar("K", bound=Hashable)
+
+NORMAL_CODES = (ErrorCode.NONE, ErrorCode.MEMBER_ID_REQUIRED)
+THE_RUN = 0
+"""Takes the place of an instance's number for the clients of the run itself."""
 
 
 class Partition(NamedTuple):
@@ -40,10 +45,18 @@ class Broker(NamedTuple):
 
 
 class Connection(NamedTuple):
-    """A client's connection to a broker."""
+    """A client's connection to a broker. Its listener tells from which instance of the application it comes."""
 
     broker: Broker
     number: int
+    instance: int = 1
+
+
+class Client(NamedTuple):
+    """A client id in one instance. The observations refer to a client by its name, which includes the instance if there are several."""
+
+    client_id: str
+    instance: int = 1
 
 
 @attrs.define(kw_only=True)
@@ -81,6 +94,29 @@ class Send:
     def is_acknowledged(self) -> bool:
         return self.responded_s is not None and not self.error
 
+    @property
+    def has_failed(self) -> bool:
+        """Whether the client got an error or no response, although it wanted one."""
+        return bool(self.acks) and not self.is_acknowledged
+
+    def records(self) -> list[Record]:
+        """Decodes the records. A corrupt batch has none."""
+        with contextlib.suppress(CorruptRecord):
+            return decode_records(self.batch)
+        return []
+
+
+@attrs.frozen(kw_only=True)
+class Marker:
+    """The end of a producer's transaction in one partition."""
+
+    partition: Partition
+    at_s: float
+    offset: int
+    leader_epoch: int
+    producer_id: int
+    is_commit: bool
+
 
 @attrs.define(kw_only=True)
 class Position:
@@ -93,6 +129,8 @@ class Position:
     until_s: float
     offset: int
     error: int = 0
+    answered_s: float = -math.inf
+    """The time of the last successful response."""
 
 
 @attrs.frozen(kw_only=True)
@@ -104,6 +142,9 @@ class Delivery:
     at_s: float
     start_offset: int
     end_offset: int
+    is_read_committed: bool = False
+    share_group: str | None = None
+    """The share group for which the client acquired the records."""
 
 
 @attrs.frozen(kw_only=True)
@@ -117,7 +158,7 @@ class Lookup:
     group: str | None = None
 
 
-@attrs.define(kw_only=True)
+@attrs.define(kw_only=True, eq=False)
 class Commit:
     """An offset commit. `is_member` is false for a tool, and for a consumer that assigns its own partitions."""
 
@@ -128,7 +169,9 @@ class Commit:
     offset: int
     is_member: bool = True
     is_transactional: bool = False
+    producer_id: int = -1
     error: int = 0
+    has_response: bool = True
 
 
 class MemberAction(enum.Enum):
@@ -165,6 +208,7 @@ class Leadership:
     at_s: float
     until_s: float = math.inf
     """The last time at which it could serve clients."""
+    replicas: int = 3
 
 
 @attrs.define(kw_only=True)
@@ -176,6 +220,40 @@ class ShareTotals:
 
 
 @attrs.frozen(kw_only=True)
+class Session:
+    """A member id that a coordinator has given to an instance, at the time of its latest use. `api_key` tells the group protocol."""
+
+    instance: int
+    at_s: float
+    api_key: int
+    is_static: bool
+    timeout_s: float
+    """The session timeout, which is infinite if the client does not choose it."""
+
+
+class End(enum.Enum):
+    """Why a process of the application ended."""
+
+    EXITED = "exited"
+    KILLED = "was killed"
+    STOPPED = "was stopped with SIGTERM"
+
+
+@attrs.define(kw_only=True, eq=False)
+class Process:
+    """One start of an instance's command. It ran until it exited or got its signal at `until_s`. An exit code is negative for a signal."""
+
+    instance: int
+    at_s: float
+    until_s: float = math.inf
+    end: End | None = None
+    exit_code: int | None = None
+    """None if SIGKILL ended it."""
+    last_output: str = ""
+    pauses: list[tuple[float, float]] = attrs.field(factory=list)
+
+
+@attrs.frozen(kw_only=True)
 class FaultSpan:
     """An injected fault, from its start until the cluster had recovered from it."""
 
@@ -184,6 +262,10 @@ class FaultSpan:
     at_s: float
     until_s: float
     nodes: tuple[int, ...] = ()
+    instance: int | None = None
+    """The instance that it killed, restarted or paused."""
+    missed: str = ""
+    """The step of the instance's work that it was aimed at in vain."""
 
 
 @attrs.define(kw_only=True)
@@ -192,11 +274,23 @@ class Observations:
 
     start_s: float = 0.0
     end_s: float = math.inf
+    healed_s: float = math.inf
+    """When the cluster was healthy after the last fault. It is infinite if the run did not get there."""
+    output_grew_s: float = -math.inf
+    """When the output last gained an id while the run was waiting for it."""
     faults: list[FaultSpan] = attrs.field(factory=list)
+    skipped_faults: list[str] = attrs.field(factory=list)
+    processes: list[Process] = attrs.field(factory=list)
+    clients: dict[str, Client] = attrs.field(factory=dict)
+    versions: dict[str, dict[int, set[int]]] = attrs.field(factory=dict)
+    """The request versions that each client used, by API key."""
     traits: dict[str, dict[str, set[str]]] = attrs.field(factory=dict)
-    """The settings that the requests reveal, by client id and name. Processes that share a client id may have different values."""
+    """The settings that the requests reveal, by client and name. Producers or consumers that share a client id may differ."""
     requests: list[Request] = attrs.field(factory=list)
     sends: list[Send] = attrs.field(factory=list)
+    inputs: list[Send] = attrs.field(factory=list)
+    """The batches that the run itself produced. No other request of the run is among the observations."""
+    markers: list[Marker] = attrs.field(factory=list)
     positions: list[Position] = attrs.field(factory=list)
     deliveries: list[Delivery] = attrs.field(factory=list)
     lookups: list[Lookup] = attrs.field(factory=list)
@@ -204,6 +298,10 @@ class Observations:
     member_events: list[MemberEvent] = attrs.field(factory=list)
     leaderships: list[Leadership] = attrs.field(factory=list)
     shares: dict[str, ShareTotals] = attrs.field(factory=dict)
+    sessions: dict[tuple[str, str], Session] = attrs.field(factory=dict)
+    """By group and member id."""
+    transactional_ids: dict[str, tuple[int, float]] = attrs.field(factory=dict)
+    """The instance that last used each id, and when."""
     closed_s: dict[Connection, float] = attrs.field(factory=dict)
     """When connections were closed. Those of a killed broker are missing."""
     gaps: list[str] = attrs.field(factory=list)
@@ -212,6 +310,22 @@ class Observations:
     def when(self, at_s: float) -> str:
         """Returns a time as the reports show it: in seconds since the start of the application."""
         return f"{at_s - self.start_s:.2f} s"
+
+    def identity(self, client: str) -> Client:
+        return self.clients.get(client) or Client(client)
+
+    def process_of(self, client: str, at_s: float) -> Process:
+        """Returns the process in which a client ran at a time."""
+        instance = self.identity(client).instance
+        started = (each for each in reversed(self.processes) if each.instance == instance and each.at_s <= at_s)
+        return next(started, _UNOBSERVED)
+
+    def has_instance_fault(self, begin_s: float, end_s: float) -> bool:
+        """Whether the run killed, restarted or paused an instance in this period."""
+        return any(each.instance and each.at_s <= end_s and begin_s <= each.until_s for each in self.faults)
+
+
+_UNOBSERVED = Process(instance=1, at_s=-math.inf)
 
 
 def grouped(items: Iterable[T], key: Callable[[T], K]) -> defaultdict[K, list[T]]:

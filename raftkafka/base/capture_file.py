@@ -32,15 +32,17 @@ class EntryKind(enum.IntEnum):
     CLOSED = 4
     """A connection was closed."""
     LEADING = 5
-    """The broker leads a partition in a new epoch: [topic, topic id, partition, leader epoch, [[epoch, start offset], ...]]."""
+    """The broker leads a partition in a new epoch: [topic, topic id, partition, leader epoch, [[epoch, start offset], ...], replicas]."""
     RESIGNED = 6
     """The broker no longer leads a partition: [topic id, partition]."""
     APPENDED = 7
-    """The leader has appended batches: [topic id, partition, [batch header, ...]]."""
+    """The leader has appended batches: [topic id, partition, [batch header or whole control batch, ...]]."""
     SERVING = 8
     """The process runs, and its session with the controller is valid."""
     STOPPED = 9
     """The capture ends although the broker continues. The payload is the reason, as text."""
+    OPENED = 10
+    """A connection has sent its first request. The payload is the name of its listener."""
 
 
 class Entry(NamedTuple):
@@ -67,3 +69,8 @@ def read_entries(data: Buffer) -> Iterator[Entry]:
         if position > len(view):
             return
         yield Entry(kind, at_s, connection, view[position - size_bytes : position])
+
+
+def size_of(entry: Entry) -> int:
+    """Returns the number of bytes that an entry takes in its file."""
+    return _HEADER.size + len(entry.payload)

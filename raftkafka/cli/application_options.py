@@ -1,21 +1,24 @@
-"""The part of `raftkafka chaos` that tests a user's application: `--run`, `--verify` and `--fail-on`."""
+"""The options of `raftkafka chaos` that test a user's application, and the checks that they fit together."""
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-import attrs
 import click
 from click.core import ParameterSource
 
+from raftkafka.cli.config_file import load_config
+
 if TYPE_CHECKING:
-    from jepsen_like.chaos.run import Options
+    from jepsen_like.application.inputs import Input
+    from jepsen_like.application.settings import Application, Output
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-DEFAULT_TIME_S = 20.0
-LIKE_KAFKA_TIME_S = 60.0
+MAX_INSTANCES = 4
 _FOR_BUILT_IN_CLIENTS = (
     "workers",
     "transactional_workers",
@@ -27,65 +30,219 @@ _FOR_BUILT_IN_CLIENTS = (
     "busy_loops",
 )
 _FAULT_CHOICES = ("faults", "plan_file", "scenario", "fault_interval_s", "overlap")
+_OUTPUTS = ("output_topic", "output_command")
+_INPUT_DETAILS = ("input_template", "input_file", "input_rate", "input_poison", "input_duplicates")
+_GENERAL = ("setup", "verify", "fail_on", "allow", "instances", "crash", "topics", "catch_up", "seeds", "advertise", "port", "input_topic")
+_NEEDS = {
+    **dict.fromkeys(_GENERAL, ("application",)),
+    **dict.fromkeys((*_INPUT_DETAILS, *_OUTPUTS), ("input_topic",)),
+    **dict.fromkeys(("input_id", "input_key"), ("input_file",)),
+    **dict.fromkeys(("guarantee", "ordered"), _OUTPUTS),
+}
+"""Each of these options needs one of the others."""
+
+_OPTIONS = (
+    click.option(
+        "--run",
+        "application",
+        metavar="COMMAND",
+        help="Run this shell command under faults instead of the built-in clients, and check it by what the brokers observe. "
+        "It gets the brokers' addresses in KAFKA_BOOTSTRAP_SERVERS.",
+    ),
+    click.option(
+        "--config",
+        type=click.Path(path_type=Path),
+        metavar="FILE",
+        is_eager=True,
+        callback=load_config,
+        help="Read options from this TOML file. Its commands run in its directory.",
+    ),
+    click.option("--input-topic", metavar="TOPIC", help="With --run: feed records to this topic."),
+    click.option(
+        "--input-template", metavar="TEXT", help="The value of each input, in which {id} becomes a unique number and {key} its key."
+    ),
+    click.option("--input-file", type=click.Path(path_type=Path), metavar="FILE", help="Feed the lines of this JSON Lines file."),
+    click.option("--input-id", default="id", metavar="FIELD", show_default=True, help="The field of a line that holds its unique id."),
+    click.option("--input-key", metavar="FIELD", help="The field of a line that holds its key. Default: its id."),
+    click.option(
+        "--input-rate", type=click.FloatRange(0.1, 2_000), help="Records per second. Default: 40, or what spreads a file over the run."
+    ),
+    click.option("--input-poison", metavar="TEXT", help="Also feed one record with this value, which the application must get past."),
+    click.option("--input-duplicates", is_flag=True, help="Feed every twentieth record twice."),
+    click.option("--output-topic", metavar="TOPIC", help="Look for the id of each input in this topic."),
+    click.option("--output-command", metavar="COMMAND", help="Look for the ids in what this command prints, one line for each record."),
+    click.option(
+        "--guarantee",
+        type=click.Choice(["at-least-once", "at-most-once", "exactly-once"]),
+        default="at-least-once",
+        show_default=True,
+        help="How often each input must be in the output.",
+    ),
+    click.option("--ordered", is_flag=True, help="The output must keep the order of each key's inputs."),
+    click.option("--instances", type=click.IntRange(1, MAX_INSTANCES), default=1, help="With --run: start the command this many times."),
+    click.option(
+        "--crash/--no-crash",
+        default=None,
+        help="Whether the default faults kill, restart and pause the application. Default: with --instances or --input-topic.",
+    ),
+    click.option("--topics", metavar="TOPIC", multiple=True, help="With --run: create this topic first. Repeat the option for more."),
+    click.option("--setup", metavar="COMMAND", help="With --run: run this before the application, for example to empty its database."),
+    click.option("--verify", metavar="COMMAND", help="With --run: run this check on the healed cluster. It must exit with 0."),
+    click.option("--fail-on", type=click.Choice(["error", "warning"]), default="error", help="With --run: the findings that fail the run."),
+    click.option(
+        "--allow",
+        metavar="FINDING[:CLIENT]",
+        multiple=True,
+        help="With --run: do not fail for this finding, of all clients or of one client id. Repeat the option for more.",
+    ),
+    click.option(
+        "--catch-up",
+        type=click.FloatRange(1, 3_600),
+        default=60.0,
+        metavar="SECONDS",
+        show_default=True,
+        help="With --run: the longest wait for the application after the last fault.",
+    ),
+    click.option(
+        "--seeds", type=click.IntRange(1, 1_000), default=1, metavar="COUNT", help="With --run: run this many seeds from --seed on."
+    ),
+    click.option("--advertise", metavar="HOST", help="With --run: the address at which an application in a container reaches the brokers."),
+    click.option(
+        "--port", type=click.IntRange(1, 65_499), help="With --run: the first of the application's ports, one for each node and instance."
+    ),
+)
 
 
 def application_options(command: F) -> F:
-    """Adds the options to the command. Its function gets them as `application`, `verify` and `fail_on`."""
-    options = [
-        click.option(
-            "--run",
-            "application",
-            metavar="COMMAND",
-            help="Run this shell command under faults instead of the built-in clients, and check it by what the brokers observe. "
-            "It gets the brokers' addresses in KAFKA_BOOTSTRAP_SERVERS.",
-        ),
-        click.option("--verify", metavar="COMMAND", help="With --run: run this check on the healed cluster. It must exit with 0."),
-        click.option(
-            "--fail-on", type=click.Choice(["error", "warning"]), default="error", help="With --run: the findings that fail the run."
-        ),
-    ]
-    for option in reversed(options):
+    """Adds the options to the command."""
+    for option in reversed(_OPTIONS):
         command = option(command)
     return command
 
 
+def given_options(context: click.Context) -> set[str]:
+    """Returns the names of the options that the command line or the file has."""
+    return {name for name in context.params if context.get_parameter_source(name) is not ParameterSource.DEFAULT}
+
+
 def check_application_options(context: click.Context) -> None:
     """Raises a usage error for an option that the run would ignore."""
-    given, names = _given(context), {each.name: each.opts[0] for each in context.command.params}
+    given, names = given_options(context), {each.name: each.opts[0] for each in context.command.params}
+    for name, needed in _NEEDS.items():
+        if name in given and given.isdisjoint(needed):
+            raise click.UsageError(f"{names[name]} needs {' or '.join(names[each] for each in needed)}.")
     if "application" not in given:
-        for name in sorted(given & {"verify", "fail_on"}):
-            raise click.UsageError(f"{names[name]} needs --run.")
         return
-    for name in ("application", "verify"):
+    for name in ("application", "setup", "verify", "output_command"):
         if name in given and not context.params[name].strip():
             raise click.UsageError(f"{names[name]} needs a command, but it is empty.")
     for name in sorted(given.intersection(_FOR_BUILT_IN_CLIENTS)):
         raise click.UsageError(f"{names[name]} cannot be combined with --run, which starts no built-in clients or load.")
+    for one, other in (("input_template", "input_file"), _OUTPUTS):
+        if one in given and other in given:
+            raise click.UsageError(f"{names[one]} cannot be combined with {names[other]}. Choose one of them.")
+    for name in ("input_rate", "catch_up"):
+        if name in given and math.isnan(context.params[name]):
+            raise click.UsageError(f"{names[name]} needs a number.")
     if context.params["cluster"] or context.params["system"] != "raftkafka":
         raise click.UsageError(
             "--run needs its own raftkafka brokers to record the clients, so it cannot be combined with --name or --system."
         )
 
 
-def run_application_test(context: click.Context, options: Options) -> int:
-    """Executes the run, prints its report and returns the exit code. Raises `ChaosError`."""
-    from jepsen_like.application.findings import Severity
-    from jepsen_like.application.reports.text_report import report_text
-    from jepsen_like.application.running.run import Application, run_application
+def application_of(context: click.Context) -> Application:
+    """Returns the settings of a run, and reads its input file. Raises a usage error."""
+    from jepsen_like.application.settings import Application
+    from raftkafka.cluster.advertising import checked_host
+    from raftkafka.cluster.layout import ClusterError
 
-    given = _given(context)
-    if "time_s" not in given and not options.script:
-        options = attrs.evolve(options, time_s=LIKE_KAFKA_TIME_S if options.like_kafka else DEFAULT_TIME_S)
-    application = Application(
-        command=context.params["application"],
-        verify=context.params["verify"],
-        fail_on=Severity(context.params["fail_on"]),
+    values, given = context.params, given_options(context)
+    _check_topics(values)
+    try:
+        host = None if values["advertise"] is None else checked_host(values["advertise"])
+    except ClusterError as error:
+        raise click.UsageError(f"--advertise: {error}") from None
+    return Application(
+        command=values["application"],
+        directory=values["config"] and values["config"].absolute().parent,
+        setup=values["setup"],
+        verify=values["verify"],
+        fails_on_warnings=values["fail_on"] == "warning",
+        allowed=[_allowance(each) for each in values["allow"]],
         has_own_faults=not given.isdisjoint(_FAULT_CHOICES),
+        instances=values["instances"],
+        may_crash=not given.isdisjoint(("instances", "input_topic")) if values["crash"] is None else values["crash"],
+        topics=values["topics"],
+        input=_input(values),
+        output=_output(values),
+        catch_up_s=values["catch_up"],
+        advertised_host=host,
+        first_port=values["port"],
     )
-    report, directory = run_application(application, options)
-    click.echo(f"{report_text(report)}\n{directory / 'report.html'}")
-    return report.verdict.exit_code
 
 
-def _given(context: click.Context) -> set[str]:
-    return {name for name in context.params if context.get_parameter_source(name) is not ParameterSource.DEFAULT}
+def _check_topics(values: dict[str, Any]) -> None:
+    from raftkafka.base.errors import ApiError
+    from raftkafka.base.ids import INTERNAL_TOPICS
+    from raftkafka.controller.topics.creation import validate_topic_name
+
+    named = [("--input-topic", values["input_topic"]), ("--output-topic", values["output_topic"])]
+    for option, topic in [*named, *(("--topics", each) for each in values["topics"])]:
+        try:
+            if topic is not None:
+                validate_topic_name(topic)
+        except ApiError as error:
+            raise click.UsageError(f"{option}: {error.message[:400]}.") from None
+        if topic in INTERNAL_TOPICS:
+            raise click.UsageError(f"{option}: {topic} is an internal topic.")
+    if values["output_topic"] is not None and values["output_topic"] == values["input_topic"]:
+        raise click.UsageError("the output topic must differ from the input topic.")
+
+
+def _allowance(text: str) -> tuple[str, str | None]:
+    from jepsen_like.application.kinds import NAMES
+    from raftkafka.faults.kinds import suggestion
+
+    name, colon, client_id = text.partition(":")
+    if name not in NAMES:
+        raise click.UsageError(f"--allow: there is no finding {name[:200]!r}. {suggestion(name[:200], NAMES)}They are: {', '.join(NAMES)}.")
+    return name, client_id if colon else None
+
+
+def _input(values: dict[str, Any]) -> Input | None:
+    from jepsen_like.application.inputs import DEFAULT_TEMPLATE, Input, InputRecord, InvalidInput, checked_template, read_input_file
+
+    if values["input_topic"] is None:
+        return None
+    path, template = values["input_file"], values["input_template"]
+    records: list[InputRecord] = []
+    try:
+        if path is None:
+            templates = [checked_template(DEFAULT_TEMPLATE if template is None else template)]
+        else:
+            templates, records = read_input_file(path, id_field=values["input_id"], key_field=values["input_key"])
+    except InvalidInput as error:
+        raise click.UsageError(f"{path or '--input-template'}: {error}") from None
+    if values["ordered"] and records and values["input_key"] is None:
+        raise click.UsageError("--ordered needs --input-key, because each line of the file would have a key of its own.")
+    return Input(
+        topic=values["input_topic"],
+        templates=templates,
+        records=records,
+        records_per_s=values["input_rate"],
+        poison=values["input_poison"],
+        has_duplicates=values["input_duplicates"],
+    )
+
+
+def _output(values: dict[str, Any]) -> Output | None:
+    from jepsen_like.application.settings import Guarantee, Output
+
+    if values["output_topic"] is None and values["output_command"] is None:
+        return None
+    return Output(
+        topic=values["output_topic"],
+        command=values["output_command"],
+        guarantee=Guarantee(values["guarantee"]),
+        is_ordered=values["ordered"],
+    )

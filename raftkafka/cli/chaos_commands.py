@@ -12,7 +12,8 @@ import click
 from click.core import ParameterSource
 
 from raftkafka.base.advice import own_name
-from raftkafka.cli.application_options import application_options, check_application_options, run_application_test
+from raftkafka.cli.application_options import application_options, check_application_options
+from raftkafka.cli.application_runs import run_application_tests
 from raftkafka.cli.fault_options import fault_list, fixed_plan, overlap_option, scenario_option
 from raftkafka.cli.setting_options import like_kafka_option, set_option
 from raftkafka.cluster.output_files import writable_folder
@@ -37,7 +38,7 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
     "--time",
     "time_s",
     type=click.FloatRange(min=1),
-    help="The duration in seconds. Default: 120, 20 with --run, or the length of --plan.",
+    help="The duration in seconds. Default: 120, 30 with --run, or the length of --plan.",
 )
 @click.option(
     "--faults",
@@ -102,8 +103,6 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
 @click.option("--list", "list_faults", is_flag=True, help="List the faults, their targets and the scenarios, and exit.")
 def chaos(
     application: str | None,
-    verify: str | None,
-    fail_on: str,
     time_s: float | None,
     faults: str | None,
     scenario: str | None,
@@ -128,6 +127,7 @@ def chaos(
     subscribe: bool,
     output: Path,
     list_faults: bool,
+    **_application_options: object,
 ) -> None:
     """Inject faults under client load and check consistency.
 
@@ -187,7 +187,7 @@ def chaos(
     try:
         rules_named(broken_rules)
         if application is not None:
-            sys.exit(run_application_test(click.get_current_context(), options))
+            sys.exit(run_application_tests(click.get_current_context(), options, _command_line))
         done = run_chaos(options)
     except (UnknownRule, InvalidOptions) as error:
         click.echo(str(error), err=True)
@@ -219,12 +219,18 @@ def _command_line(context: click.Context) -> str:
     for parameter in context.command.params:
         name = parameter.name or ""
         value = context.params[name]
-        if name != "seed" and context.get_parameter_source(name) is ParameterSource.DEFAULT:
+        if name == "seeds" or (name != "seed" and context.get_parameter_source(name) is not ParameterSource.COMMANDLINE):
             continue
-        if isinstance(value, dict):
+        if isinstance(value, tuple):
+            words += [f"{parameter.opts[0]} {shlex.quote(each)}" for each in value]
+        elif isinstance(value, dict):
             words += [f"{parameter.opts[0]} {shlex.quote(f'{key}={each}')}" for key, each in value.items()]
         else:
-            words += [parameter.opts[0]] if isinstance(value, bool) else [parameter.opts[0], shlex.quote(str(value))]
+            words += (
+                [(parameter.opts if value else parameter.secondary_opts)[0]]
+                if isinstance(value, bool)
+                else [parameter.opts[0], shlex.quote(str(value))]
+            )
     return " ".join(words)
 
 

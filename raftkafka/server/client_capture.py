@@ -25,12 +25,11 @@ import msgpack
 from raftkafka.base.capture_file import CAPTURE_DIR_KEY, SUFFIX, EntryKind, append_entry
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import ApiError, DecodeError, DiskError
-from raftkafka.base.ids import PartitionKey
+from raftkafka.base.ids import INTERNAL_TOPICS, PartitionKey
 from raftkafka.broker.effects import CloseConnection, Flush, NodeEffect
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
-from raftkafka.broker.requests.auto_topic_creation import is_internal
 from raftkafka.protocol.api_keys import FETCH_KEY, PRODUCE_KEY, ApiKey
 from raftkafka.protocol.framing import RequestHeader, frames_of, read_message, read_request_body, read_request_header, read_response_header
 from raftkafka.protocol.messages.fetch import FetchResponse
@@ -45,6 +44,8 @@ SERVING_EVERY_MS = 50
 """The resolution with which a reader can tell when a killed, paused or isolated leader stopped serving."""
 _READ_BYTES = 1 << 20
 
+_SKIPPED_TOPICS = INTERNAL_TOPICS - {"__consumer_offsets"}
+"""The markers in the offsets topic show whether a transaction's offsets were committed."""
 _REQUEST_ONLY_KEYS = frozenset({ApiKey.API_VERSIONS, ApiKey.METADATA, ApiKey.FIND_COORDINATOR})
 _CAPTURED_KEYS = _REQUEST_ONLY_KEYS | {
     ApiKey.PRODUCE,
@@ -114,6 +115,7 @@ class ClientCapture:
         client = self._clients.get(connection)
         if client is None:
             client = self._clients[connection] = _Client(next(self._numbers))
+            self._add(EntryKind.OPENED, connection.listener.encode(), client)
         if header.api_key not in _REQUEST_ONLY_KEYS and (header.api_key != PRODUCE_KEY or _expects_response(header, frame)):
             client.awaited[header.correlation_id] = header
         self._add(EntryKind.REQUEST, frame, client)
@@ -154,7 +156,9 @@ class ClientCapture:
             return False
         # The replicas may need several steps to apply an image.
         self._scanned_image = services.image if services.has_assumed_roles and services.replicas.has_applied_all else None
-        leading = {key: each for key, each in services.replicas.hosted.items() if each.leader is not None and not is_internal(each.topic)}
+        leading = {
+            key: each for key, each in services.replicas.hosted.items() if each.leader is not None and each.topic not in _SKIPPED_TOPICS
+        }
         for key in [key for key in self._led if key not in leading]:
             del self._led[key]
             self._add(EntryKind.RESIGNED, msgpack.packb(key))
@@ -164,7 +168,7 @@ class ClientCapture:
             if key not in self._led or self._led[key].epoch != epoch:
                 start_offset = dict(epochs).get(epoch, partition.log.log_end_offset)
                 self._led[key] = _LedPartition(partition=partition, epoch=epoch, end_offset=start_offset)
-                self._add(EntryKind.LEADING, msgpack.packb([partition.topic, *key, epoch, epochs]))
+                self._add(EntryKind.LEADING, msgpack.packb([partition.topic, *key, epoch, epochs, len(partition.leader.followers) + 1]))
         return True
 
     def _record_appends(self) -> None:
@@ -176,7 +180,11 @@ class ClientCapture:
             headers = []
             with contextlib.suppress(ApiError):  # the log is offline
                 while (read := log.read(max(led.end_offset, log.log_start_offset), max_bytes=_READ_BYTES)).size_bytes:
-                    headers += [bytes(data[at : at + HEADER_SIZE]) for data in read.records for at, _ in batches(data)]
+                    headers += [
+                        bytes(data[at : at + (header.size_bytes if header.is_control else HEADER_SIZE)])
+                        for data in read.records
+                        for at, header in batches(data)
+                    ]
                     led.end_offset = read.next_offset
             led.end_offset = log.log_end_offset
             self._add(EntryKind.APPENDED, msgpack.packb([*key, headers]))

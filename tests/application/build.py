@@ -2,39 +2,45 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 
 from jepsen_like.application.analysis import Criteria, Ending, Verdict, analyze
+from jepsen_like.application.logs import OFFSETS_TOPIC
 from jepsen_like.application.observations import (
     Broker,
     Commit,
     Connection,
     Delivery,
+    End,
     FaultSpan,
     Leadership,
     Lookup,
+    Marker,
     MemberAction,
     MemberEvent,
     Observations,
     Partition,
     Position,
+    Process,
     Request,
     Send,
 )
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.storage.record_batch import Record, build_batch, read_header
 
-ORDERS = Partition("orders", 0)
+ORDERS, INVOICES = Partition("orders", 0), Partition("invoices", 0)
 
 
 class Run:
     """A run of 100 s with one partition, which node 1 leads at first, and a fault from 10 s to 15 s."""
 
     def __init__(self) -> None:
-        self.fault = FaultSpan(kind="kill", text="kill node 1", at_s=10, until_s=15)
+        self.fault = FaultSpan(kind="kill", text="kill node 1", at_s=10, until_s=15, nodes=(1,))
         self.seen = Observations(end_s=100, faults=[self.fault])
         self.seen.leaderships.append(Leadership(partition=ORDERS, broker=Broker(1), epoch=0, epochs=[(0, 0)], at_s=0))
         self.end_offset = 0
+        self._other_ends: Counter[Partition] = Counter()
 
     @property
     def leader(self) -> Leadership:
@@ -44,7 +50,7 @@ class Run:
         return analyze(self.seen, ending or Ending(), criteria or Criteria())
 
     def found(self) -> dict[str, int]:
-        """Returns the count of each kind of finding."""
+        """Returns the count of each kind of finding. Unless a test sets `healed_s`, the run ends without waiting for the clients."""
         return {each.kind.name: each.count for each in self.verdict().findings}
 
     def elect(self, at_s: float, node: int, *, lost_s: float = 10, keeps: int | None = None, epochs: Sequence[Sequence[int]] = ()) -> None:
@@ -65,7 +71,7 @@ class Run:
     def send(
         self,
         at_s: float,
-        values: str,
+        values: Sequence[str],
         *,
         created_s: Sequence[float] = (),
         acks: int = -1,
@@ -76,28 +82,54 @@ class Run:
         sequence: int = -1,
         is_transactional: bool = False,
         client: str = "app",
+        key: bytes | None = None,
+        partition: Partition = ORDERS,
     ) -> None:
-        """Sends one record for each letter in `values`."""
+        """Sends one record for each letter or item in `values`."""
         times = created_s or [at_s] * len(values)
-        records = [Record(0, int(created * 1000), None, value.encode()) for created, value in zip(times, values, strict=True)]
+        records = [Record(0, int(created * 1000), key, value.encode()) for created, value in zip(times, values, strict=True)]
         producer_id = 7 if sequence >= 0 else -1
         batch = build_batch(records, producer_id=producer_id, base_sequence=sequence, is_transactional=is_transactional)
         self.seen.sends.append(
             Send(
                 client=client,
                 connection=self.request(at_s, ApiKey.PRODUCE, client=client, connection=connection, error=error),
-                partition=ORDERS,
+                partition=partition,
                 at_s=at_s,
                 acks=acks,
                 header=read_header(batch),
                 batch=batch,
                 responded_s=at_s + 0.001 if responds and acks else None,
                 error=error,
-                offset=self.end_offset if stored else None,
+                offset=self._append(partition, len(values)) if stored else None,
                 leader_epoch=self.leader.epoch,
             )
         )
-        self.end_offset += len(values) if stored else 0
+
+    def _append(self, partition: Partition, count: int) -> int:
+        """Returns the first of the offsets that it takes."""
+        if partition == ORDERS:
+            self.end_offset += count
+            return self.end_offset - count
+        self._other_ends[partition] += count
+        return self._other_ends[partition] - count
+
+    def feed(self, at_s: float, values: Sequence[str]) -> None:
+        """Produces input as the run does."""
+        self.send(at_s, values)
+        self.seen.requests.pop()
+        self.seen.inputs.append(self.seen.sends.pop())
+
+    def end_transaction(self, at_s: float, *, commits: bool, partition: Partition = INVOICES) -> None:
+        self.request(at_s, ApiKey.END_TXN, connection=70)
+        for each in (partition, Partition(OFFSETS_TOPIC, 0)):
+            offset = self._append(each, 1)
+            self.seen.markers.append(Marker(partition=each, at_s=at_s, offset=offset, leader_epoch=0, producer_id=7, is_commit=commits))
+
+    def restart(self, at_s: float) -> None:
+        """Kills the application, and starts it again a second later."""
+        self.seen.processes[:] = [Process(instance=1, at_s=0, until_s=at_s, end=End.KILLED), Process(instance=1, at_s=at_s + 1)]
+        self.seen.faults.append(FaultSpan(kind="kill-instance", text="kill instance 1", at_s=at_s - 0.1, until_s=at_s + 2, instance=1))
 
     def fetch(self, at_s: float, offset: int, end_offset: int | None = None, *, client: str = "app", error: int = 0) -> None:
         where = self.request(at_s, ApiKey.FETCH, client=client, connection=50, error=error)
@@ -111,7 +143,14 @@ class Run:
         self.request(at_s, ApiKey.OFFSET_COMMIT, client=client, connection=60)
         self.seen.commits.append(
             Commit(
-                client=client, group="g", partition=ORDERS, at_s=at_s, offset=offset, is_member=is_member, is_transactional=is_transactional
+                client=client,
+                group="g",
+                partition=ORDERS,
+                at_s=at_s,
+                offset=offset,
+                is_member=is_member,
+                is_transactional=is_transactional,
+                producer_id=7 if is_transactional else -1,
             )
         )
 
@@ -140,3 +179,11 @@ class Run:
         """Joins the group and reads its committed offset."""
         self.member(at_s, MemberAction.JOIN, f"m{generation}", generation, client=client)
         self.lookup(at_s + 0.01, resumes_at, group="g", client=client)
+
+
+def working() -> Run:
+    """Returns a run whose producer works before, during and after the fault."""
+    run = Run()
+    for at_s, value in ((9.5, "a"), (12, "b"), (20, "c")):
+        run.send(at_s, value)
+    return run

@@ -9,7 +9,8 @@ from typing import cast
 
 import pytest
 
-from jepsen_like.application.capture_reader import decode_captures, read_captures
+from jepsen_like.application import capture_reader
+from jepsen_like.application.capture_files import LiveCaptures, decode_captures, read_captures
 from jepsen_like.application.observations import Broker
 from raftkafka.base.errors import DiskError, ErrorCode
 from raftkafka.broker.node import BrokerNode
@@ -86,6 +87,26 @@ def test_capture_that_reaches_its_limit_says_so_and_the_node_continues(tmp_path:
     seen = read_captures(tmp_path)
     assert len(seen.sends) == 1
     assert "Node 1 stopped recording" in seen.gaps[0]
+
+
+def test_analysis_stops_at_its_limit_and_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    one, _ = captured(tmp_path)
+    monkeypatch.setattr(capture_reader, "MAX_OBSERVATIONS", 5)
+    for _ in range(10):
+        one.request(produce_request(), ProduceResponse, version=9)
+    seen = read_captures(tmp_path)
+    assert (len(seen.sends), len(seen.gaps), "limit of 5 requests" in seen.gaps[0]) == (3, 1, True)
+
+
+def test_listener_tells_the_instances_from_each_other_and_from_the_run(tmp_path: Path) -> None:
+    one, _ = captured(tmp_path)
+    live = LiveCaptures(tmp_path, {"OTHER": 1, "PLAINTEXT": 2}, kept_topic=None)
+    for count in (1, 2):
+        one.request(produce_request(), ProduceResponse, version=9)
+        with live.now() as seen:
+            assert [(each.client, each.is_acknowledged) for each in seen.sends] == [("test (instance 2)", True)] * count
+    seen = read_captures(tmp_path, {"OTHER": 1})
+    assert (seen.requests, seen.sends, len(seen.inputs)) == ([], [], 2)
 
 
 def test_missing_directory_is_reported(tmp_path: Path) -> None:

@@ -118,7 +118,7 @@ def test_rebalance_delivers_uncommitted_records_again_which_is_only_a_warning(ru
     verdict = run.verdict()
     (finding,) = verdict.findings
     assert (finding.kind.name, finding.client, finding.faults) == ("redelivered-after-rebalance", "second", [(run.fault, 3)])
-    assert verdict.exit_code == 0
+    assert not verdict.criteria.fails(finding)
 
 
 def test_seek_and_repeated_fetch_are_no_redelivery(run: Run) -> None:
@@ -186,4 +186,15 @@ def test_member_that_disconnects_without_leaving_has_crashed(last_action: Member
     run = Run()
     run.member(1, MemberAction.JOIN)
     run.seen.closed_s[run.member(29, last_action)] = closed_s
+    assert run.found() == expected
+
+
+@pytest.mark.parametrize(("behind", "expected"), [([1] * 8, {"commit-too-low": 8}), ([1] * 7 + [0], {}), ([1] * 3, {}), ([2] * 8, {})])
+def test_commits_are_too_low_only_if_none_ever_covers_the_last_record(behind: list[int], expected: dict[str, int]) -> None:
+    run = Run()
+    run.join(1)
+    for number, each in enumerate(behind, 1):
+        run.feed(1 + number, "abc")
+        run.fetch(1.1 + number, 3 * number - 3, 3 * number)
+        run.commit(1.2 + number, 3 * number - each)
     assert run.found() == expected

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from jepsen_like.application import findings, producers
+from jepsen_like.application import kinds
+from jepsen_like.application.checks import producers
 from jepsen_like.application.observations import FaultSpan
 from raftkafka.base.errors import ErrorCode
 from tests.application.build import Run
 
 
-@pytest.mark.parametrize(
-    ("acks", "kind"), [(1, findings.LOST_WITH_ACKS_1), (-1, findings.LOST_WITH_ACKS_ALL), (0, findings.LOST_WITH_ACKS_0)]
-)
-def test_truncated_records_are_lost_and_the_advice_depends_on_acks(acks: int, kind: findings.Kind) -> None:
+@pytest.mark.parametrize(("acks", "kind"), [(1, kinds.LOST_WITH_ACKS_1), (-1, kinds.LOST_WITH_ACKS_ALL), (0, kinds.LOST_WITH_ACKS_0)])
+def test_truncated_records_are_lost_and_the_advice_depends_on_acks(acks: int, kind: kinds.Kind) -> None:
     run = Run()
     run.send(5, "ab", acks=acks)
     run.send(10.1, "cde", acks=acks)
@@ -24,11 +23,11 @@ def test_truncated_records_are_lost_and_the_advice_depends_on_acks(acks: int, ki
     assert "offset 2 of orders-0 (value 'c')" in finding.example
 
 
-def test_truncated_record_without_an_acknowledgement_is_not_a_loss() -> None:
+def test_truncated_record_without_an_acknowledgement_is_not_an_acknowledged_loss() -> None:
     run = Run()
     run.send(10.1, "a", responds=False)
     run.elect(11, 2, keeps=0)
-    assert run.found() == {}
+    assert run.found() == {"rejected-records-dropped": 1}
 
 
 def test_truncated_record_that_the_client_sent_again_is_neither_lost_nor_duplicated() -> None:
@@ -69,7 +68,7 @@ def test_retry_in_a_larger_batch_is_a_duplicate(created_s: tuple[float, ...]) ->
     run.send(11, "ab", responds=False)
     run.send(12, "abc", created_s=created_s, connection=2)
     (finding,) = run.verdict().findings
-    assert (finding.kind, finding.faults) == (findings.DUPLICATED, [(run.fault, 2)])
+    assert (finding.kind, finding.faults) == (kinds.DUPLICATED, [(run.fault, 2)])
     assert "stored offset 0" in finding.example
     assert "stored at offset 2" in finding.example
 
@@ -108,7 +107,7 @@ def test_idempotent_producer_that_sends_again_is_not_told_to_enable_idempotence(
     run = Run()
     run.send(11, "a", sequence=0, responds=False)
     run.send(12, "a", sequence=1, connection=2)
-    assert [each.kind for each in run.verdict().findings] == [findings.RESENT]
+    assert [each.kind for each in run.verdict().findings] == [kinds.RESENT]
 
 
 def test_repeated_transaction_is_no_duplicate() -> None:

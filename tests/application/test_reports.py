@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
 
-from jepsen_like.application.analysis import LIMITS, Criteria, Ending, Result, Verdict
-from jepsen_like.application.findings import Severity
+from jepsen_like.application import kinds
+from jepsen_like.application.analysis import LIMITS, Criteria, Ending, Verdict
+from jepsen_like.application.kinds import Severity
+from jepsen_like.application.libraries import REMEDIES
+from jepsen_like.application.observations import Client, End, Process
 from jepsen_like.application.reports.ci_reports import report_json, report_junit
 from jepsen_like.application.reports.html_report import report_page
 from jepsen_like.application.reports.report import Report
 from jepsen_like.application.reports.text_report import report_text
-from raftkafka.protocol.api_keys import ApiKey
-from tests.application.build import Run
+from tests.application.build import Run, working
 
 
 def report_of(verdict: Verdict) -> Report:
@@ -23,15 +26,10 @@ def report_of(verdict: Verdict) -> Report:
 
 def losing(client: str = "app") -> Report:
     run = Run()
+    run.seen.traits[client] = {"library": {"librdkafka 2.16"}}
     run.send(10.1, "a", acks=1, client=client)
     run.elect(11, 2, keeps=0)
     return report_of(run.verdict())
-
-
-def working() -> Run:
-    run = Run()
-    run.send(20, "a")
-    return run
 
 
 def test_every_report_names_the_fault_an_example_and_the_setting() -> None:
@@ -55,35 +53,54 @@ def test_client_id_stays_text() -> None:
 
 
 @pytest.mark.parametrize(
-    ("ending", "criteria", "exit_code", "failures", "errors"),
+    ("end", "ending", "criteria", "exit_code", "failures", "errors"),
     [
-        (Ending(), Criteria(), 0, "0", "0"),
-        (Ending(exit_code=0), Criteria(), 0, "0", "0"),
-        (Ending(exit_code=-9), Criteria(), 1, "1", "0"),
-        (Ending(verify_failure="It exited with code 1."), Criteria(), 1, "1", "0"),
-        (Ending(killed_after_s=10), Criteria(), 0, "0", "0"),
-        (Ending(killed_after_s=10), Criteria(fail_on=Severity.WARNING), 1, "1", "0"),
-        (Ending(doubts=["Interrupted."]), Criteria(), 3, "0", "1"),
-        (Ending(exit_code=1, doubts=["Interrupted."]), Criteria(), 1, "1", "0"),
+        ((End.STOPPED, 143), Ending(), Criteria(), 0, "0", "0"),
+        ((End.STOPPED, 1), Ending(), Criteria(), 1, "1", "0"),
+        ((End.EXITED, 0), Ending(), Criteria(), 0, "0", "0"),
+        ((End.EXITED, -9), Ending(), Criteria(), 1, "1", "0"),
+        ((End.EXITED, -9), Ending(), Criteria(allowed=[("application-crashed", None)]), 0, "0", "0"),
+        ((End.STOPPED, 0), Ending(verify_failure="It exited with code 1."), Criteria(), 1, "1", "0"),
+        ((End.STOPPED, None), Ending(), Criteria(), 0, "0", "0"),
+        ((End.STOPPED, None), Ending(), Criteria(fail_on=Severity.WARNING), 1, "1", "0"),
+        ((End.STOPPED, 0), Ending(doubts=["Interrupted."]), Criteria(), 3, "0", "1"),
+        ((End.EXITED, 1), Ending(doubts=["Interrupted."]), Criteria(), 1, "1", "0"),
     ],
 )
-def test_exit_code_and_junit_agree(ending: Ending, criteria: Criteria, exit_code: int, failures: str, errors: str) -> None:
-    verdict = working().verdict(ending, criteria)
+def test_exit_code_and_junit_agree(
+    end: tuple[End, int | None], ending: Ending, criteria: Criteria, exit_code: int, failures: str, errors: str
+) -> None:
+    run = working()
+    run.seen.processes.append(Process(instance=1, at_s=0, until_s=100, end=end[0], exit_code=end[1]))
+    verdict = run.verdict(ending, criteria)
     suites = ElementTree.fromstring(report_junit(report_of(verdict)))
     assert (verdict.exit_code, suites.get("failures"), suites.get("errors")) == (exit_code, failures, errors)
 
 
-def test_application_that_was_not_tested_does_not_pass() -> None:
-    silent, early, unrecorded = Run(), Run(), working()
-    silent.request(20, ApiKey.METADATA)
-    early.send(1, "a")
-    unrecorded.seen.gaps.append("Node 1 stopped recording.")
-    assert [run.verdict().result for run in (silent, early, unrecorded)] == [Result.UNKNOWN] * 3
-    assert early.verdict(criteria=Criteria(needs_faults=False)).result is Result.PASSED
-
-
-def test_queries_of_the_run_itself_get_no_section() -> None:
+def test_finding_can_be_allowed_for_one_client_id_in_all_its_instances() -> None:
     run = working()
-    run.request(21, ApiKey.METADATA, client="raftkafka-cluster")
-    run.send(22, "b", client="raftkafka-producer")
-    assert [each.client for each in run.verdict().clients] == ["app", "raftkafka-producer"]
+    run.seen.clients["mail (instance 2)"] = Client("mail", 2)
+    run.send(30, "d", acks=1, client="mail (instance 2)")
+    run.elect(31, 2, keeps=3, lost_s=30.5)
+    name = "acknowledged-records-lost"
+    assert [run.verdict(criteria=Criteria(allowed=[(name, each)])).exit_code for each in (None, "mail", "app")] == [0, 0, 1]
+    (finding,) = json.loads(report_json(report_of(run.verdict(criteria=Criteria(allowed=[(name, "mail")])))))["findings"]
+    assert (finding["client_id"], finding["instance"], finding["allowed"]) == ("mail", 2, True)
+
+
+def test_advice_has_the_settings_of_the_recognized_library_only() -> None:
+    run = Run()
+    run.seen.traits["app"] = {"library": {"kgo 1.22"}}
+    run.send(10.1, "a", acks=1)
+    run.elect(11, 2, keeps=0)
+    text = report_text(report_of(run.verdict()))
+    assert ("kgo.AllISRAcks" in text, "librdkafka" in text) == (True, False)
+
+
+def test_every_remedy_has_settings() -> None:
+    assert {each.remedy for each in vars(kinds).values() if isinstance(each, kinds.Kind)} - {""} == set(REMEDIES)
+
+
+def test_manual_lists_every_finding() -> None:
+    manual = (Path(__file__).parents[2] / "docs/chaos/chaos.md").read_text()
+    assert [name for name in kinds.NAMES if f"`{name}`" not in manual] == []

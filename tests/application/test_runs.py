@@ -23,6 +23,7 @@ from raftkafka.cluster.apache_kafka import java_command
 from raftkafka.cluster.waiting import wait_until
 from tests.application.test_process import has_exited
 from tests.chaos.test_runs import TIMEOUT_S, chaos, command, environment, nodes_of, report_folder
+from tests.installation.network import CLIENT, Network, why_unavailable
 
 pytestmark = pytest.mark.slow
 
@@ -61,7 +62,7 @@ def test_example_service_is_reported_for_its_three_mistakes(tmp_path: Path) -> N
     done = chaos(tmp_path, "--run", example("service.py"), "--time", "8")
     assert done.returncode == 1, done.stdout + done.stderr
     errors = errors_of(report_of(tmp_path))
-    assert set(errors) == {
+    assert set(errors) - {("checkout", "reordered-by-retry")} == {
         ("checkout", "acknowledged-records-lost"),
         ("checkout", "duplicated-by-retry"),
         ("billing", "commit-skips-records"),
@@ -121,6 +122,8 @@ def test_apache_console_clients_are_judged_by_their_settings(tmp_path: Path) -> 
     [
         (["--run", "true"], 3, "UNKNOWN. No client produced or fetched"),
         (["--run", "echo no database; exit 5", "--verify", "exit 4"], 1, "(?s)code 5. Its last output was: no database.*code 4"),
+        (["--setup", 'echo made > "$RAFTKAFKA_SCRATCH/f"', "--run", 'cat "$RAFTKAFKA_SCRATCH/f"; exit 5'], 1, "last output was: made"),
+        (["--setup", "exit 6", "--run", "true"], 3, "the --setup command exited with code 6"),
         (["--run", "./no-such-program"], 2, "could not be started"),
     ],
 )
@@ -154,11 +157,60 @@ def test_interrupted_run_leaves_no_process_and_no_data(tmp_path: Path, number: s
         (["--run", "true", "--system", "kafka"], "cannot be combined with --name or --system"),
         (["--run", "true", "--faults", "kil"], "Did you mean kill?"),
         (["--run", "true", "--set", "no.such.key=1"], "no.such.key"),
+        (["--run", "true", "--allow", "duplicate-by-retry"], "Did you mean duplicated-by-retry?"),
+        (["--run", "true", "--output-topic", "b"], "--output-topic needs --input-topic"),
+        (["--run", "true", "--input-topic", "a", "--ordered"], "--ordered needs --output-topic or --output-command"),
+        (["--run", "true", "--input-topic", "a b"], "--input-topic: Topic name is invalid"),
+        (["--run", "true", "--input-topic", "a", "--output-topic", "a"], "must differ"),
+        (["--run", "true", "--input-topic", "a", "--input-template", "{}"], "must contain {id}"),
+        (["--run", "true", "--advertise", "0.0.0.0"], "clients cannot connect to 0.0.0.0"),
+        (["--run", "true", "--faults", "kill-instance i2"], "there is no such instance"),
+        (["--faults", "kill-instance"], "works only with `raftkafka chaos --run`"),
     ],
 )
 def test_invalid_options_exit_2_and_leave_no_report(tmp_path: Path, arguments: list[str], text: str) -> None:
     result = CliRunner().invoke(commands, ["chaos", "--output", str(tmp_path), *arguments])
     assert (result.exit_code, text in result.output, os.listdir(tmp_path)) == (2, True, []), result.output
+
+
+@pytest.mark.cluster
+@pytest.mark.long
+def test_application_in_another_network_namespace_is_checked_from_a_file_and_replayed(tmp_path: Path) -> None:
+    if reason := why_unavailable():
+        pytest.skip(f"network namespaces cannot be created: {reason}")
+    (tmp_path / "orders.jsonl").write_text("".join(f'{{"id": "order-{number}"}}\n' for number in range(300)))
+    (tmp_path / "first.plan").write_text("500 ms +1000 kill leader\n")
+    with Network(tmp_path) as network:
+        network.add_host("container", "10.0.0.2")
+        copier = shlex.join(
+            map(str, network.on("container", "env", "FIXED=1", sys.executable, ROOT / "tests/applications/missing-flush/app.py"))
+        )
+        (tmp_path / "chaos.toml").write_text(
+            f"run = {json.dumps(copier)}\nadvertise = '10.0.0.100'\nport = 9192\n"
+            "[input]\ntopic = 'orders'\nfile = 'orders.jsonl'\n[output]\ntopic = 'invoices'\n"
+        )
+        plan, faults = tmp_path / "first.plan", []
+        for name in ("first", "replay"):
+            folder = tmp_path / name
+            folder.mkdir()
+            run = network.on(CLIENT, *command(folder, "--config", str(tmp_path / "chaos.toml"), "--plan", str(plan)))
+            done = subprocess.run(run, capture_output=True, text=True, timeout=TIMEOUT_S, env=environment(folder), check=False)
+            assert done.returncode == 0, done.stdout + done.stderr
+            assert "KAFKA_BOOTSTRAP_SERVERS=10.0.0.100:9192,10.0.0.100:9193,10.0.0.100:9194" in done.stdout
+            assert "300 input records: 0 missing" in " ".join(report_of(folder)["tested"])
+            plan = report_folder(folder) / "faults.plan"
+            faults.append(plan.read_text().splitlines()[-1].split(maxsplit=3)[-1])
+    assert faults[0] == faults[1] != "kill leader"
+
+
+@pytest.mark.cluster
+def test_several_seeds_are_summarized_with_the_worst_result(tmp_path: Path) -> None:
+    marker = shlex.quote(str(tmp_path / "ran"))
+    done = chaos(tmp_path, *ONE_NODE, "--run", f"mkdir {marker}", "--seed", "4", "--seeds", "2")
+    assert done.returncode == 1, done.stdout + done.stderr
+    assert re.search(r"\n4 +unknown .*\n5 +failed .* application-crashed\n\nFAILED. Of 2 seeds: 1 failed, 1 unknown", done.stdout), (
+        done.stdout
+    )
 
 
 def test_make_passes_the_commands_on_unchanged(tmp_path: Path) -> None:

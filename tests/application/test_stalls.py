@@ -61,6 +61,13 @@ def test_stall_over_two_faults_names_the_one_with_the_longer_outage() -> None:
     assert measure_stalls(run.seen)[0].fault == run.seen.faults[1]
 
 
+def test_crash_of_the_application_is_not_the_cause_of_a_leader_change() -> None:
+    run = producing()
+    run.seen.faults[:] = [FaultSpan(kind="kill-instance", text="", at_s=10, until_s=15, instance=1)]
+    run.send(16, "d", created_s=[10])
+    assert measure_stalls(run.seen)[0].fault is None
+
+
 def test_consumer_stalls_until_it_fetches_from_the_new_leader() -> None:
     run = Run()
     run.fetch(9.8, 0)
@@ -68,7 +75,7 @@ def test_consumer_stalls_until_it_fetches_from_the_new_leader() -> None:
     run.fetch(25, 0)
     assert parts(run) == [(1, 14, 0)]
     assert run.found() == {"slow-to-notice": 1}
-    assert [run.verdict(criteria=Criteria(max_outage_s=limit)).exit_code for limit in (14, 16)] == [1, 0]
+    assert [run.verdict(criteria=Criteria(max_outage_s=limit)).findings[0].label for limit in (14, 16)] == ["error", "warning"]
 
 
 @pytest.mark.parametrize(("last_fetch_s", "leaves"), [(3, False), (9.8, True)])
@@ -107,3 +114,14 @@ def test_many_connections_are_a_storm_only_during_a_fault(at_s: float, expected:
     for number in range(150):
         run.request(at_s + number * 0.002, ApiKey.API_VERSIONS, connection=100 + number)
     assert run.found() == expected
+
+
+def test_consumer_that_a_former_leader_serves_has_not_stalled() -> None:
+    run = Run()
+    run.fetch(9.8, 0)
+    former = run.seen.positions[0].connection
+    run.elect(11, 2, lost_s=11)
+    for second in range(12, 40):
+        run.fetch(second, second - 12, second - 11)
+        run.seen.positions[-1].connection = former
+    assert parts(run) == [(0, 1, 0)]

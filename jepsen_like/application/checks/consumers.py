@@ -1,4 +1,4 @@
-"""Finds commits beyond the fetched records, records that a rebalance delivered again, and offset resets.
+"""Finds commits beyond the fetched records or one below them, records that a rebalance delivered again, and offset resets.
 
 A Fetch request does not name a group. So a group's *readers* are the client ids that joined it or read its offsets, and the group has
 fetched what any of them has fetched. Where that is ambiguous, the checks report too little rather than too much.
@@ -13,11 +13,14 @@ from itertools import accumulate, pairwise
 
 import attrs
 
-from jepsen_like.application import findings
+from jepsen_like.application import kinds
 from jepsen_like.application.checks.members import rebalance_times
 from jepsen_like.application.findings import Incident, counted, fault_during, without_coincidences
-from jepsen_like.application.observations import Commit, Delivery, Lookup, Observations, Partition, Position, Send, grouped
+from jepsen_like.application.logs import Offsets, merged
+from jepsen_like.application.observations import Commit, Delivery, Lookup, Observations, Partition, Position, grouped
 from raftkafka.base.errors import ErrorCode
+
+MIN_LOW_COMMITS = 6
 
 
 @attrs.frozen(kw_only=True)
@@ -31,7 +34,7 @@ class _Reading:
     deliveries: Sequence[Delivery]
     resumes: Sequence[Lookup]
     listed: Sequence[Lookup]
-    log: _Log
+    log: Offsets
 
 
 @attrs.frozen
@@ -50,15 +53,16 @@ def check_consumers(seen: Observations) -> list[Incident]:
     positions = grouped(seen.positions, lambda each: each.partition)
     deliveries = grouped(seen.deliveries, lambda each: each.partition)
     lookups = grouped(seen.lookups, lambda each: each.partition)
-    sends = grouped(seen.sends, lambda each: each.partition)
+    sends = grouped((*seen.inputs, *seen.sends), lambda each: each.partition)
     rebalances = rebalance_times(seen)
     skips: list[_Skip] = []
     others: list[Incident] = []
+    readings: list[_Reading] = []
     for partition in sorted({*commits, *positions}):
         fetchers = {each.client for each in positions[partition]}
         users = {(each.client, each.group) for each in commits[partition]}
         users |= {(each.client, each.group) for each in lookups[partition] if each.group is not None}
-        log = _Log(sends[partition])
+        log = Offsets(sends[partition])
         for group in sorted({group for _, group in users}):
             readers = {client for client, each in users | joined if each == group}
             reading = _Reading(
@@ -71,41 +75,16 @@ def check_consumers(seen: Observations) -> list[Incident]:
                 listed=[each for each in lookups[partition] if each.group is None and each.client in readers],
                 log=log,
             )
+            readings.append(reading)
             # A commit from outside the group comes from a tool, unless the client id reads partitions that it assigned to itself.
             skips += _skipping_commits(seen, reading, self_assigned=fetchers - members)
             if not any(client in readers & fetchers and each != group for client, each in users):
                 others += _redeliveries(seen, reading, rebalances.get(group, []))
         others += _resets(seen, positions[partition])
+    for of_group in grouped(readings, lambda each: each.group).values():
+        others += _low_commits(seen, of_group)
     losses = [each.incident for each in skips if each.has_lost_records]
     return [*losses, *without_coincidences(each.incident for each in skips if not each.has_lost_records), *others]
-
-
-class _Log:
-    """The offsets of a partition at which producers stored records. The other offsets hold transaction markers."""
-
-    def __init__(self, sends: Iterable[Send]) -> None:
-        self._spans = _merged((each.offset, each.offset + each.header.record_count) for each in sends if each.offset is not None)
-        self._starts = [start for start, _ in self._spans]
-        self._before = [0, *accumulate(end - start for start, end in self._spans)]
-        self.end_offset = self._spans[-1][1] if self._spans else 0
-
-    def count(self, start_offset: int, end_offset: int) -> int:
-        """Returns the number of records in a range."""
-        return max(0, self._count_below(end_offset) - self._count_below(start_offset))
-
-    def _count_below(self, offset: int) -> int:
-        index = bisect_right(self._starts, offset)
-        return self._before[index] - max(0, self._spans[index - 1][1] - offset) if index else 0
-
-
-def _merged(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
-    merged: list[tuple[int, int]] = []
-    for start, end in sorted(spans):
-        if merged and start <= merged[-1][1]:
-            merged[-1] = (merged[-1][0], max(end, merged[-1][1]))
-        else:
-            merged.append((start, end))
-    return merged
 
 
 class _Furthest:
@@ -154,6 +133,28 @@ def _skipping_commits(seen: Observations, reading: _Reading, *, self_assigned: s
         yield _skip(seen, reading, commit, fetched=max(0, fetched))
 
 
+def _low_commits(seen: Observations, readings: Sequence[_Reading]) -> Iterator[Incident]:
+    """A consumer that only lags is rarely exactly one record behind, and some of its commits cover all that it has fetched."""
+    low: list[Commit] = []
+    for reading in readings:
+        delivered = _Furthest((each.at_s, each.end_offset) for each in reading.deliveries)
+        ends = {each.end_offset for each in reading.deliveries}
+        for commit in reading.commits:
+            fetched = delivered.at(commit.at_s)
+            if fetched < 0 or commit.offset <= reading.deliveries[0].start_offset:
+                continue
+            behind = reading.log.count(commit.offset, fetched)
+            if not behind:
+                return
+            if behind == 1 and commit.offset + 1 in ends:
+                low.append(commit)
+    if len({(each.partition, each.offset) for each in low}) >= MIN_LOW_COMMITS:
+        for each in low:
+            example = f"At {seen.when(each.at_s)}, it had fetched offset {each.offset} of {each.partition} and nothing after it, and "
+            example += f"committed {each.offset}. No commit of group {each.group} ever covered the last fetched record."
+            yield Incident(kind=kinds.COMMIT_TOO_LOW, client=each.client, fault=None, example=example)
+
+
 def _skip(seen: Observations, reading: _Reading, commit: Commit, *, fetched: int) -> _Skip:
     """If the group later resumed at the commit and missed records, the fault that made it resume is the cause."""
     example = (
@@ -167,11 +168,11 @@ def _skip(seen: Observations, reading: _Reading, commit: Commit, *, fetched: int
         until_s = resume.at_s
         example += f" At {seen.when(resume.at_s)}, the group resumed at the commit, and it never fetched {counted(missed, 'record')}."
     fault = fault_during(seen.faults, commit.at_s, until_s)
-    return _Skip(Incident(kind=findings.COMMIT_SKIPS, client=commit.client, fault=fault, example=example), has_lost_records=missed > 0)
+    return _Skip(Incident(kind=kinds.COMMIT_SKIPS, client=commit.client, fault=fault, example=example), has_lost_records=missed > 0)
 
 
 def _never_fetched(reading: _Reading, start_offset: int, end_offset: int) -> int:
-    spans = _merged((each.start_offset, each.end_offset) for each in reading.deliveries)
+    spans = merged((each.start_offset, each.end_offset) for each in reading.deliveries)
     fetched = sum(reading.log.count(max(start, start_offset), min(end, end_offset)) for start, end in spans)
     return reading.log.count(start_offset, end_offset) - fetched
 
@@ -194,13 +195,13 @@ def _redeliveries(seen: Observations, reading: _Reading, rebalances_s: Sequence[
         since_s = deliveries[index - 2].at_s if index > 1 else reading.resumes[0].at_s
         if not rebalance or rebalances_s[rebalance - 1] <= since_s or resume.offset not in (-1, after.start_offset):
             continue
-        if _was_rewound(reading.commits, resume):
+        if _was_rewound(reading.commits, resume) or seen.has_instance_fault(before.at_s, after.at_s):
             continue
         end_offset = min(before.end_offset, max(each.end_offset for each in deliveries[index:]))
         if count := reading.log.count(after.start_offset, end_offset):
             committed = "had committed nothing" if resume.offset < 0 else f"had committed only offset {resume.offset}"
             yield Incident(
-                kind=findings.REDELIVERED,
+                kind=kinds.REDELIVERED,
                 client=after.client,
                 fault=fault_during(seen.faults, before.at_s, after.at_s),
                 count=count,
@@ -220,7 +221,7 @@ def _resets(seen: Observations, positions: Sequence[Position]) -> Iterator[Incid
         for before, after in pairwise(own):
             if before.error == ErrorCode.OFFSET_OUT_OF_RANGE and after.offset != before.offset:
                 yield Incident(
-                    kind=findings.OFFSET_RESET,
+                    kind=kinds.OFFSET_RESET,
                     client=before.client,
                     fault=fault_during(seen.faults, before.at_s, before.at_s),
                     example=f"At {seen.when(before.at_s)}, offset {before.offset} of {before.partition} was out of range, "

@@ -11,7 +11,7 @@ from itertools import pairwise
 
 import attrs
 
-from jepsen_like.application import findings
+from jepsen_like.application import kinds
 from jepsen_like.application.findings import Incident, fault_during, without_coincidences
 from jepsen_like.application.observations import MemberAction, MemberEvent, Observations, grouped
 
@@ -76,9 +76,11 @@ def _replacements(seen: Observations, memberships: Sequence[_Membership]) -> Ite
         if old is None or new.first.is_static:
             continue
         ended.remove(old)
+        if seen.has_instance_fault(old.last.at_s, new.first.at_s):
+            continue
         how = "left" if old.last.action is MemberAction.LEAVE else "was last heard from"
         yield Incident(
-            kind=findings.REBALANCES,
+            kind=kinds.REBALANCES,
             client=new.first.client,
             fault=fault_during(seen.faults, old.last.at_s, new.first.at_s),
             example=f"A member of group {new.first.group} {how} at {seen.when(old.last.at_s)}, and joined again or was replaced "
@@ -100,9 +102,9 @@ def _unchanged_generations(seen: Observations, events: Sequence[MemberEvent]) ->
         first = after[0]
         if {each.member for each in before} != {each.member for each in after}:
             changed_s = first.at_s
-        elif first.at_s - changed_s > SECOND_ROUND_S:
+        elif first.at_s - changed_s > SECOND_ROUND_S and not seen.has_instance_fault(before[-1].at_s, first.at_s):
             yield Incident(
-                kind=findings.REBALANCES,
+                kind=kinds.REBALANCES,
                 client=first.client,
                 fault=fault_during(seen.faults, before[-1].at_s, first.at_s),
                 example=f"At {seen.when(first.at_s)}, group {first.group} began generation {first.generation} with the same members.",
@@ -119,11 +121,13 @@ def _vanished(seen: Observations, memberships: Sequence[_Membership]) -> Iterato
         closed_s = seen.closed_s.get(last.connection, math.inf)
         if last.action is MemberAction.LEAVE or membership.first.is_static or closed_s > seen.end_s - EXIT_S:
             continue
+        if seen.has_instance_fault(last.at_s, closed_s) or seen.process_of(last.client, last.at_s).until_s < closed_s + EXIT_S:
+            continue
         fault = fault_during(seen.faults, closed_s, closed_s)
         if fault is not None and any(each.client == last.client and each.at_s > closed_s + 1 for each in reversed(seen.requests)):
             continue
         yield Incident(
-            kind=findings.MEMBER_VANISHED,
+            kind=kinds.MEMBER_VANISHED,
             client=last.client,
             fault=fault,
             example=f"At {seen.when(closed_s)}, member {last.member} of group {last.group} closed its connection and never returned.",

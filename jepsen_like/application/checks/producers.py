@@ -1,7 +1,4 @@
-"""Finds records that were lost after an acknowledgement, and records that a retry stored again.
-
-A batch is lost if a later leader's log has another epoch at its offset (KIP-101). That test needs no final read, so compaction, retention
-and deleted topics cannot look like a loss.
+"""Finds records that were lost after an acknowledgement, records that a retry stored again, and topics with too few replicas.
 
 A record is duplicated if an attempt to send it was stored but may have looked like a failure, and an equal record was stored afterwards.
 Some libraries give a retry new timestamps and new batch boundaries, so records are compared one by one, by key, value and headers. If a
@@ -10,24 +7,22 @@ client also sends equal records without any failure, the timestamps must match t
 
 from __future__ import annotations
 
-import contextlib
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 import attrs
 
-from jepsen_like.application import findings
-from jepsen_like.application.findings import Incident, cause_of_leader_change, cause_of_retry, counted, fault_during
+from jepsen_like.application import kinds
+from jepsen_like.application.findings import Incident, cause_of_leader_change, cause_of_retry, counted, described, fault_during
+from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import Connection, Leadership, Observations, Partition, Send, error_name, grouped
-from raftkafka.base.errors import CorruptRecord
-from raftkafka.storage.record_batch import Record, decode_records
 
 MAX_COMPARED_RECORDS = 300_000
 """The limit per client id and topic, which bounds the time of the analysis. The records that follow a failure soonest are compared."""
 IN_FLIGHT_S = 1.0
 """A client that gives up on a connection may have missed the responses to its requests of this last period."""
-_SHOWN_BYTES = 40
 
 
 @attrs.frozen(kw_only=True)
@@ -38,15 +33,15 @@ class ProducerResult:
     notes: Mapping[str, list[str]]
 
 
-def check_producers(seen: Observations) -> ProducerResult:
+def check_producers(seen: Observations, logs: Logs) -> ProducerResult:
     """Checks every batch that a client sent."""
-    leaderships = grouped(sorted(seen.leaderships, key=lambda each: each.epoch), lambda each: each.partition)
     last_request_s = {each.connection: each.at_s for each in seen.requests}
     incidents: list[Incident] = []
     notes: dict[str, list[str]] = {}
     # Transactional batches are not searched for retries, because the records of an aborted transaction are sent again by design.
-    for (client, topic), sends in grouped(seen.sends, lambda each: (each.client, each.partition.topic)).items():
-        truncated = {each: by for each in sends if (by := truncated_by(each, leaderships[each.partition])) is not None}
+    streams = grouped(seen.sends, lambda each: (each.client, each.partition.topic, seen.process_of(each.client, each.at_s)))
+    for (client, topic, _), sends in streams.items():
+        truncated = {each: by for each in sends if (by := logs.truncated_by(each)) is not None}
         retries = _find_retries(seen, [each for each in sends if not each.header.is_transactional], truncated, last_request_s)
         incidents += _lost(seen, sends, truncated, retries.copies)
         incidents += (_duplicate(seen, first, copy) for first, copy in retries.copies.items() if first not in truncated)
@@ -59,23 +54,24 @@ def check_producers(seen: Observations) -> ProducerResult:
     return ProducerResult(incidents=incidents, notes=notes)
 
 
-def truncated_by(send: Send, leaderships: Sequence[Leadership]) -> Leadership | None:
-    """Returns the first leader without a stored batch, unless the last leader has it. `leaderships` is in order of epoch."""
-    if send.offset is None:
-        return None
-    first_without = None
-    for each in reversed(leaderships):
-        if each.epoch <= send.leader_epoch:
-            break
-        # Retention removes old epochs, and such a leader says nothing about the batch.
-        epoch = next((epoch for epoch, start_offset in reversed(each.epochs) if start_offset <= send.offset), None)
-        if epoch == send.leader_epoch:
-            break
-        first_without = first_without if epoch is None else each
-    return first_without
+def check_replicas(seen: Observations, *, usual: int) -> Iterator[Incident]:
+    """Finds the application's topics with fewer replicas than is `usual` in this cluster. A fault may remove a replica for a while."""
+    used = {each.partition.topic for each in seen.sends} | {each.partition.topic for each in seen.positions}
+    for topic, leaderships in grouped(seen.leaderships, lambda each: each.partition.topic).items():
+        replicas = max(each.replicas for each in leaderships)
+        if topic in used and replicas < min(usual, 3):
+            kind = kinds.SINGLE_REPLICA if replicas == 1 else kinds.TWO_REPLICAS
+            yield Incident(kind=kind, client=None, fault=None, example=f"Topic {topic} has a replication factor of {replicas}.")
 
 
 # Retries
+
+
+class _Digest(NamedTuple):
+    """What is kept of a record, so that the memory in use does not grow with its size."""
+
+    timestamp: int
+    content: int
 
 
 @attrs.frozen(kw_only=True)
@@ -84,9 +80,8 @@ class _Copy:
 
     count: int
     send: Send
-    record: Record
-    first_offset: int
-    """The offset of that record in the earlier batch."""
+    index: int
+    """The position of that record in the earlier batch."""
     second_offset: int
 
 
@@ -111,7 +106,7 @@ def _find_retries(
     if not doubtful:
         return _Retries()
     compared = _closest(stored, list(doubtful))
-    records_of = {each: _records(each) for each in compared}
+    records_of = {each: _digests(each) for each in compared}
     failed = [each for each in compared if each in doubtful]
     repeats = _has_equal_records([records_of[each] for each in compared if each not in doubtful], [records_of[each] for each in failed])
     found = _Retries(is_partial=len(compared) < len(stored))
@@ -134,8 +129,7 @@ def _find_retries(
             found.copies[first] = _Copy(
                 count=len(matches),
                 send=second,
-                record=records_of[first][index],
-                first_offset=(first.offset or 0) + index,
+                index=index,
                 second_offset=(second.offset or 0) + second_index,
             )
     return found
@@ -176,31 +170,25 @@ def _closest(stored: Sequence[Send], doubtful: Sequence[Send]) -> list[Send]:
     return sorted(chosen, key=lambda each: each.at_s)
 
 
-def _has_equal_records(certain: Sequence[Sequence[Record]], doubtful: Sequence[Sequence[Record]]) -> bool:
+def _has_equal_records(certain: Sequence[Sequence[_Digest]], doubtful: Sequence[Sequence[_Digest]]) -> bool:
     """Whether the client sends equal records on purpose: in batches that did not fail, or within one batch."""
     return any(
-        max(Counter(map(_content, records)).values(), default=0) > 1
+        max(Counter(each.content for each in records).values(), default=0) > 1
         for records in ([each for batch in certain for each in batch], *doubtful)
     )
 
 
-def _is_certain(records: Sequence[Record], matches: Sequence[object]) -> bool:
+def _is_certain(records: Sequence[_Digest], matches: Sequence[object]) -> bool:
     """Equal records of the same millisecond can be spread over two batches. A whole batch that spans several milliseconds cannot recur."""
     return len(matches) == len(records) and len({each.timestamp for each in records}) > 1
 
 
-def _records(send: Send) -> list[Record]:
-    with contextlib.suppress(CorruptRecord):
-        return decode_records(send.batch)
-    return []
+def _digests(send: Send) -> list[_Digest]:
+    return [_Digest(each.timestamp, hash((each.key, each.value, tuple(each.headers)))) for each in send.records()]
 
 
-def _content(record: Record) -> object:
-    return record.key, record.value, tuple(record.headers)
-
-
-def _fingerprint(partition: Partition, record: Record, *, exact: bool) -> object:
-    return (partition, record.timestamp, _content(record)) if exact else _content(record)
+def _fingerprint(partition: Partition, record: _Digest, *, exact: bool) -> object:
+    return (partition, record) if exact else record.content
 
 
 def _sequence(send: Send) -> tuple[Partition, int, int, int]:
@@ -218,23 +206,23 @@ def _lost(
         leader = truncated.get(send)
         node = f"node {send.connection.broker.node_id}"
         if leader is not None and count and (send.is_acknowledged or not send.acks):
-            kinds = {0: findings.LOST_WITH_ACKS_0, 1: findings.LOST_WITH_ACKS_1}
+            by_acks = {0: kinds.LOST_WITH_ACKS_0, 1: kinds.LOST_WITH_ACKS_1}
             yield Incident(
-                kind=kinds.get(send.acks, findings.LOST_WITH_ACKS_ALL),
+                kind=by_acks.get(send.acks, kinds.LOST_WITH_ACKS_ALL),
                 client=send.client,
                 fault=cause_of_leader_change(seen.faults, leader.at_s, old_leader=send.connection.broker.node_id),
                 count=count,
                 example=f"At {seen.when(send.responded_s or send.at_s)}, {node} {'acknowledged' if send.acks else 'appended'} offset "
-                f"{send.offset} of {send.partition}{_describe(_records(send)[:1])} in leader epoch {send.leader_epoch}. "
+                f"{send.offset} of {send.partition}{described(send.records())} in leader epoch {send.leader_epoch}. "
                 f"At {seen.when(leader.at_s)}, node {leader.broker.node_id} became the leader without it.",
             )
         elif not send.acks and send.offset is None:
             yield Incident(
-                kind=findings.LOST_WITH_ACKS_0,
+                kind=kinds.LOST_WITH_ACKS_0,
                 client=send.client,
                 fault=fault_during(seen.faults, send.at_s, send.at_s),
                 count=count,
-                example=f"At {seen.when(send.at_s)}, {node} rejected a batch for {send.partition}{_describe(_records(send)[:1])}.",
+                example=f"At {seen.when(send.at_s)}, {node} rejected a batch for {send.partition}{described(send.records())}.",
             )
 
 
@@ -244,18 +232,11 @@ def _duplicate(seen: Observations, first: Send, copy: _Copy) -> Incident:
     else:
         failure = f"responded with {error_name(first.error)}" if first.error else "the client did not wait for the response"
     return Incident(
-        kind=findings.DUPLICATED if first.header.producer_id < 0 else findings.RESENT,
+        kind=kinds.DUPLICATED if first.header.producer_id < 0 else kinds.RESENT,
         client=first.client,
         fault=cause_of_retry(seen.faults, first.at_s, copy.send.at_s, node_id=first.connection.broker.node_id),
         count=copy.count,
-        example=f"At {seen.when(first.at_s)}, node {first.connection.broker.node_id} stored offset {copy.first_offset} of {first.partition}"
-        f"{_describe([copy.record])}, but {failure}. At {seen.when(copy.send.at_s)}, the same record was stored at offset "
-        f"{copy.second_offset} of {copy.send.partition}.",
+        example=f"At {seen.when(first.at_s)}, node {first.connection.broker.node_id} stored offset {(first.offset or 0) + copy.index} of "
+        f"{first.partition}{described(first.records()[copy.index :])}, but {failure}. At {seen.when(copy.send.at_s)}, the same record "
+        f"was stored at offset {copy.second_offset} of {copy.send.partition}.",
     )
-
-
-def _describe(records: Sequence[Record]) -> str:
-    """Returns the start of the first record's key and value, in parentheses."""
-    fields = [(name, data) for each in records for name, data in (("key", each.key), ("value", each.value)) if data is not None]
-    shown = [f"{name} {repr(bytes(data[:_SHOWN_BYTES]))[1:]}{'...' if len(data) > _SHOWN_BYTES else ''}" for name, data in fields]
-    return f" ({', '.join(shown)})" if shown else ""

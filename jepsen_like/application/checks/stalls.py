@@ -1,7 +1,7 @@
 """Measures how long each client stalled after each leader change.
 
 A stall begins when the old leader stopped serving, or later if the client had nothing to send until then. It ends with the client's first
-successful request to a new leader. Its time is split into three parts:
+successful request to a new leader, or to any replica that gives a consumer records. Its time is split into three parts:
 
     without a leader    no broker could have served the partition
     to notice           a leader existed, but the client had not sent it a request yet
@@ -19,9 +19,20 @@ from typing import NamedTuple
 
 import attrs
 
-from jepsen_like.application import findings
+from jepsen_like.application import kinds
 from jepsen_like.application.findings import Incident, cause_of_leader_change
-from jepsen_like.application.observations import Broker, FaultSpan, Leadership, MemberAction, Observations, Partition, Send, grouped
+from jepsen_like.application.observations import (
+    Broker,
+    Delivery,
+    FaultSpan,
+    Leadership,
+    MemberAction,
+    Observations,
+    Partition,
+    Position,
+    Send,
+    grouped,
+)
 
 SLOW_NOTICE_S = 10.0
 SAME_CHANGE_S = 1.0
@@ -82,7 +93,7 @@ def check_stalls(seen: Observations, stalls: Sequence[Stall], *, max_outage_s: f
         is_too_long = max_outage_s is not None and stall.total_s > max_outage_s
         if is_too_long or stall.to_notice_s > SLOW_NOTICE_S:
             yield Incident(
-                kind=findings.OUTAGE if is_too_long else findings.SLOW_TO_NOTICE,
+                kind=kinds.OUTAGE if is_too_long else kinds.SLOW_TO_NOTICE,
                 client=stall.client,
                 fault=stall.fault,
                 example=f"At {seen.when(stall.changed_s)}, node {stall.new_leader} became the leader of {stall.partition}. The client "
@@ -131,6 +142,7 @@ def _consumer_stalls(seen: Observations, leaderships: dict[Partition, list[Leade
     last_request_s = {each.client: each.at_s for each in seen.requests}
     leaves = [each for each in seen.member_events if each.action is MemberAction.LEAVE]
     by_partition = grouped(seen.positions, lambda each: each.partition)
+    deliveries = grouped(seen.deliveries, lambda each: (each.client, each.partition))
     for (client, partition), positions in grouped(seen.positions, lambda each: (each.client, each.partition)).items():
         attempts = [_Attempt(each.at_s, each.connection.broker, each.at_s, None if each.error else each.at_s) for each in positions]
         for old, new in _changes(leaderships[partition]):
@@ -140,6 +152,8 @@ def _consumer_stalls(seen: Observations, leaderships: dict[Partition, list[Leade
             waiting = [each for each in attempts if each.at_s >= new.at_s]
             later = {each.broker for each in leaderships[partition] if each.epoch >= new.epoch}
             done_s = next((each.done_s for each in waiting if each.done_s is not None and each.broker in later), None)
+            served_s = _served_by_follower(positions, deliveries[client, partition], since_s=new.at_s)
+            done_s = min((each for each in (done_s, served_s) if each is not None), default=None)
             end_s = seen.end_s if done_s is None else done_s
             if any(each.client == client and old.until_s - ACTIVE_S <= each.at_s <= end_s for each in leaves):
                 continue
@@ -148,6 +162,13 @@ def _consumer_stalls(seen: Observations, leaderships: dict[Partition, list[Leade
             ):
                 continue  # the consumer has finished, or another one has taken over
             yield from _stall(seen, client, (old, new), leaderships[partition], waiting, old.until_s, done_s)
+
+
+def _served_by_follower(positions: Sequence[Position], deliveries: Sequence[Delivery], *, since_s: float) -> float | None:
+    """A fetch without a leader epoch may go on at a former leader. Returns when that first succeeded, even if there were no records."""
+    times = [each.at_s for each in deliveries if each.at_s >= since_s][:1]
+    times += [max(since_s, each.at_s) for each in positions if not each.error and each.answered_s >= max(since_s, each.at_s) + ACTIVE_S][:1]
+    return min(times, default=None)
 
 
 def _stall(

@@ -6,7 +6,7 @@ import statistics
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from jepsen_like.application import findings
+from jepsen_like.application import kinds
 from jepsen_like.application.findings import Incident, fault_during
 from jepsen_like.application.observations import Connection, Observations, Request, error_name, grouped
 from raftkafka.protocol.api_keys import ApiKey
@@ -33,7 +33,7 @@ def check_storms(seen: Observations) -> Iterator[Incident]:
                 storms.setdefault(int(burst[0].at_s), (burst[0], "it " + what.format(len(burst))))
         for _, (first, text) in sorted(storms.items()):
             yield Incident(
-                kind=findings.RETRY_STORM,
+                kind=kinds.RETRY_STORM,
                 client=client,
                 fault=fault_during(seen.faults, first.at_s, first.at_s + 1),
                 example=f"Within one second from {seen.when(first.at_s)}, {text}.",

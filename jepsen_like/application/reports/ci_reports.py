@@ -9,8 +9,10 @@ from xml.etree import ElementTree
 
 import attrs
 
-from jepsen_like.application.analysis import LIMITS, ClientSection, Result
+from jepsen_like.application.analysis import LIMITS, Result
+from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding
+from jepsen_like.application.libraries import LIBRARIES, settings_for
 from jepsen_like.application.observations import FaultSpan
 from jepsen_like.application.reports.report import Report, client_facts
 from jepsen_like.application.checks.stalls import Stall
@@ -30,7 +32,10 @@ def report_json(report: Report) -> str:
         "exit_code": verdict.exit_code,
         "doubts": list(verdict.doubts),
         "run": {"system": report.version, **report.facts, "repeat": report.command},
-        "faults": [_fault(report, each) for each in verdict.faults],
+        "faults": [{**(_fault(report, fault) or {}), "tested_clients": clients} for fault, clients in verdict.faults.items()],
+        "tested": verdict.tested,
+        "not_tested": verdict.untested,
+        "lag": [attrs.asdict(each) for each in verdict.lags],
         "findings": [_finding(report, each) for each in verdict.findings],
         "clients": {each.client: _client(report, each) for each in verdict.clients},
         "limits": LIMITS,
@@ -40,6 +45,9 @@ def report_json(report: Report) -> str:
 
 def _client(report: Report, section: ClientSection) -> dict[str, Any]:
     return {
+        "client_id": section.identity.client_id,
+        "instance": section.identity.instance,
+        "libraries": section.libraries,
         "settings": section.settings,
         "totals": section.totals,
         "error_responses": section.errors,
@@ -50,15 +58,20 @@ def _client(report: Report, section: ClientSection) -> dict[str, Any]:
 
 
 def _finding(report: Report, finding: Finding) -> dict[str, Any]:
+    identity = next((each.identity for each in report.verdict.clients if each.client == finding.client), None)
     return {
         "kind": finding.kind.name,
         "severity": finding.kind.severity.value,
-        "client_id": finding.client,
+        "cause": finding.kind.cause or None,
+        "allowed": bool(finding.allowed_by),
+        "client_id": identity and identity.client_id,
+        "instance": identity and identity.instance,
         "count": finding.count,
         "summary": finding.summary,
         "causes": [{"fault": _fault(report, fault), "count": count} for fault, count in finding.faults],
         "example": finding.example,
-        "advice": attrs.asdict(finding.kind.advice),
+        "timeline": [{"at_s": round(at_s - report.verdict.start_s, 3), "event": text} for at_s, text in finding.timeline],
+        "advice": {"text": finding.kind.advice, **dict.fromkeys(LIBRARIES, ""), **settings_for(finding.kind.remedy)},
     }
 
 
@@ -104,9 +117,9 @@ def _add_suite(root: ElementTree.Element, report: Report, name: str, findings: S
     if not findings:
         ElementTree.SubElement(suite, "testcase", classname=name, name="no findings")
     for finding in findings:
-        case = ElementTree.SubElement(suite, "testcase", classname=name, name=finding.kind.name)
+        case = ElementTree.SubElement(suite, "testcase", classname=name, name=" ".join(filter(None, (finding.kind.name, finding.kind.cause))))
         if report.verdict.criteria.fails(finding):
             ElementTree.SubElement(case, "failure", type=finding.kind.name, message=finding.summary).text = finding_text(report, finding)
         else:
-            ElementTree.SubElement(case, "system-out").text = f"Warning: {finding.summary}\n{finding_text(report, finding)}"
+            ElementTree.SubElement(case, "system-out").text = f"{finding.label.capitalize()}: {finding.summary}\n{finding_text(report, finding)}"
     return suite

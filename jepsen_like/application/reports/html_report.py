@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from jepsen_like.application.analysis import LIMITS, ClientSection
+from jepsen_like.application.analysis import LIMITS
+from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.reports.report import STALL_COLUMNS, Report, client_facts
 from jepsen_like.html_page import banner, escaped, file_links, html_table, labelled, page, preformatted
@@ -19,7 +20,7 @@ def report_page(report: Report) -> str:
     verdict = report.verdict
     result = verdict.result.value
     summary = (
-        f'<li>{each.kind.severity.value}: <a href="#finding-{number}">{escaped(each.client or "application")}: {escaped(each.summary)}</a>'
+        f'<li>{each.label}: <a href="#finding-{number}">{escaped(each.client or "application")}: {escaped(each.summary)}</a>'
         for number, each in enumerate(verdict.findings)
     )
     parts = [
@@ -27,9 +28,10 @@ def report_page(report: Report) -> str:
         banner(result, result.capitalize(), verdict.reason),
         f"<ul>{''.join(summary)}{_items(verdict.doubts)}</ul>",
         _timeline(report),
+        labelled(report.coverage_lines()),
         "<h2>Application</h2>",
         labelled([*((name.capitalize(), value) for name, value in report.facts.items())]),
-        labelled((f"Fault {number}", report.fault_text(each)) for number, each in enumerate(verdict.faults, 1)),
+        labelled(report.fault_lines()),
         *(_finding(report, each) for each in verdict.findings if each.client is None),
         *(_client(report, each) for each in verdict.clients),
         f"<h2>What a broker cannot know</h2><ul>{_items(LIMITS)}</ul>",
@@ -48,7 +50,7 @@ def _client(report: Report, section: ClientSection) -> str:
 
 
 def _finding(report: Report, finding: Finding) -> str:
-    severity = finding.kind.severity.value
+    severity = finding.label
     return (
         f'<div class="finding {severity}" id="finding-{report.verdict.findings.index(finding)}">'
         f"<h3>{severity.capitalize()}: {escaped(finding.summary)} <span class=quiet>({finding.kind.name})</span></h3>"

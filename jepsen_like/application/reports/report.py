@@ -6,11 +6,14 @@ from collections.abc import Mapping, Sequence
 
 import attrs
 
-from jepsen_like.application.analysis import ClientSection, Verdict
+from jepsen_like.application.analysis import Verdict
+from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding, counted
+from jepsen_like.application.libraries import LIBRARIES, settings_for
 from jepsen_like.application.observations import FaultSpan
 
 MAX_FAULTS_SHOWN = 3
+_COMMON_LIBRARIES = ("librdkafka", "java")
 STALL_COLUMNS = ("at", "partition", "leader", "stall", "no leader", "to notice", "other", "fault")
 
 
@@ -23,6 +26,7 @@ class Report:
     facts: Mapping[str, str]
     command: str
     files: Sequence[str] = ()
+    was_interrupted: bool = False
 
     def fault_text(self, fault: FaultSpan) -> str:
         return f"{fault.kind} at {fault.at_s - self.verdict.start_s:.1f} s ({fault.text})"
@@ -35,8 +39,32 @@ class Report:
             causes.append(("Fault", (self.fault_text(fault) if fault else kind.without_fault) + share))
         if len(finding.faults) > MAX_FAULTS_SHOWN:
             causes.append(("Fault", f"and {len(finding.faults) - MAX_FAULTS_SHOWN} more, which report.json lists"))
-        lines = [*causes, ("Example", finding.example), ("Advice", kind.advice.text)]
-        return [*lines, *((label, text) for label, text in (("librdkafka", kind.advice.librdkafka), ("Java", kind.advice.java)) if text)]
+        events = [(f"{at_s - self.verdict.start_s:.3f} s", text) for at_s, text in finding.timeline]
+        settings = settings_for(kind.remedy)
+        advice = [("Advice", kind.advice), *((LIBRARIES[each], settings[each]) for each in self.libraries(finding) if settings)]
+        allowed = [("Allowed", f"by {finding.allowed_by}")] if finding.allowed_by else []
+        return [*causes, ("Example", finding.example), *events, *advice, *allowed]
+
+    def libraries(self, finding: Finding) -> Sequence[str]:
+        """Returns the libraries whose settings a finding's advice shows."""
+        sections = (each for each in self.verdict.clients if finding.client in (None, each.client))
+        return list(dict.fromkeys(library for each in sections for library in each.libraries)) or _COMMON_LIBRARIES
+
+    def fault_lines(self) -> list[tuple[str, str]]:
+        """Returns each fault, and says if it has tested no client."""
+        return [
+            (f"Fault {number}", self.fault_text(fault) + ("" if clients else "; it tested no client"))
+            for number, (fault, clients) in enumerate(self.verdict.faults.items(), 1)
+        ]
+
+    def coverage_lines(self) -> list[tuple[str, str]]:
+        """Returns what was tested, what was not, and the final lag of each group."""
+        verdict = self.verdict
+        lags = (
+            f"Group {each.group} in {each.topic}: {counted(each.uncommitted, 'record')} not committed, {each.unfetched:,} of them not fetched."
+            for each in verdict.lags
+        )
+        return [*(("Tested", each) for each in verdict.tested), *(("Not tested", each) for each in verdict.untested), *(("Final lag", each) for each in lags)]
 
     def stall_rows(self, section: ClientSection) -> list[tuple[str, ...]]:
         """Returns the cells under `STALL_COLUMNS`."""

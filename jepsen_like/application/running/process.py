@@ -13,7 +13,7 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import psutil
@@ -22,6 +22,8 @@ from raftkafka.cluster.process_table import is_alive
 from raftkafka.cluster.waiting import poll_until
 
 BOOTSTRAP_VARIABLE = "KAFKA_BOOTSTRAP_SERVERS"
+_KEEP_EXIT_CODE = "trap 'exit $?' TERM; "
+"""Without this, SIGTERM would end the shell before the application, whose exit code would be lost."""
 _POLL_S = 0.1
 _SCAN_S = 1.0
 _KILL_WAIT_S = 5.0
@@ -30,19 +32,34 @@ _LINE_LENGTH = 300
 
 
 class Command:
-    """A shell command whose output goes to `log`. `watch` gets the id of each process group that must not outlive the run."""
+    """A shell command whose output is appended to `log`, unless `stdout` replaces a file with its standard output.
 
-    def __init__(self, command: str, *, bootstrap: str, log: Path, watch: Callable[[int], None] = lambda pid: None) -> None:
+    `watch` gets the id of each process group that must not outlive the run.
+    """
+
+    def __init__(
+        self,
+        command: str,
+        *,
+        variables: Mapping[str, str],
+        log: Path,
+        stdout: Path | None = None,
+        directory: Path | None = None,
+        watch: Callable[[int], None] = lambda pid: None,
+    ) -> None:
+        self.started_s = time.time()
         self._log = log
         self._watch = watch
-        with log.open("wb") as output:
+        with log.open("ab") as output, stdout.open("wb") if stdout else contextlib.nullcontext(output) as standard_output:
+            self._log_start = output.tell()
             self._shell = subprocess.Popen(
-                command,
+                _KEEP_EXIT_CODE + command,
                 shell=True,
                 stdin=subprocess.DEVNULL,
-                stdout=output,
+                stdout=standard_output,
                 stderr=output,
-                env={**os.environ, BOOTSTRAP_VARIABLE: bootstrap},
+                cwd=directory,
+                env={**os.environ, **variables},
                 start_new_session=True,
             )
         watch(self._shell.pid)
@@ -66,10 +83,21 @@ class Command:
         """Waits until all processes have exited. Returns false on timeout."""
         return poll_until(lambda: not self.is_running(), timeout_s=timeout_s, interval_s=_POLL_S)
 
+    def complete(self, timeout_s: float) -> str | None:
+        """Waits for the shell, and kills what is left. Returns None for the exit code 0, and otherwise says how the command failed."""
+        try:
+            poll_until(lambda: not self.is_running() or self.exit_code is not None, timeout_s=timeout_s)
+            exit_code = self.exit_code
+        finally:
+            self.kill()
+        how = f"did not exit within {timeout_s:.0f} s" if exit_code is None else f"exited with code {exit_code}"
+        output = f" Its last output was: {self.last_output()}" if self.last_output() else ""
+        return None if exit_code == 0 else f"{how}.{output}"
+
     def stop(self, *, grace_s: float) -> bool:
         """Sends SIGTERM, and SIGKILL after `grace_s`. Returns whether SIGTERM was enough."""
         try:
-            self._signal(signal.SIGTERM)
+            self.send_signal(signal.SIGTERM)
             return self.wait(grace_s)
         finally:
             self.kill()
@@ -78,19 +106,23 @@ class Command:
         """Kills all processes."""
         deadline_s = time.monotonic() + _KILL_WAIT_S
         while self.is_running() and time.monotonic() < deadline_s:
-            self._signal(signal.SIGKILL)
+            self.send_signal(signal.SIGKILL)
             self.wait(_POLL_S)
 
     def last_output(self) -> str:
         """Returns the last line of the output that is not empty."""
         with self._log.open("rb") as log:
-            log.seek(max(0, self._log.stat().st_size - _TAIL_BYTES))
+            log.seek(max(self._log_start, self._log.stat().st_size - _TAIL_BYTES))
             lines = log.read(_TAIL_BYTES).decode(errors="replace").strip().splitlines()
         return lines[-1].strip()[:_LINE_LENGTH] if lines else ""
 
-    def _signal(self, number: signal.Signals) -> None:
+    def send_signal(self, number: signal.Signals) -> None:
+        """Signals all processes. An aimed SIGKILL or SIGSTOP must not wait for the search, so it first goes to the process group."""
+        if number in (signal.SIGKILL, signal.SIGSTOP) and self.exit_code is None:
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.killpg(self._shell.pid, number)
         self._scan()
-        for each in self._members:
+        for each in sorted(self._members, key=lambda each: each.pid != self._shell.pid):  # The shell must not go on to its next command.
             with contextlib.suppress(psutil.Error):
                 each.send_signal(number)
 

@@ -1,0 +1,341 @@
+"""The kinds of finding, with their advice. Kinds that share a name differ in their cause."""
+
+from __future__ import annotations
+
+import enum
+
+import attrs
+
+
+class Severity(enum.Enum):
+    """An error means that records were lost, duplicated or skipped, or that the application failed. A warning is allowed by Kafka."""
+
+    ERROR = "error"
+    WARNING = "warning"
+
+
+@attrs.frozen(kw_only=True)
+class Kind:
+    """A kind of finding. `summary` follows the number of occurrences, and `unit` names what is counted.
+
+    `remedy` selects the settings in `libraries` that follow the advice.
+    """
+
+    name: str
+    cause: str = ""
+    severity: Severity = Severity.ERROR
+    unit: str = ""
+    summary: str
+    advice: str
+    remedy: str = ""
+    without_fault: str = "none is needed"
+    """What a report says in place of the fault."""
+
+
+# The input and the output
+
+
+def _lost(cause: str, summary: str, advice: str, remedy: str) -> Kind:
+    return Kind(
+        name="input-lost", cause=cause, unit="input record", summary=f"missing from the output, {summary}", advice=advice, remedy=remedy
+    )
+
+
+def _repeated(cause: str, summary: str, advice: str, remedy: str = "") -> Kind:
+    return Kind(
+        name="input-repeated", cause=cause, unit="input record", summary=f"repeated in the output, {summary}", advice=advice, remedy=remedy
+    )
+
+
+COMMITTED_BEFORE_PROCESSING = _lost(
+    "committed-before-processing",
+    "committed without any output",
+    "The offset was committed although the record's output had not left the application. Commit only after the output is durable, "
+    "so after a flush if a producer buffers it. If the application drops such records by design, feed only records that it keeps.",
+    "commit-after-processing",
+)
+COMMITTED_BEFORE_ACKNOWLEDGEMENT = _lost(
+    "committed-before-acknowledgement",
+    "committed although the output was not acknowledged",
+    "The application sent the output, but committed the input without waiting for the acknowledgement. Flush and check for errors first.",
+    "flush-before-commit",
+)
+OUTPUT_ABORTED = _lost(
+    "output-aborted",
+    "not processed again after an abort",
+    "The output's transaction was aborted, but the input was committed. Commit offsets only in the transaction, and rewind after an abort.",
+    "rewind-after-abort",
+)
+OUTPUT_TRUNCATED = _lost(
+    "output-truncated",
+    "because a new leader did not have it",
+    "The application relied on a leader that crashed before its followers had the output. Wait for all in-sync replicas.",
+    "acks-all",
+)
+PARKED = _lost(
+    "other-topic",
+    "written only to another topic",
+    "The application may have taken a temporary error for a bad record. Retry such errors before it parks a record as a dead letter.",
+    "retry-errors",
+)
+NEVER_FETCHED = _lost(
+    "never-fetched",
+    "never fetched",
+    "The consumer skipped these records or stopped before them. Resume at the committed offset, and use the earliest one if there is none.",
+    "commit-next-offset",
+)
+NEVER_COMMITTED = _lost(
+    "never-committed",
+    "fetched but never committed",
+    "The application stopped or got stuck at these records. Retry after errors, and skip or park a record that can never be processed.",
+    "retry-errors",
+)
+REPROCESSED = _repeated(
+    "reprocessed",
+    "processed again after a restart or a rebalance",
+    "The output was written, but the offset was not committed. Write both in one transaction, or make the write idempotent by the id.",
+    "offsets-in-transaction",
+)
+WRITTEN_BY_ZOMBIE = _repeated(
+    "zombie",
+    "written by a zombie",
+    "A paused instance completed its work after another one had taken over its partitions. Its writes must be fenced or idempotent.",
+    "offsets-in-transaction",
+)
+WRITTEN_AGAIN = _repeated(
+    "retry",
+    "written again without being fetched again",
+    "The output was sent twice, usually by a retry after a lost response. Leave retries to an idempotent producer.",
+    "idempotence",
+)
+INPUT_DUPLICATED = _repeated(
+    "duplicate-input",
+    "because the input had it twice",
+    "Kafka cannot recognize a record that was sent twice on purpose. Store the ids of the processed records together with the output.",
+)
+REORDERED = Kind(
+    name="input-reordered",
+    cause="overtaken",
+    unit="input record",
+    summary="overtaken in the output by a later record of the same key",
+    advice="Process the records of one key one after the other, and do not let a retry overtake.",
+    remedy="keep-order",
+)
+SPREAD = attrs.evolve(
+    REORDERED,
+    cause="other-partition",
+    summary="written to another partition than earlier records of the same key",
+    advice="Kafka keeps the order only within a partition. Give each output record the key of its input.",
+    remedy="",
+)
+
+# Producers
+
+LOST_WITH_ACKS_1 = Kind(
+    name="acknowledged-records-lost",
+    unit="record",
+    summary="acknowledged and later truncated",
+    advice="With acks=1, the leader acknowledges records that no follower has yet. Wait for all in-sync replicas.",
+    remedy="acks-all",
+)
+LOST_WITH_ACKS_ALL = attrs.evolve(
+    LOST_WITH_ACKS_1,
+    advice="The producer already uses acks=all, and no client setting prevents this. Give the topic replication.factor=3, "
+    "min.insync.replicas=2 and unclean.leader.election.enable=false, and do not force unclean elections.",
+    remedy="",
+)
+LOST_WITH_ACKS_0 = Kind(
+    name="unacknowledged-records-lost",
+    unit="record",
+    summary="sent with acks=0 and lost",
+    advice="With acks=0, the producer never learns of a failure. Wait for all in-sync replicas.",
+    remedy="acks-all",
+)
+REJECTED_AND_DROPPED = Kind(
+    name="rejected-records-dropped",
+    unit="record",
+    summary="not stored, and never sent again",
+    advice="Errors are normal while a leader moves. Let the client library retry, and check the result of every send.",
+    remedy="retry-longer",
+)
+DUPLICATED = Kind(
+    name="duplicated-by-retry",
+    unit="record",
+    summary="stored again by a retry",
+    advice="The producer could not know that the first attempt was stored. With idempotence, the broker recognizes a retry. "
+    "Leave retries to the client library, because a record that the application sends again counts as a new record.",
+    remedy="idempotence",
+)
+RESENT = attrs.evolve(
+    DUPLICATED,
+    advice="The producer is idempotent, but the records were sent again with new sequence numbers, after a timeout or a restart. "
+    "Let the client library retry for longer than an outage lasts, and do not send a record again after a timeout.",
+    remedy="retry-longer",
+)
+REORDERED_BY_RETRY = Kind(
+    name="reordered-by-retry",
+    unit="record",
+    summary="stored after a later record of the same key",
+    advice="A later request succeeded while an earlier one waited for its retry. Use idempotence, or only one request in flight.",
+    remedy="keep-order",
+)
+SINGLE_REPLICA = Kind(
+    name="too-few-replicas",
+    unit="topic",
+    summary="with only one replica",
+    advice="Its partitions are offline whenever their broker is, and a lost disk loses their records despite acks=all. "
+    "Use a replication factor of 3.",
+    remedy="replication-factor",
+)
+TWO_REPLICAS = attrs.evolve(
+    SINGLE_REPLICA,
+    severity=Severity.WARNING,
+    summary="with only two replicas",
+    advice="While one broker is down, a write either fails or has a single replica. Use a replication factor of 3.",
+)
+
+# Transactions
+
+ABORTED_INPUT_SKIPPED = Kind(
+    name="aborted-input-skipped",
+    unit="aborted transaction",
+    summary="whose input was never processed again",
+    advice="An abort does not move the consumer back. Seek to the committed offsets after every abort.",
+    remedy="rewind-after-abort",
+)
+COMMIT_OUTSIDE_TRANSACTION = Kind(
+    name="commit-outside-transaction",
+    unit="commit",
+    summary="outside the transaction that holds the output",
+    advice="A crash between the transaction and the commit repeats or loses records. Send the offsets to the transaction.",
+    remedy="offsets-in-transaction",
+    without_fault="none is needed; the next crash can repeat or lose records",
+)
+ABORTED_DELIVERED = Kind(
+    name="aborted-records-delivered",
+    unit="aborted record",
+    summary="delivered to a read_uncommitted consumer",
+    advice="Only a consumer with isolation.level=read_committed skips the records of aborted transactions.",
+    remedy="read-committed",
+)
+
+# Consumers
+
+COMMIT_SKIPS = Kind(
+    name="commit-skips-records",
+    unit="commit",
+    summary="beyond the fetched records",
+    advice="After a restart or a rebalance, the group continues at the committed offset and never reads the records before it. "
+    "Commit the offset of the last processed record plus 1, or let the client library choose the offsets.",
+    remedy="commit-next-offset",
+    without_fault="none is needed; the next restart or rebalance can lose records",
+)
+COMMIT_TOO_LOW = Kind(
+    name="commit-too-low",
+    unit="commit",
+    summary="one below the next offset",
+    advice="A committed offset names the next record to read. Commit the offset of the last processed record plus 1.",
+    remedy="commit-next-offset",
+    without_fault="none is needed; every restart or rebalance repeats a record",
+)
+REDELIVERED = Kind(
+    name="redelivered-after-rebalance",
+    severity=Severity.WARNING,
+    unit="record",
+    summary="delivered again after a rebalance",
+    advice="Kafka delivers at least once. Commit before partitions are revoked, and make the processing idempotent or transactional.",
+    remedy="commit-on-revoke",
+)
+OFFSET_RESET = Kind(
+    name="offset-reset",
+    severity=Severity.WARNING,
+    unit="offset reset",
+    summary="after OFFSET_OUT_OF_RANGE",
+    advice="The consumer's position was no longer in the log, so it skipped or repeated records. Handle this case in the application.",
+    remedy="no-offset-reset",
+)
+REBALANCES = Kind(
+    name="repeated-rebalances",
+    severity=Severity.WARNING,
+    unit="rebalance",
+    summary="that added no member to the group",
+    advice="Keep consumers open, poll often enough, and choose a session timeout that outlasts a failover.",
+    remedy="stable-membership",
+)
+MEMBER_VANISHED = Kind(
+    name="member-crashed",
+    severity=Severity.WARNING,
+    unit="group member",
+    summary="disconnected without leaving the group",
+    advice="The consumer crashed or was not closed, and its partitions are not read until its session expires. Close it before exiting.",
+    remedy="close-consumer",
+)
+
+# Any client
+
+STOPPED_WORKING = Kind(
+    name="stopped-working",
+    summary="it did not resume its work after the faults",
+    advice="The process kept running, so nothing would restart it. Retry after errors, or exit so that a supervisor restarts the process.",
+    remedy="retry-errors",
+)
+GAVE_UP = attrs.evolve(
+    STOPPED_WORKING,
+    cause="exited",
+    summary="the application exited for good",
+    advice="A supervisor does not restart a process that exits with 0, and a restart does not help one that fails again at once. "
+    "Retry after errors, and skip or park a record that can never be processed.",
+)
+OUTPUT_STOPPED = attrs.evolve(STOPPED_WORKING, cause="no-output", summary="the application's output did not resume after the faults")
+RETRY_STORM = Kind(
+    name="retry-storm",
+    severity=Severity.WARNING,
+    unit="second",
+    summary="with a retry storm",
+    advice="Wait between attempts, also in the application's own retry loops. Many such clients can overload a recovering broker.",
+    remedy="backoff",
+)
+SLOW_TO_NOTICE = Kind(
+    name="slow-to-notice",
+    severity=Severity.WARNING,
+    unit="leader change",
+    summary="that the client was slow to notice",
+    advice="A client waits for a silent broker until a timeout expires, and then backs off. Shorter timeouts find the new leader sooner.",
+    remedy="notice-leader",
+)
+OUTAGE = attrs.evolve(SLOW_TO_NOTICE, name="outage-too-long", severity=Severity.ERROR, unit="stall", summary="longer than --max-outage")
+
+# The application's processes
+
+CRASHED = Kind(
+    name="application-crashed",
+    summary="the application failed during the run",
+    advice="Errors and timeouts are normal while a leader or coordinator moves. Retry them instead of exiting; application.log has "
+    "the application's output. If a supervisor restarts it by design, use --allow application-crashed.",
+    remedy="retry-errors",
+)
+NEVER_CONNECTED = attrs.evolve(
+    CRASHED,
+    summary="the application failed before it connected to a broker",
+    advice="application.log has its output. It must read the brokers' addresses from KAFKA_BOOTSTRAP_SERVERS.",
+    remedy="",
+)
+FAILED_SHUTDOWN = Kind(
+    name="failed-shutdown",
+    summary="the application reported a failure after SIGTERM",
+    advice="Its last flush or commit may have failed; application.log has its output. A graceful shutdown exits with 0 or 143.",
+)
+IGNORED_SIGTERM = Kind(
+    name="no-graceful-shutdown",
+    severity=Severity.WARNING,
+    summary="the application did not exit after SIGTERM",
+    advice="On SIGTERM, flush the producers, close the consumers and exit. Records that are still buffered are lost otherwise.",
+)
+VERIFY_FAILED = Kind(
+    name="verify-failed",
+    summary="the --verify command failed",
+    advice="verify.log has the command's output. The other findings may explain the failure.",
+    without_fault="unknown, because the command runs after all faults",
+)
+
+NAMES = tuple(dict.fromkeys(each.name for each in list(globals().values()) if isinstance(each, Kind)))

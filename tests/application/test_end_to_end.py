@@ -1,0 +1,172 @@
+"""Tests the comparison of the input and the output, and the causes and timelines that it gives."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import pytest
+
+from jepsen_like.application.analysis import Criteria, Ending, Result, Verdict
+from jepsen_like.application.checks.end_to_end import Pipeline
+from jepsen_like.application.inputs import Input
+from jepsen_like.application.observations import Client, Partition, Process
+from jepsen_like.application.settings import Guarantee, Output
+from tests.application.build import INVOICES, Run
+
+A, B, C, D = IDS = [str(900_000_001 + number) for number in range(4)]
+ONCE = Guarantee.EXACTLY_ONCE
+
+
+def verdict(
+    run: Run,
+    guarantee: Guarantee = Guarantee.AT_LEAST_ONCE,
+    *,
+    lines: Sequence[Sequence[str]] | None = None,
+    is_ordered: bool = False,
+    has_duplicates: bool = False,
+) -> Verdict:
+    output = Output(topic=None if lines is not None else "invoices", guarantee=guarantee, is_ordered=is_ordered)
+    pipeline = Pipeline(
+        input=Input(topic="orders", has_duplicates=has_duplicates), output=output, keys=dict.fromkeys([*IDS, "900000005"], "k"), lines=lines
+    )
+    return run.verdict(Ending(pipeline=pipeline), Criteria(output=output))
+
+
+def causes(found: Verdict) -> dict[str, int]:
+    return {f"{each.kind.name} {each.kind.cause}".strip(): each.count for each in found.findings if found.criteria.fails(each)}
+
+
+@pytest.fixture
+def run() -> Run:
+    """The application has fetched four inputs: before, during and after the fault."""
+    run = Run()
+    run.feed(1, IDS)
+    run.join(2)
+    for at_s, start, end in ((9.5, 0, 1), (12, 1, 2), (20, 2, 4)):
+        run.fetch(at_s, start, end)
+    return run
+
+
+def write(run: Run, at_s: float, *ids: str, partition: Partition = INVOICES, **options: object) -> None:
+    run.send(at_s, [f'{{"invoice": "INV-{each}"}}' for each in ids], partition=partition, **options)  # type: ignore[arg-type]
+
+
+def test_complete_output_passes(run: Run) -> None:
+    write(run, 21, *IDS)
+    run.commit(22, 4)
+    found = verdict(run, ONCE, is_ordered=True)
+    assert (found.result, "4 input records: 0 missing and 0 repeated" in found.tested[1]) == (Result.PASSED, True)
+
+
+def test_lost_record_has_its_cause_and_its_timeline(run: Run) -> None:
+    write(run, 21, A, B)
+    write(run, 21.5, C, stored=False, responds=False)
+    run.commit(22, 4)
+    run.restart(23)
+    run.join(25, resumes_at=4, generation=2)
+    found = verdict(run)
+    assert causes(found) == {"input-lost committed-before-acknowledgement": 1, "input-lost committed-before-processing": 1}
+    assert [text for _, text in found.findings[0].timeline if "kill node" not in text] == [
+        "The run produced it at offset 2 of orders-0.",
+        "app fetched it.",
+        "app sent its output to invoices-0, and got no response.",
+        "app committed offset 4 of orders-0.",
+        "Fault: kill instance 1.",
+        "Instance 1 was killed.",
+        "app resumed orders-0 at offset 4.",
+    ]
+    assert verdict(run, Guarantee.AT_MOST_ONCE).result is Result.PASSED
+
+
+def test_aborted_output_is_lost(run: Run) -> None:
+    for at_s, ids, commits in ((21, (A, B, C), True), (22, (D,), False)):
+        write(run, at_s, *ids, sequence=0, is_transactional=True)
+        run.commit(at_s + 0.1, 4, is_transactional=True)
+        run.end_transaction(at_s + 0.2, commits=commits)
+    assert causes(verdict(run)) == {"input-lost output-aborted": 1}
+
+
+def test_uncommitted_input_is_lost_only_if_the_application_had_time(run: Run) -> None:
+    write(run, 21, A, B)
+    run.feed(22, ["no id"])
+    run.seen.healed_s = 30
+    assert causes(verdict(run)) == {"input-lost never-committed": 2, "stopped-working": 1}
+    run.seen.healed_s = 90
+    assert (verdict(run).result, "still catching up" in verdict(run).reason) == (Result.UNKNOWN, True)
+
+
+def test_reprocessing_is_an_error_unless_the_guarantee_allows_it(run: Run) -> None:
+    write(run, 21, *IDS)
+    run.restart(22)
+    run.fetch(24, 3, 4)
+    write(run, 25, D)
+    assert (causes(verdict(run, ONCE)), causes(verdict(run))) == ({"input-repeated reprocessed": 1}, {})
+
+
+def test_zombie_is_named_as_the_cause(run: Run) -> None:
+    run.seen.clients["other"] = Client("app", 2)
+    run.seen.processes += [Process(instance=1, at_s=0, pauses=[(21.5, 30)]), Process(instance=2, at_s=0)]
+    write(run, 21, A, B, C)
+    run.fetch(25, 3, 4, client="other")
+    write(run, 26, D, client="other")
+    write(run, 31, D)
+    assert causes(verdict(run, ONCE)) == {"input-repeated zombie": 1}
+
+
+def test_duplicated_input_must_be_in_the_output_once(run: Run) -> None:
+    run.feed(21, [B])
+    lines = [[each] for each in (*IDS, B)]
+    assert causes(verdict(run, ONCE, lines=lines, has_duplicates=True)) == {"input-repeated duplicate-input": 1}
+    assert causes(verdict(run, ONCE, lines=lines[:4], has_duplicates=True)) == {}
+
+
+@pytest.mark.parametrize(("order", "expected"), [((A, B, C, B, D), {}), ((A, C, D, B), {"input-reordered overtaken": 1})])
+def test_order_is_that_of_the_first_occurrences(run: Run, order: Sequence[str], expected: dict[str, int]) -> None:
+    assert causes(verdict(run, lines=[[each] for each in order], is_ordered=True)) == expected
+
+
+def test_key_in_two_partitions_has_no_order(run: Run) -> None:
+    write(run, 21, A, B, C)
+    write(run, 22, D, partition=Partition("invoices", 1))
+    assert causes(verdict(run, is_ordered=True)) == {"input-reordered other-partition": 1}
+
+
+@pytest.mark.parametrize(("lines", "text"), [([[], []], "No line of the output command"), ([IDS], "in one line")])
+def test_output_that_cannot_be_checked_is_unknown(run: Run, lines: Sequence[Sequence[str]], text: str) -> None:
+    found = verdict(run, ONCE, lines=lines)
+    assert (found.result, text in found.reason) == (Result.UNKNOWN, True)
+
+
+def test_input_before_the_first_position_is_not_lost() -> None:
+    run = Run()
+    run.feed(1, IDS)
+    run.seen.healed_s = 15
+    run.lookup(2, 2)
+    run.fetch(3, 2, 4)
+    assert causes(verdict(run, lines=[[C], [D]])) == {}
+    run.seen.lookups.clear()
+    assert causes(verdict(run, lines=[[C], [D]])) == {"input-lost never-fetched": 2}
+
+
+def test_sink_that_has_not_flushed_or_committed_is_unknown(run: Run) -> None:
+    run.seen.healed_s = 15
+    found = verdict(run, lines=[[A], [B]])
+    assert (found.result, "had not committed them" in found.reason) == (Result.UNKNOWN, True)
+    assert causes(verdict(run, lines=[[A], [D]])) == {"input-lost never-committed": 2}
+
+
+def test_at_most_once_needs_output_after_the_faults(run: Run) -> None:
+    run.seen.healed_s = 15
+    late = "900000005"
+    run.feed(30, [late])
+    run.fetch(31, 4, 5)
+    run.commit(32, 5)
+    assert causes(verdict(run, Guarantee.AT_MOST_ONCE, lines=[[late]])) == {}
+    assert causes(verdict(run, Guarantee.AT_MOST_ONCE, lines=[[D]])) == {"stopped-working no-output": 1}
+
+
+def test_dead_letter_is_named_as_such(run: Run) -> None:
+    write(run, 21, A, B, C)
+    write(run, 21.5, D, partition=Partition("orders.DLT", 0))
+    run.commit(22, 4)
+    assert causes(verdict(run)) == {"input-lost other-topic": 1}

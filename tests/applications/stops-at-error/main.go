@@ -1,0 +1,68 @@
+// Indexes orders in a file. The consumer runs in a goroutine, as it would next to an HTTP server.
+//
+// The bug: the goroutine returns at its first error, while the process lives on and looks healthy.
+package main
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/segmentio/kafka-go"
+)
+
+var fixed = os.Getenv("FIXED") == "1"
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	index, err := os.OpenFile(os.Getenv("RAFTKAFKA_SCRATCH")+"/index.log", os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		log.Fatal(err)
+	}
+	var consumer sync.WaitGroup
+	consumer.Go(func() {
+		for ctx.Err() == nil {
+			log.Println("The consumer has stopped:", consume(ctx, index))
+			if !fixed {
+				return
+			}
+			time.Sleep(200 * time.Millisecond)
+		}
+	})
+	<-ctx.Done()
+	consumer.Wait()
+}
+
+func consume(ctx context.Context, index *os.File) error {
+	reader := kafka.NewReader(kafka.ReaderConfig{
+		Brokers:           strings.Split(os.Getenv("KAFKA_BOOTSTRAP_SERVERS"), ","),
+		Dialer:            &kafka.Dialer{ClientID: "indexer", Timeout: 3 * time.Second},
+		GroupID:           "indexer",
+		Topic:             "orders",
+		MaxWait:           time.Second,
+		SessionTimeout:    6 * time.Second,
+		RebalanceTimeout:  8 * time.Second,
+		HeartbeatInterval: time.Second,
+		JoinGroupBackoff:  time.Second,
+	})
+	defer reader.Close()
+	for {
+		order, err := reader.FetchMessage(ctx)
+		if err != nil {
+			return err
+		}
+		if _, err := fmt.Fprintf(index, "%s\n", order.Value); err != nil {
+			return err
+		}
+		if err := reader.CommitMessages(ctx, order); err != nil {
+			return err
+		}
+	}
+}

@@ -111,7 +111,7 @@ WRITTEN_AGAIN = _repeated(
 INPUT_DUPLICATED = _repeated(
     "duplicate-input",
     "because the input had it twice",
-    "Kafka cannot recognize a record that was sent twice on purpose. Store the ids of the processed records together with the output.",
+    "Kafka cannot recognize a record that was sent twice deliberately. Store the ids of the processed records together with the output.",
 )
 REORDERED = Kind(
     name="input-reordered",

@@ -47,7 +47,7 @@ def check_processes(seen: Observations) -> Iterator[Incident]:
                 example = f"At {seen.when(at_s)}, {name} had failed {sum(each.end is End.EXITED for each in own)} times, and the run ended."
                 yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, example=example)
         elif process.end is End.EXITED and fault is not None and seen.inputs:
-            example = f"At {seen.when(at_s)}, {name} exited with code 0 although its input went on.{_last_error(seen, process)}{output}"
+            example = f"At {seen.when(at_s)}, {name} exited with code 0 although its input continued.{_last_error(seen, process)}{output}"
             yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, example=example)
         elif process.end is End.STOPPED and code not in _GRACEFUL_CODES:
             how = f"was killed {GRACE_S:.0f} s later." if code is None else f"{_exit_text(code)}.{output}"

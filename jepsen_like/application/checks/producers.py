@@ -171,7 +171,7 @@ def _closest(stored: Sequence[Send], doubtful: Sequence[Send]) -> list[Send]:
 
 
 def _has_equal_records(certain: Sequence[Sequence[_Digest]], doubtful: Sequence[Sequence[_Digest]]) -> bool:
-    """Whether the client sends equal records on purpose: in batches that did not fail, or within one batch."""
+    """Whether the client sends equal records deliberately: in batches that did not fail, or within one batch."""
     return any(
         max(Counter(each.content for each in records).values(), default=0) > 1
         for records in ([each for batch in certain for each in batch], *doubtful)

@@ -204,7 +204,7 @@ def _due_offset(seen: Observations, logs: Logs, partition: Partition) -> int:
 
 
 def _advanced_s(seen: Observations, logs: Logs, reading: _Reading) -> float:
-    """Returns when the reader last committed further within its backlog. Work on later records would hide a blocked partition for ever."""
+    """Returns when the reader last committed further within its backlog. Work on later records would hide a blocked partition forever."""
     end_offset = _due_offset(seen, logs, reading.partition)
     times = (after.at_s for before, after in pairwise(reading.commits) if before.offset < min(after.offset, end_offset))
     return max(times, default=-math.inf)

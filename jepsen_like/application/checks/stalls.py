@@ -165,7 +165,7 @@ def _consumer_stalls(seen: Observations, leaderships: dict[Partition, list[Leade
 
 
 def _served_by_follower(positions: Sequence[Position], deliveries: Sequence[Delivery], *, since_s: float) -> float | None:
-    """A fetch without a leader epoch may go on at a former leader. Returns when that first succeeded, even if there were no records."""
+    """A fetch without a leader epoch may continue at a former leader. Returns when that first succeeded, even if there were no records."""
     times = [each.at_s for each in deliveries if each.at_s >= since_s][:1]
     times += [max(since_s, each.at_s) for each in positions if not each.error and each.answered_s >= max(since_s, each.at_s) + ACTIVE_S][:1]
     return min(times, default=None)

@@ -1,7 +1,7 @@
 """Starts, signals and restarts the instances of the application, and records each of their processes.
 
 Invariants
-- Whoever holds an instance's lock controls it. The run's regular `poll` skips an instance that a fault or a restart holds.
+- The thread that holds an instance's lock controls it. The run's regular `poll` skips an instance that a fault or a restart holds.
 - After `close`, no process is started.
 """
 
@@ -76,7 +76,7 @@ class Instance:
             self._command.send_signal(signal.SIGCONT)
 
     def close(self) -> None:
-        """Kills the processes whoever holds the lock, because the run is over."""
+        """Kills the processes without taking the lock, because the run is over."""
         self.is_closed = True
         self._command.kill()
 
@@ -105,7 +105,7 @@ class Instances:
         self.all += (Instance(number, self._launch, self.processes) for number in range(1, count + 1))
 
     def poll(self) -> bool:
-        """Restarts the instances that need it. Returns whether the application goes on."""
+        """Restarts the instances that need it. Returns whether the application still runs."""
         states = [self._poll(each) for each in self.all]
         return any(states) and not any(not runs and each.process.exit_code for each, runs in zip(self.all, states, strict=True))
 

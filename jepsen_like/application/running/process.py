@@ -122,7 +122,7 @@ class Command:
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(self._shell.pid, number)
         self._scan()
-        for each in sorted(self._members, key=lambda each: each.pid != self._shell.pid):  # The shell must not go on to its next command.
+        for each in sorted(self._members, key=lambda each: each.pid != self._shell.pid):  # The shell must not start its next command.
             with contextlib.suppress(psutil.Error):
                 each.send_signal(number)
 

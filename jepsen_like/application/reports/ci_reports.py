@@ -10,12 +10,12 @@ from xml.etree import ElementTree
 import attrs
 
 from jepsen_like.application.analysis import LIMITS, Result
+from jepsen_like.application.checks.stalls import Stall
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.libraries import LIBRARIES, settings_for
 from jepsen_like.application.observations import FaultSpan
 from jepsen_like.application.reports.report import Report, client_facts
-from jepsen_like.application.checks.stalls import Stall
 from jepsen_like.application.reports.text_report import finding_text
 from jepsen_like.html_page import printable
 
@@ -117,9 +117,13 @@ def _add_suite(root: ElementTree.Element, report: Report, name: str, findings: S
     if not findings:
         ElementTree.SubElement(suite, "testcase", classname=name, name="no findings")
     for finding in findings:
-        case = ElementTree.SubElement(suite, "testcase", classname=name, name=" ".join(filter(None, (finding.kind.name, finding.kind.cause))))
+        case = ElementTree.SubElement(
+            suite, "testcase", classname=name, name=" ".join(filter(None, (finding.kind.name, finding.kind.cause)))
+        )
         if report.verdict.criteria.fails(finding):
             ElementTree.SubElement(case, "failure", type=finding.kind.name, message=finding.summary).text = finding_text(report, finding)
         else:
-            ElementTree.SubElement(case, "system-out").text = f"{finding.label.capitalize()}: {finding.summary}\n{finding_text(report, finding)}"
+            ElementTree.SubElement(
+                case, "system-out"
+            ).text = f"{finding.label.capitalize()}: {finding.summary}\n{finding_text(report, finding)}"
     return suite

@@ -61,10 +61,15 @@ class Report:
         """Returns what was tested, what was not, and the final lag of each group."""
         verdict = self.verdict
         lags = (
-            f"Group {each.group} in {each.topic}: {counted(each.uncommitted, 'record')} not committed, {each.unfetched:,} of them not fetched."
+            f"Group {each.group} in {each.topic}: {counted(each.uncommitted, 'record')} not committed, "
+            f"{each.unfetched:,} of them not fetched."
             for each in verdict.lags
         )
-        return [*(("Tested", each) for each in verdict.tested), *(("Not tested", each) for each in verdict.untested), *(("Final lag", each) for each in lags)]
+        return [
+            *(("Tested", each) for each in verdict.tested),
+            *(("Not tested", each) for each in verdict.untested),
+            *(("Final lag", each) for each in lags),
+        ]
 
     def stall_rows(self, section: ClientSection) -> list[tuple[str, ...]]:
         """Returns the cells under `STALL_COLUMNS`."""

@@ -6,8 +6,6 @@ import threading
 from collections.abc import Sequence
 from typing import Any
 
-import attrs
-
 from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
 from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.network_faults import counter_file
@@ -20,6 +18,8 @@ from raftkafka.faults.parser import Fault
 from raftkafka.testing.injected_fault import affected_count
 
 _LASTING_KINDS = ("wall-clock-jump",)
+_RECORD_FIELDS = ("number", "kind", "text", "nodes", "partitions", "began_s", "ended_s", "recovered_s")
+"""The documented fields of a record. The others are internal to chaos runs."""
 
 
 class ManagedFaults:
@@ -61,7 +61,8 @@ class ManagedFaults:
         PlanRunner(self.injector, outcome, stop=self._stop_plans, patient=patient).run(steps)
         if problems := outcome.failures or ([] if outcome.records else outcome.skipped):
             raise ClusterError(" ".join(problems))
-        return [attrs.asdict(record) for record in sorted(outcome.records, key=lambda record: record.number)]
+        records = sorted(outcome.records, key=lambda record: record.number)
+        return [{name: getattr(record, name) for name in _RECORD_FIELDS} for record in records]
 
     def remove_network_faults(self) -> None:
         kinds = (*NETWORK_PARTITIONS, "isolate-clients")

@@ -27,7 +27,7 @@ def test_not_leader_error_names_the_leader_and_its_address(shared_cluster: RealC
     leader = shared_cluster.leader_of(topic)
     endpoint = (leader, "127.0.0.1", shared_cluster.node(leader).port)
     other = next(node_id for node_id in shared_cluster.node_ids if node_id != leader)
-    produced, fetched = trio.run(send_to_non_leader, shared_cluster.node(other).port, topic)
+    produced, fetched = trio.run(send_to_non_leader, shared_cluster.node(other).port, topic, 16)
     of_produce = produced.responses[0].partition_responses[0]
     of_fetch = fetched.responses[0].partitions[0]
     for answer in (of_produce, of_fetch):
@@ -36,7 +36,20 @@ def test_not_leader_error_names_the_leader_and_its_address(shared_cluster: RealC
         assert [(node.node_id, node.host, node.port) for node in response.node_endpoints] == [endpoint]
 
 
-async def send_to_non_leader(port: int, topic: str) -> tuple[ProduceResponse, FetchResponse]:
+@pytest.mark.parametrize("version", [12, 15])
+def test_fetch_version_without_endpoints_names_no_leader(
+    shared_cluster: RealCluster, fresh_name: Callable[[str], str], version: int
+) -> None:
+    """kafka-python follows a hint to a broker whose address it does not know yet, and then never fetches from that broker again."""
+    topic = fresh_name("hints")
+    shared_cluster.create_topic(topic)
+    other = next(node_id for node_id in shared_cluster.node_ids if node_id != shared_cluster.leader_of(topic))
+    _, fetched = trio.run(send_to_non_leader, shared_cluster.node(other).port, topic, version)
+    result = fetched.responses[0].partitions[0]
+    assert (result.error_code, result.current_leader.leader_id) == (ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)
+
+
+async def send_to_non_leader(port: int, topic: str, fetch_version: int) -> tuple[ProduceResponse, FetchResponse]:
     async with connect("127.0.0.1", port, client_id="hints", timeout_s=TIMEOUT_S) as connection:
         metadata: MetadataResponse = await connection.request(MetadataRequest(topics=[MetadataRequestTopic(name=topic)]))
         topic_id = metadata.topics[0].topic_id
@@ -44,5 +57,5 @@ async def send_to_non_leader(port: int, topic: str) -> tuple[ProduceResponse, Fe
         produced: ProduceResponse = await connection.request(ProduceRequest(acks=-1, timeout_ms=1000, topic_data=[data]))
         partition = FetchPartition(partition=0, fetch_offset=0, partition_max_bytes=1000, current_leader_epoch=0)
         fetch = FetchRequest(max_wait_ms=0, min_bytes=0, topics=[FetchTopic(topic=topic, topic_id=topic_id, partitions=[partition])])
-        fetched: FetchResponse = await connection.request(fetch, version=16)
+        fetched: FetchResponse = await connection.request(fetch, version=fetch_version)
     return produced, fetched

@@ -76,6 +76,10 @@ def handle_frame(services: Services, context: RequestContext, frame: memoryview,
                 services.count_partition_errors(kind, failed)
                 if version >= FIRST_VERSION_WITH_ENDPOINTS:
                     endpoints = node_endpoints(services, failed, context.listener)
+                else:
+                    # As in Apache Kafka, a version without endpoints gets no hint, because the client may not know the leader's address.
+                    for result in failed:
+                        result.current_leader = None
             if throttle_ms:
                 services.requests.throttled[API_KEY, rounded(throttle_ms)] += 1
             slot.complete(

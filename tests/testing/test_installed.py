@@ -25,7 +25,11 @@ OTHERS_NAMES = ("queue", "cluster", "configs", "trio", "types")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Builds the wheel from the source distribution, so that files missing there are noticed. A copy keeps the repository clean."""
     directory = tmp_path_factory.mktemp("wheel")
-    ignored = shutil.ignore_patterns(".*", "__pycache__", "build", "bin", "reports", "*.egg-info")
+    everywhere = shutil.ignore_patterns(".*", "__pycache__", "*.egg-info")
+
+    def ignored(folder: str, names: list[str]) -> set[str]:
+        return everywhere(folder, names) | ({"build", "bin", "reports"} if Path(folder) == ROOT else set())
+
     shutil.copytree(ROOT, directory / "source", symlinks=True, ignore=ignored)
     build = "from hatchling.build import build_sdist; build_sdist('..')"
     subprocess.run([sys.executable, "-c", build], cwd=directory / "source", check=True, capture_output=True)

@@ -117,13 +117,11 @@ def _add_suite(root: ElementTree.Element, report: Report, name: str, findings: S
     if not findings:
         ElementTree.SubElement(suite, "testcase", classname=name, name="no findings")
     for finding in findings:
-        case = ElementTree.SubElement(
-            suite, "testcase", classname=name, name=" ".join(filter(None, (finding.kind.name, finding.kind.cause)))
-        )
+        case_name = " ".join(filter(None, (finding.kind.name, finding.kind.cause)))
+        case = ElementTree.SubElement(suite, "testcase", classname=name, name=case_name)
+        text = finding_text(report, finding)
         if report.verdict.criteria.fails(finding):
-            ElementTree.SubElement(case, "failure", type=finding.kind.name, message=finding.summary).text = finding_text(report, finding)
+            ElementTree.SubElement(case, "failure", type=finding.kind.name, message=finding.summary).text = text
         else:
-            ElementTree.SubElement(
-                case, "system-out"
-            ).text = f"{finding.label.capitalize()}: {finding.summary}\n{finding_text(report, finding)}"
+            ElementTree.SubElement(case, "system-out").text = f"{finding.label.capitalize()}: {finding.summary}\n{text}"
     return suite

@@ -57,9 +57,9 @@ def errors_in(text: str) -> Iterator[str]:
         yield from unknown_variables(piece.partition(" ")[0])
         command = COMMAND.match(piece)
         if command is not None and command[1] not in NO_TOOLS:
-            # Text after two spaces or a tab describes the command, and is not part of it.
             # A quoted argument may be the command of another program, with that program's options.
             arguments = re.sub(r'"[^"]*"', "ARGUMENT", command[2].strip())
+            # Text after two spaces or a tab describes the command, and is not part of it.
             yield from wrong_in(command[1], re.split(r"  |\t", arguments)[0].split())
         elif piece.startswith("--") and piece.split()[0] not in all_options():
             yield f"{piece}: no command has this option"

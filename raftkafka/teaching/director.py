@@ -30,6 +30,7 @@ from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
 from raftkafka.teaching.cluster_state import ClusterState
 from raftkafka.teaching.expressions import evaluate, explain, fill, match_pattern, shown
 from raftkafka.teaching.lessons import BROKEN, GOOD, LOST, Instruction, LessonError, Part, Prediction, Step, Text, Verb
+from raftkafka.trace.buffer import KINDS
 from raftkafka.trace.event_log import EventLog, TraceLine
 
 MAX_DURATION_MS = 20_000
@@ -282,9 +283,9 @@ class _Director:
         match what:
             case "view" if value in VIEWS:
                 self._focus["view"] = value
-            case "partition" if value:
-                self._focus["partition"] = fill(value, self._names)
-            case "messages" if value:
+            case "partition" if re.fullmatch(r"\S+-[0-9]+", name := fill(value, self._names)):
+                self._focus["partition"] = name
+            case "messages" if value == "none" or (value and all(each in KINDS or each[0].isupper() for each in value.split())):
                 self._focus["messages"] = [] if value == "none" else value.split()
             case "clients" if value in ("yes", "no"):
                 self._focus["clients"] = value == "yes"

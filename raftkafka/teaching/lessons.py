@@ -20,13 +20,15 @@
 
 A line that starts with a keyword begins a block. Its indented lines are instructions or choices, and its other lines are text. A
 translation has the same blocks, with the choices but without the instructions, so the scenario is written only once.
+
+Invariant: every line that is not a comment is either used or rejected with its place.
 """
 
 from __future__ import annotations
 
 import enum
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from importlib import resources
 
 import attrs
@@ -41,6 +43,15 @@ PROFILE = "course"
 GOOD, LOST, BROKEN = "good", "lost", "broken: "
 KEYWORDS = ("title", "ask", "unit", "number", "code", "run", "predict", "step", "see", "end", "answer", "live")
 UNTRANSLATED = ("number", "code")
+WITH_FIXED_HEADING = (*UNTRANSLATED, "see", "end")
+"""The keywords whose heading is not a text for the student."""
+WITH_INDENTED_LINES = ("run", "predict", "step", "see", "live")
+WITHOUT_TEXT = (*UNTRANSLATED, "unit")
+REPEATABLE = ("code", "predict", "step", "see")
+EVENT = re.compile(r"\S+ \S+: .*")
+OUTCOME = re.compile(f"{GOOD}|{LOST}|{BROKEN}.*")
+SENTENCE_END = re.compile(r"""[.?!:…。]["'”’)*`]*$""")
+HOW_TO_WRAP = "If this line continues a text, move its first word to the end of the previous line"
 COUNTEREXAMPLE, WITH_THE_RULE = "counterexample ", " with the rule"
 RIGHT, WRONG = "* ", "- "
 
@@ -152,16 +163,20 @@ class _Translated:
 
     @property
     def heading(self) -> Text:
-        return {language: block.heading for language, block in self.blocks.items()}
+        return self._in_each_language(lambda block: block.heading)
 
     @property
     def body(self) -> Text:
-        return {language: block.body for language, block in self.blocks.items()}
+        return self._in_each_language(lambda block: block.body)
 
     @property
     def whole(self) -> Text:
         """The heading and the body as one text, for keywords whose text may continue on the next line."""
-        return {language: f"{block.heading} {block.body}".strip() for language, block in self.blocks.items()}
+        return self._in_each_language(lambda block: f"{block.heading} {block.body}".strip())
+
+    def _in_each_language(self, text_of: Callable[[_Block], str]) -> Text:
+        """A text that a translation leaves out is shown in the original."""
+        return {language: text_of(block) or text_of(self.original) for language, block in self.blocks.items()}
 
 
 def parse_lesson(name: str, text: str, *, file: str = "", translations: Mapping[str, tuple[str, str]] | None = None) -> Lesson:
@@ -171,7 +186,7 @@ def parse_lesson(name: str, text: str, *, file: str = "", translations: Mapping[
     code: list[str] = []
     parts: list[Part] = []
     prediction: _Translated | None = None
-    for each in _with_translations(list(_blocks(text, file)), translations or {}):
+    for each in _with_translations(_without_repeats(_blocks(text, file)), translations or {}):
         block = each.original
         if prediction is not None and block.keyword not in ("step", "see"):
             break
@@ -188,13 +203,15 @@ def parse_lesson(name: str, text: str, *, file: str = "", translations: Mapping[
                 parts[-1] = attrs.evolve(parts[-1], steps=(*parts[-1].steps, _step(each, prediction)))
                 prediction = None
             case "end":
-                if block.heading not in (GOOD, LOST) and not block.heading.startswith(BROKEN):
+                if not OUTCOME.fullmatch(block.heading):
                     raise LessonError(f"{block.place}: the outcome must be 'good', 'lost' or 'broken: INVARIANT', not {block.heading!r}")
                 parts[-1] = attrs.evolve(parts[-1], end=block.heading, closing=each.body)
             case _:
                 head[block.keyword] = each
     if prediction is not None:
         raise LessonError(f"{prediction.original.place}: 'predict' must be followed by the step that shows the result")
+    if "live" in head and not head["live"].original.indented:
+        raise LessonError(f"{head['live'].original.place}: 'live' needs indented commands. {HOW_TO_WRAP}")
     if not {"title", "ask"} <= head.keys() or not parts or not all(part.steps for part in parts):
         raise LessonError(f"{file}: a lesson needs a 'title', an 'ask' and a 'run' line, and every run needs a 'step'")
     return _lesson(name, head, tuple(parts), tuple(code))
@@ -223,40 +240,109 @@ def _lesson(name: str, head: Mapping[str, _Translated], parts: tuple[Part, ...],
 
 
 def _blocks(text: str, file: str) -> Iterator[_Block]:
-    lines = [(f"{file}, line {number}", line.rstrip()) for number, line in enumerate(text.splitlines(), start=1)]
-    lines = [(place, line) for place, line in lines if not line.lstrip().startswith("#")]
-    starts = [index for index, (_, line) in enumerate(lines) if line.partition(" ")[0] in KEYWORDS]
+    lines = list(_without_comments(text, file))
+    starts = [index for index, (_, line) in enumerate(lines) if _keyword_of(line)]
+    for place, line in lines[: starts[0] if starts else None]:
+        if line:
+            raise LessonError(f"{place}: this text comes before the first block; move it into a block, or start it with '# '")
     for start, end in zip(starts, [*starts[1:], len(lines)], strict=False):
-        place, first = lines[start]
-        keyword, _, heading = first.partition(" ")
-        rest = lines[start + 1 : end]
-        body = "\n".join(line for _, line in rest if not line[:1].isspace()).strip()
-        yield _Block(
-            keyword=keyword,
-            place=place,
-            heading=heading.strip(),
-            indented=tuple((where, line.strip()) for where, line in rest if line[:1].isspace()),
-            body="\n\n".join(" ".join(paragraph.split()) for paragraph in body.split("\n\n")),
-        )
+        block = _block(*lines[start], lines[start + 1 : end])
+        previous = lines[start - 1][1] if start else ""
+        if _is_text(previous) and not SENTENCE_END.search(previous) and _could_be_text(block):
+            raise LessonError(
+                f"{block.place}: {block.keyword!r} starts a block in the middle of a sentence. {HOW_TO_WRAP}; otherwise add a blank line"
+            )
+        yield block
+
+
+def _without_comments(text: str, file: str) -> Iterator[tuple[str, str]]:
+    """Yields (place, line) pairs."""
+    previous = ""
+    for number, line in enumerate(map(str.rstrip, text.splitlines()), start=1):
+        place = f"{file}, line {number}"
+        if _is_text(previous) and re.match(r"#\w", line):
+            raise LessonError(f"{place}: '#' starts a comment. {HOW_TO_WRAP}; otherwise add a space after '#'")
+        if not line.lstrip().startswith("#"):
+            previous = line
+            yield place, line
+
+
+def _keyword_of(line: str) -> str:
+    word = line.partition(" ")[0]
+    return word if word in KEYWORDS else ""
+
+
+def _is_text(line: str) -> bool:
+    return bool(line) and not line[0].isspace() and _keyword_of(line) in ("", "answer")
+
+
+def _could_be_text(block: _Block) -> bool:
+    """Returns whether a block could be the rest of a sentence that was wrapped before a keyword."""
+    syntax = {"see": EVENT, "end": OUTCOME}.get(block.keyword)
+    return not block.indented and not (syntax and syntax.fullmatch(block.heading))
+
+
+def _block(place: str, first: str, rest: Sequence[tuple[str, str]]) -> _Block:
+    keyword, _, heading = first.partition(" ")
+    for where, line in rest:
+        if line and keyword in WITHOUT_TEXT:
+            raise LessonError(f"{where}: this text would not be shown, because {keyword!r} takes only one line; move it into a run")
+        if line[:1].isspace() and keyword not in WITH_INDENTED_LINES:
+            raise LessonError(f"{where}: {keyword!r} takes no indented lines; remove the indentation to show this line as text")
+    body = "\n".join(line for _, line in rest if not line[:1].isspace()).strip()
+    return _Block(
+        keyword=keyword,
+        place=place,
+        heading=heading.strip(),
+        indented=tuple((where, line.strip()) for where, line in rest if line[:1].isspace()),
+        body="\n\n".join(" ".join(paragraph.split()) for paragraph in body.split("\n\n")),
+    )
+
+
+def _without_repeats(blocks: Iterator[_Block]) -> list[_Block]:
+    """Returns the blocks. Raises `LessonError` if one of them would replace an earlier one."""
+    found: list[_Block] = []
+    places: dict[str, str] = {}
+    for block in blocks:
+        if block.keyword == "run":
+            places.pop("end", None)
+        elif block.keyword not in REPEATABLE and places.setdefault(block.keyword, block.place) != block.place:
+            raise LessonError(f"{block.place}: this {block.keyword!r} would replace the one in {places[block.keyword]}. {HOW_TO_WRAP}")
+        found.append(block)
+    return found
 
 
 def _with_translations(blocks: Sequence[_Block], translations: Mapping[str, tuple[str, str]]) -> Iterator[_Translated]:
     """Pairs each block with its translations. A language without a translation gets the original."""
-    others = {
-        language: (file, (block for block in _blocks(text, file) if block.keyword not in UNTRANSLATED))
-        for language, (file, text) in translations.items()
-    }
+    others = {language: (file, _translated_blocks(text, file, blocks)) for language, (file, text) in translations.items()}
     for block in blocks:
         found = dict.fromkeys(LANGUAGES, block)
         for language, (file, translated) in others.items() if block.keyword not in UNTRANSLATED else ():
             other = next(translated, None)
             if other is None or other.keyword != block.keyword:
                 raise LessonError(f"{other.place if other else file}: expected {block.keyword!r}, as in {block.place}")
+            _check_untranslated_parts(other, block)
             found[language] = other
         yield _Translated(found)
     for _, translated in others.values():
         for extra in translated:
             raise LessonError(f"{extra.place}: the original has no such {extra.keyword!r} block")
+
+
+def _translated_blocks(text: str, file: str, originals: Sequence[_Block]) -> Iterator[_Block]:
+    """Yields the blocks of a translation, without the `number` and `code` lines that it has copied from the original."""
+    copies = {(block.keyword, block.heading) for block in originals if block.keyword in UNTRANSLATED}
+    return (block for block in _blocks(text, file) if (block.keyword, block.heading) not in copies)
+
+
+def _check_untranslated_parts(translated: _Block, original: _Block) -> None:
+    """Only the original's instructions and fixed headings are used, so a translation may have nothing but copies of them."""
+    if original.keyword in WITH_FIXED_HEADING and translated.heading not in ("", original.heading):
+        raise LessonError(f"{translated.place}: this line must be the same as {original.place}; put the text on the next line")
+    copies = {line for _, line in original.indented}
+    for place, line in translated.indented if original.keyword != "predict" else ():
+        if line not in copies:
+            raise LessonError(f"{place}: the original has no such indented line; remove it, or remove its indentation to show it as text")
 
 
 def _script(block: _Block) -> Script:
@@ -295,7 +381,7 @@ def _instruction(place: str, line: str) -> Instruction:
     verbs = [verb.value for verb in Verb]
     if word not in verbs or not argument.strip():
         raise LessonError(f"{place}: {line!r} is not an instruction; expected one of {', '.join(verbs)}, followed by an argument")
-    if word == Verb.SEE.value and not re.fullmatch(r"\S+ \S+: .*", argument):
+    if word == Verb.SEE.value and not EVENT.fullmatch(argument):
         raise LessonError(f"{place}: {line!r} is invalid; expected a line like 'see {{node}} election: votes for'")
     return Instruction(verb=Verb(word), argument=argument.strip(), place=place)
 

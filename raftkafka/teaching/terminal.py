@@ -55,7 +55,7 @@ class Terminal:
 
     def say(self, text: str, indent: str = "") -> None:
         """Writes a text of a lesson as wrapped paragraphs, without its emphasis marks."""
-        for paragraph in filter(None, text.replace("**", "").split("\n\n")):
+        for paragraph in filter(None, re.sub(r"\*\*(.+?)\*\*", r"\1", text).split("\n\n")):
             self.write("\n".join(indent + line for line in _wrapped(_printable(paragraph), WIDTH - len(indent))))
 
     def _part(self, part: Part) -> None:

@@ -44,6 +44,8 @@ def test_seed_is_chosen_to_meet_the_given_conditions() -> None:
         ("do kill n9", "there is no node 'n9'"),
         ("wait a while", "expected a line like 'wait 200 ms'"),
         ("show view films", "expected view logs"),
+        ("show messages that are lost", "expected view logs"),
+        ("show partition leaders in blue", "expected view logs"),
     ],
 )
 def test_false_or_invalid_instruction_fails_with_its_place(instruction: str, message: str) -> None:

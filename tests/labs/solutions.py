@@ -88,7 +88,7 @@ CORRECT = {
     "deduplicate": source(
         "deduplicate",
         """
-        if base_sequence in [batch.base_sequence for batch in recent_batches]:
+        if (base_sequence, last_sequence) in [(batch.base_sequence, batch.last_sequence) for batch in recent_batches]:
             return "duplicate"
         previous = recent_batches[-1].last_sequence if recent_batches else -1
         return "append" if base_sequence - previous in (1, -2147483647) else "reject"

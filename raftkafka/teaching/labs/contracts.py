@@ -57,10 +57,12 @@ def mistake_in(call: Call, answer: Any) -> Mistake | None:
 
 def _vote(given: Any, granted: bool) -> Mistake | None:
     vote = given.voted_for if given.candidate_term == given.current_term else None
+    if vote == given.candidate_id:  # The vote has been given. Repeating it is safe even if this node's log has grown since.
+        return None
     objection = None
     if given.candidate_term < given.current_term:
         objection = "vote-stale-term"
-    elif vote not in (None, given.candidate_id):
+    elif vote is not None:
         objection = "vote-twice"
     elif given.candidate_last_log_term < given.last_log_term:
         objection = "vote-older-log"
@@ -68,7 +70,7 @@ def _vote(given: Any, granted: bool) -> Mistake | None:
         objection = "vote-shorter-log"
     if objection is not None:
         return Mistake(SAFETY, objection) if granted else None
-    return None if granted or vote is not None else Mistake(PROGRESS, "vote-withheld")
+    return None if granted else Mistake(PROGRESS, "vote-withheld")
 
 
 def _append(given: Any, kept: int | None) -> Mistake | None:
@@ -159,7 +161,7 @@ def _truncation(given: Any, offset: int) -> Mistake | None:
     # Truncating at the log end offset still removes a later epoch that has no records.
     if offset >= given.log_end_offset > first_diverged and given.log_end_offset not in later_starts:
         return Mistake(PROGRESS, "truncate-nothing", {"offset": first_diverged})
-    return None
+    return Mistake(SAFETY, "truncate-beyond-end") if offset > given.log_end_offset else None
 
 
 def _sequence(given: Any, verdict: str) -> Mistake | None:

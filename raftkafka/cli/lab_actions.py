@@ -17,12 +17,17 @@ from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, load_layout
 from raftkafka.cluster.processes import pid_of
 from raftkafka.operating_system import usable_cpu_count
 from raftkafka.teaching.fault_plans import exercise_file
-from raftkafka.teaching.labs.catalog import LabError, has_lab_line, lab_named, lab_of, load_labs
+from raftkafka.teaching.labs.catalog import LabError, has_lab_line, lab_named, load_labs
+from raftkafka.teaching.labs.grade_files import GradeFiles, gradescope_student, write_grades
+from raftkafka.teaching.labs.gradebook import Gradebook
 from raftkafka.teaching.labs.isolation import Job, grade_in_processes
+from raftkafka.teaching.labs.plan_authors import PlanAuthors
 from raftkafka.teaching.labs.printing import printable
+from raftkafka.teaching.labs.product_use import with_product_use_flagged
 from raftkafka.teaching.labs.real_nodes import SavedSolution, save_solutions
 from raftkafka.teaching.labs.report import Report
-from raftkafka.teaching.labs.submissions import FAULT_PLAN, Submission, find_submissions, is_fault_plan, read_submission, write_grades
+from raftkafka.teaching.labs.roster import read_roster
+from raftkafka.teaching.labs.submissions import FAULT_PLAN, Submission, exercise_of, find_submissions, is_fault_plan, read_submission
 from raftkafka.trace.page import page
 
 BASE_TIME_LIMIT_S = 30
@@ -58,11 +63,12 @@ class LabActions:
 
     def check(self, files: Sequence[Path], *, seeds: int) -> bool:
         """Prints the report for each file, and returns whether they all passed."""
-        jobs = {path: self._job(path, seeds=seeds) for path in files or self._files_here()}
+        jobs = {path: self._job_for_file(path, seeds=seeds) for path in files or self._files_here()}
         all_passed = True
         for path, job in jobs.items():
             click.echo(printable(self._say("checking", file=path)), err=True)
             ((_, report),) = grade_in_processes([job], parallel=1)
+            report = self._reviewed(job, report)
             click.echo(f"\n{report.text}")
             suffix, hint = (".html", "plan-page") if job.lab == FAULT_PLAN else (".failure.html", "page")
             page_path = path.with_suffix(suffix)
@@ -103,35 +109,57 @@ class LabActions:
         click.echo(f"\n{ready}")
 
     def grade(
-        self, folder: Path, *, csv_path: Path, json_path: Path, seeds: int, time_limit_s: int | None, memory_limit_mb: int, jobs: int | None
+        self,
+        folder: Path,
+        *,
+        outputs: GradeFiles,
+        roster_path: Path | None,
+        assigned: Sequence[str],
+        seeds: int,
+        time_limit_s: int | None,
+        memory_limit_mb: int,
+        jobs: int | None,
     ) -> None:
-        submissions = find_submissions(folder)
-        if not submissions:
+        assigned = [name if name == FAULT_PLAN else lab_named(self._labs, name, self._language).name for name in dict.fromkeys(assigned)]
+        paths = [path.resolve() for path in (folder, roster_path, *outputs.paths) if path is not None]
+        if twice := [path for path in paths if paths.count(path) > 1 and not path.is_char_device()]:
+            raise LabError(self._say("same-file", file=twice[0]))
+        roster = () if roster_path is None else read_roster(roster_path, self._language)
+        only_student = None if outputs.gradescope is None else gradescope_student(folder)
+        handed_in = find_submissions(folder, self._labs, self._language, roster=roster, only_student=only_student)
+        for _, file in handed_in.ignored:
+            click.echo(printable(self._say("ignored", file=file)))
+        if not handed_in.submissions:
             raise LabError(self._say("no-submissions", folder=folder))
         click.echo(self._say("not-a-sandbox"), err=True)
+        authors = PlanAuthors(handed_in.submissions)
         reports: dict[Submission, Report] = {}
         queued: dict[Submission, Job] = {}
 
         def record(submission: Submission, report: Report) -> None:
             reports[submission] = attrs.evolve(report, trace=None)
-            click.echo(printable(f"{report.score:>3}  {report.status:<12}  {report.lab:<14}  {submission.path or submission.student}"))
+            click.echo(printable(f"{report.score:>3}  {report.status:<12}  {report.lab:<14}  {submission.file or submission.student.name}"))
 
-        for each in submissions:
-            try:
-                if each.path is None:
-                    raise LabError(self._say("missing"))
-                job = self._job(each.path, seeds=seeds)
-            except LabError as error:
-                record(each, Report(lab="", status="unreadable" if each.path else "missing", summary=str(error), text=str(error)))
-            else:
-                limit_s = time_limit_s or job.time_limit_s
-                queued[each] = attrs.evolve(job, student=each.student, time_limit_s=limit_s, memory_limit_mb=memory_limit_mb)
+        for each in handed_in.submissions:
+            if each.source is None:
+                record(each, Report(lab=each.lab, status="unreadable" if each.file else "missing", summary=each.problem, text=each.problem))
+                continue
+            job = self._job(each.lab, each.source, Path(each.file).name, seeds=seeds)
+            limit_s = time_limit_s or job.time_limit_s
+            queued[each] = attrs.evolve(job, student=authors.required_name(each), time_limit_s=limit_s, memory_limit_mb=memory_limit_mb)
         owners = list(queued)
         with contextlib.closing(grade_in_processes(list(queued.values()), parallel=jobs or usable_cpu_count())) as finished:
             for index, report in finished:
-                record(owners[index], report)
-        write_grades([(each, reports[each]) for each in submissions], csv_path=csv_path, json_path=json_path)
-        click.echo(self._say("graded", count=len(submissions), csv=csv_path, json=json_path))
+                each = owners[index]
+                record(each, authors.reviewed(each, self._reviewed(queued[each], report), self._language))
+        for student in handed_in.unlisted:
+            click.echo(printable(self._say("unlisted", student=student.name)))
+        write_grades(Gradebook(handed_in, reports, assigned, self._language), outputs)
+        click.echo(self._say("graded", count=len(reports), files=", ".join(map(str, outputs.paths))))
+
+    def _reviewed(self, job: Job, report: Report) -> Report:
+        """Flags the use of the product here, because a solution can change anything in its own process."""
+        return report if job.lab == FAULT_PLAN else with_product_use_flagged(report, job.source, self._language)
 
     def _fault_plan_for(self, student: str | None) -> str:
         if student is None:
@@ -144,8 +172,10 @@ class LabActions:
     def _runnable_solutions(self, files: Sequence[Path]) -> list[SavedSolution]:
         solutions: list[SavedSolution] = []
         for path in files:
-            job = self._job(path, seeds=0)
-            functions = lab_named(self._labs, job.lab, self._language).functions
+            job = self._job_for_file(path, seeds=0)
+            functions: Sequence[str] = getattr(self._labs.get(job.lab), "functions", ())
+            if not functions:
+                raise LabError(self._say("not-for-cluster", file=path))
             for function in functions:
                 if any(function in each.functions for each in solutions):
                     raise LabError(self._say("function-twice", function=function))
@@ -158,12 +188,15 @@ class LabActions:
             solutions.append(SavedSolution(file_name=path.name, functions=functions, source=job.source, language=self._language))
         return solutions
 
-    def _job(self, path: Path, *, seeds: int) -> Job:
+    def _job_for_file(self, path: Path, *, seeds: int) -> Job:
         source = read_submission(path, self._language)
+        return self._job(exercise_of(path.name, source, self._labs, self._language), source, path.name, seeds=seeds)
+
+    def _job(self, lab: str, source: str, file_name: str, *, seeds: int) -> Job:
         return Job(
-            lab=FAULT_PLAN if is_fault_plan(path) else lab_of(self._labs, source, self._language).name,
+            lab=lab,
             source=source,
-            file_name=path.name,
+            file_name=file_name,
             language=self._language,
             seeds=seeds,
             labs_folder=None if self._folder is None else str(self._folder.absolute()),
@@ -176,7 +209,8 @@ class LabActions:
         found = []
         for path in sorted(Path().iterdir()):
             with contextlib.suppress(LabError):
-                if (with_plans and is_fault_plan(path)) or (path.suffix == ".py" and has_lab_line(read_submission(path, self._language))):
+                is_solution = path.suffix.lower() == ".py" and has_lab_line(read_submission(path, self._language))
+                if is_solution or (with_plans and is_fault_plan(path.name)):
                     found.append(path)
         if not found:
             raise LabError(self._say("no-lab-files", command=self._command("start", next(iter(self._labs)))))

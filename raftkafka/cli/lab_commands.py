@@ -110,19 +110,50 @@ def cluster(actions: LabActions, files: tuple[Path, ...], name: str, first_port:
 
 
 @lab_command("grade")
-@click.argument("submissions", type=click.Path(exists=True, file_okay=False, path_type=Path))
+@click.argument("submissions", type=click.Path(exists=True, path_type=Path))
 @click.option("--csv", "csv_path", type=click.Path(path_type=Path), default="grades.csv", show_default=True, callback=writable_file)
 @click.option("--json", "json_path", type=click.Path(path_type=Path), default="grades.json", show_default=True, callback=writable_file)
+@click.option(
+    "--students-csv",
+    type=click.Path(path_type=Path),
+    callback=writable_file,
+    help="The table with one row for each student. Default: the name of --csv with -by-student added.",
+)
+@click.option(
+    "--gradescope",
+    type=click.Path(path_type=Path),
+    callback=writable_file,
+    help="Write Gradescope's results.json to this file. All of SUBMISSIONS is then one student's.",
+)
+@click.option(
+    "--roster",
+    "roster_path",
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="A CSV file or a list with the names and numbers of all students.",
+)
+@click.option("--assigned", metavar="LAB", multiple=True, help="A lab that counts. Repeat it for each. Default: all that were handed in.")
 @seeds_option
 @click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds for each file. Default: 30, plus 1 per seed.")
 @click.option("--memory-limit", "memory_limit_mb", type=click.IntRange(100), default=1024, show_default=True, help="MB for each file.")
 @click.option("--jobs", type=click.IntRange(1, 256), help="The number of files to grade at once. Default: the number of CPUs.")
-def grade(actions: LabActions, submissions: Path, **options: Any) -> None:
+def grade(
+    actions: LabActions,
+    submissions: Path,
+    csv_path: Path,
+    json_path: Path,
+    students_csv: Path | None,
+    gradescope: Path | None,
+    **options: Any,
+) -> None:
     """Grade a folder of submissions to CSV and JSON.
 
-    SUBMISSIONS holds STUDENT.py files, or one folder for each student. Each file is graded in its own process, with limits on time and
-    memory.
+    SUBMISSIONS is a folder or a zip, as Moodle or Canvas exports it, or with a file or a folder for each student. Each file is graded in
+    its own process, with limits on time and memory.
 
     This is not a sandbox: a submission runs with your permissions. Grade in a container or a virtual machine.
     """
-    actions.grade(submissions, **options)
+    from raftkafka.teaching.labs.grade_files import GradeFiles
+
+    if students_csv is None and csv_path.suffix:  # Nothing can be written beside /dev/stdout.
+        students_csv = csv_path.with_stem(f"{csv_path.stem}-by-student")
+    actions.grade(submissions, outputs=GradeFiles(csv=csv_path, json=json_path, students=students_csv, gradescope=gradescope), **options)

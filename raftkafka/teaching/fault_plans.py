@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import functools
 import random
+import re
 import unicodedata
 from textwrap import fill
 from typing import Any
@@ -127,6 +128,17 @@ def check_plan(text: str, *, student: str | None, language: str) -> PlanReport:
     return PlanReport(passed=outcome == "passed", text=message, trace=in_all_languages(trace))
 
 
+def student_of(text: str) -> str | None:
+    """Returns the name that selects the variant of a submitted file, or None if the file does not have exactly one valid name."""
+    names = [line.removeprefix(STUDENT).strip() for line in map(str.strip, text.split("\n")) if line.startswith(STUDENT)]
+    return names[0] if len(names) == 1 and _is_valid_name(names[0]) else None
+
+
+def looks_like_plan(text: str) -> bool:
+    """Returns whether a file with any name has a student's line and a fault line."""
+    return student_of(text) is not None and re.search(r"^[ \t]*\d+ ms \+\d", text, re.MULTILINE) is not None
+
+
 @functools.lru_cache(maxsize=16)
 def variant_of(student: str) -> Variant:
     """Returns the variant for a name. Case and Unicode normalization do not matter."""
@@ -209,20 +221,18 @@ def _replay(variant: Variant, plan: FaultPlan, *, is_broken: bool) -> tuple[tupl
 def _parse(text: str, student: str | None) -> tuple[str, FaultPlan]:
     if len(text) > MAX_FILE_LENGTH:
         raise _InvalidPlan(phrase("plan.too-long", limit=MAX_FILE_LENGTH))
-    names: list[str] = []
     faults: list[Fault] = []
     for number, line in enumerate(map(str.strip, text.split("\n")), start=1):
-        if line.startswith(STUDENT):
-            names.append(line.removeprefix(STUDENT).strip())
-        elif words := line.partition("#")[0].strip():
+        if not line.startswith(STUDENT) and (words := line.partition("#")[0].strip()):
             faults.append(_fault(words, number))
-    if len(names) != 1 or not _is_valid_name(names[0]):
+    name = student_of(text)
+    if name is None:
         raise _InvalidPlan(phrase("plan.no-student"))
-    if student is not None and _normalized(student) != _normalized(names[0]):
-        raise _InvalidPlan(phrase("plan.other-student", named=repr(names[0]), student=repr(student)))
+    if student is not None and _normalized(student) != _normalized(name):
+        raise _InvalidPlan(phrase("plan.other-student", named=repr(name), student=repr(student)))
     if len(faults) > MAX_FAULTS:
         raise _InvalidPlan(phrase("plan.too-many", limit=MAX_FAULTS, count=len(faults)))
-    return names[0], FaultPlan.of(faults)
+    return name, FaultPlan.of(faults)
 
 
 def _fault(line: str, number: int) -> Fault:

@@ -15,6 +15,7 @@ from raftkafka.base.program import program
 from raftkafka.cli.commands import commands
 from raftkafka.cluster.ports import free_range
 from tests.labs.solutions import CORRECT, LABS, source
+from tests.labs.test_submissions import zipped
 from tests.teaching.test_fault_plans import solution
 
 pytestmark = pytest.mark.slow
@@ -80,6 +81,8 @@ def test_start_never_overwrites_a_solution() -> None:
         (("check", "gone.py"), "There is no file gone.py"),
         (("list", "--labs", "."), "has no labs"),
         (("grade", "."), "has no submissions"),
+        (("grade", ".", "--assigned", "votes"), "There is no lab 'votes'"),
+        (("grade", ".", "--students-csv", "grades.csv"), "would be overwritten"),
     ],
 )
 def test_bad_input_gets_a_message(arguments: tuple[str, ...], expected: str) -> None:
@@ -110,10 +113,71 @@ def test_folder_is_graded_to_csv_and_json() -> None:
         "lazy": ("missing", 0),
         "copier": ("failed", 0),
     }
-    with Path("grades.csv").open(encoding="utf-8-sig", newline="") as file:
-        table = {row["student"]: row for row in csv.DictReader(file)}
+    table = {row["student"]: row for row in read_table("grades.csv")}
     assert (table["가영"]["lab"], table["가영"]["safety"], table["'=1+1"]["score"]) == ("truncate", "ok", "0")
     assert "somebody-else" in table["copier"]["summary"]
+
+
+def read_table(name: str) -> list[dict[str, str]]:
+    with Path(name).open(encoding="utf-8-sig", newline="") as file:
+        return list(csv.DictReader(file))
+
+
+@pytest.mark.long
+def test_export_is_graded_to_one_row_for_each_student_in_the_roster() -> None:
+    assert lab("start", "fault-plan", "--student", "s001").exit_code == 0
+    task = Path("fault-plan.txt").read_text(encoding="utf-8")
+    plan = (task + solution(task)).encode()
+    files = {"leeann_1_11_fault-plan.txt": b"", "leeann_LATE_1_12_fault-plan-1.txt": plan, "leeann_1_13_report.pdf": b""}
+    files |= {"kimbob_2_14_a.zip": zipped({"fault-plan.txt": plan}), "zed_3_15_Vote.PY": b"import raftkafka"}
+    Path("export.zip").write_bytes(zipped(files))
+    write("roster.csv", "Name,Student ID\nAnn Lee,s001\nBob Kim,s002\nCy Park,s003\n")
+    result = lab("grade", "export.zip", "--roster", "roster.csv", "--jobs", "1")
+    assert (result.exit_code, "Not a lab file: export.zip/leeann_1_13_report.pdf" in result.output) == (0, True)
+    rows = read_table("grades.csv")
+    assert list(rows[0])[:8] == ["student", "lab", "score", "status", "safety", "progress", "file", "summary"]
+    assert [(row["student"], row["status"], row["late"], row["counted"]) for row in rows] == [
+        ("Ann Lee", "failed", "no", "no"),
+        ("Ann Lee", "passed", "yes", "yes"),
+        ("Bob Kim", "failed", "no", "yes"),
+        ("Cy Park", "missing", "no", "no"),
+        ("zed", "flagged", "no", "yes"),
+    ]
+    assert "variant of 's001', but it was submitted by 'Bob Kim'" in rows[2]["summary"]
+    students = read_table("grades-by-student.csv")
+    assert [[row[column] for column in ("id", "fault-plan", "vote", "total")] for row in students] == [
+        ["s001", "100", "", "100"],
+        ["s002", "0", "", "0"],
+        ["s003", "", "", "0"],
+        ["3", "", "0", "0"],
+    ]
+    assert all(word in students[0]["notes"] for word in ("Not counted", "Late", "report.pdf")) and "roster" in students[3]["notes"]
+
+
+@pytest.mark.long
+def test_gradescope_counts_only_the_assigned_labs_of_its_student() -> None:
+    def results(*assigned: str) -> tuple[int, list[tuple[str, int, str]]]:
+        options = [word for name in assigned for word in ("--assigned", name)]
+        assert lab("grade", "submission", "--gradescope", "results/results.json", *options).exit_code == 0
+        found = json.loads(Path("results/results.json").read_text(encoding="utf-8"))
+        return found["score"], [(test["name"], test["score"], test["status"]) for test in found["tests"]]
+
+    Path("submission").mkdir()
+    assert results("vote") == (0, [("vote", 0, "failed")])
+    assert lab("start", "fault-plan", "--student", "s001").exit_code == 0
+    task = Path("fault-plan.txt").read_text(encoding="utf-8")
+    write("submission/fault-plan.txt", task + solution(task))
+    write("submission_metadata.json", json.dumps({"users": [{"name": "Ann Lee", "email": "ann@example.org", "sid": "s001"}]}))
+    write("submission/isr.py", "#" * 200_000)
+    assert results("vote", "fault-plan") == (100, [("vote", 0, "failed"), ("fault-plan", 100, "passed")])
+    write("submission_metadata.json", json.dumps({"users": [{"name": "Bob Kim", "email": "bob@example.org", "sid": None}]}))
+    assert results() == (0, [("fault-plan", 0, "failed"), ("isr", 0, "failed")])
+
+
+def test_check_tells_a_student_that_using_the_product_earns_no_points() -> None:
+    write("Vote.PY", "# lab: vote\nimport raftkafka")
+    result = lab("check")
+    assert (result.exit_code, "may not use raftkafka's own code" in result.output) == (1, True)
 
 
 def test_code_that_the_step_counter_cannot_stop_reaches_the_time_limit() -> None:

@@ -1,53 +1,108 @@
-"""Finds the submissions in a lecturer's folder, and writes their grades as CSV and JSON."""
+"""Sorts the files that a class has handed in: whose each file is, and which exercise it solves.
+
+Invariant: each file becomes a `Submission`, or is listed as ignored.
+"""
 
 from __future__ import annotations
 
-import csv
-import json
-from collections.abc import Sequence
+import re
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any
 
 import attrs
 
 from raftkafka.base.text_files import UnreadableText, decode_text
-from raftkafka.base.texts import say
-from raftkafka.teaching.labs.catalog import LabError
-from raftkafka.teaching.labs.printing import printable
-from raftkafka.teaching.labs.report import Report
+from raftkafka.base.texts import say, translate
+from raftkafka.teaching.fault_plans import looks_like_plan
+from raftkafka.teaching.labs.catalog import Lab, LabError, lab_of
+from raftkafka.teaching.labs.exports import MAX_FILE_BYTES, Entry, list_entries
+from raftkafka.teaching.labs.roster import match_roster
+from raftkafka.teaching.labs.students import ExportedName, Student, parse_exported_name
 
-MAX_FILE_BYTES = 100_000
 FAULT_PLAN = "fault-plan"
-"""The name of the exercise in `teaching.fault_plans`. Its files are text files with this word in their names."""
-COLUMNS = ("student", "lab", "score", "status", "safety", "progress", "file", "summary")
-_FORMULA_STARTS = ("=", "+", "-", "@")
+"""The name of the exercise in `teaching.fault_plans`."""
+MAX_FILES_PER_STUDENT = 50
+_PLAN_NAME = re.compile(r"fault[-_ ]?plan", re.IGNORECASE)
+_PYTHON_NAME = re.compile(r"\.pyw?(?![a-z])", re.IGNORECASE)
+_OTHER_FORMATS = (".7z", ".rar", ".tar", ".gz", ".tgz", ".bz2", ".xz", ".alz", ".egg", ".ipynb")
+"""Such a file probably holds a solution, so it gets a row although it cannot be read."""
+_SUFFIXES = re.compile(r"(?:\.(?:pyw?|txt|plan|zip|tar))*\.\w+$", re.IGNORECASE)
+
+
+@attrs.frozen(kw_only=True, eq=False)
+class Submission:
+    """One row of the grades. `source` is None if `problem` says why there is nothing to grade. `file` is empty if there is no file."""
+
+    student: Student
+    file: str = ""
+    lab: str = ""
+    source: str | None = None
+    problem: str = ""
+    is_late: bool = False
 
 
 @attrs.frozen(kw_only=True)
-class Submission:
-    """A student's file. `path` is None if the student has a folder but no file in it."""
+class HandedIn:
+    """What a class has handed in. Every student has a submission, if only one without a file."""
 
-    student: str
-    path: Path | None
+    submissions: Sequence[Submission]
+    ignored: Sequence[tuple[Student | None, str]]
+    """The owner and the path of each file that is no solution. A file that the lecturer or a tool has put there has no owner."""
+    unlisted: Collection[Student]
+    """The students that the roster lacks, if there is a roster."""
 
 
-def find_submissions(folder: Path) -> list[Submission]:
-    """Returns the files `STUDENT.py` in the folder, and the files at any depth in its subfolders `STUDENT/`. Hidden ones are skipped."""
-    found = []
-    for entry in sorted(folder.iterdir()):
-        if _is_hidden(entry.name):
+def find_submissions(
+    root: Path, labs: Mapping[str, Lab], language: str, *, roster: Sequence[Student] = (), only_student: Student | None = None
+) -> HandedIn:
+    """Reads a folder or a zip. With `only_student`, all files are that student's. Raises `LabError`."""
+    entries = list_entries(root)
+    if entries and not entries[0].parts:
+        raise LabError(say("labs.unreadable", language, file=root, error=entries[0].problem))
+    # A zip often holds the folder from which it was made.
+    origins = _origins(entries, skip=int(root.is_file() and _is_class_folder(entries, labs)))
+    if only_student is not None:
+        if len({each.student.id for each in origins if each is not None and each.student.id}) > 1:
+            raise LabError(say("labs.several-students", language, folder=root))
+        origins = [each and attrs.evolve(each, student=only_student) for each in origins]
+    listed = match_roster({each.student for each in origins if each is not None}, roster)
+    found: dict[Student, list[Submission]] = {
+        each: [] for each in (roster if only_student is None else [listed.get(only_student, only_student)])
+    }
+    ignored: list[tuple[Student | None, str]] = []
+    for entry, origin in zip(entries, origins, strict=True):
+        path = str(root.joinpath(*entry.parts))
+        if origin is None:
+            ignored += [(None, path)] * (not entry.is_folder)
             continue
-        if entry.is_dir():
-            paths = [path for path in sorted(entry.rglob("*")) if path.suffix == ".py" or is_fault_plan(path)]
-            visible = [path for path in paths if not any(map(_is_hidden, path.relative_to(entry).parts))]
-            found += [Submission(student=entry.name, path=path) for path in visible] or [Submission(student=entry.name, path=None)]
-        elif entry.suffix == ".py" or is_fault_plan(entry):
-            found.append(Submission(student=entry.stem.replace(FAULT_PLAN, "").strip("-_. "), path=entry))
-    return found
+        student = listed.get(origin.student, origin.student)
+        submission = _submission(entry, Submission(student=student, file=path, is_late=origin.is_late), origin.file_name, labs, language)
+        if submission is not None:
+            found.setdefault(student, []).append(submission)
+            continue
+        if student in found or student.id or entry.is_folder or len(entry.parts) > 1:  # A loose file such as README.md is nobody's.
+            found.setdefault(student, [])
+        if not entry.is_folder:
+            ignored.append((student if student in found else None, path))
+    submissions = [each for student, own in found.items() for each in _limited(own or [_missing(student, ignored, language)], language)]
+    return HandedIn(submissions=submissions, ignored=ignored, unlisted=[each for each in found if roster and each not in roster])
 
 
-def is_fault_plan(path: Path) -> bool:
-    return path.suffix == ".txt" and FAULT_PLAN in path.name
+def exercise_of(file_name: str, source: str, labs: Mapping[str, Lab], language: str) -> str:
+    """Returns the name of the exercise that a file solves, according to its content or else its name. Raises `LabError`."""
+    if is_fault_plan(file_name) or looks_like_plan(source):
+        return FAULT_PLAN
+    try:
+        return lab_of(labs, source, language).name
+    except LabError:
+        if name := _exercise_named(file_name, labs):
+            return name
+        raise
+
+
+def is_fault_plan(file_name: str) -> bool:
+    return file_name.lower().endswith(".txt") and _PLAN_NAME.search(file_name) is not None
 
 
 def read_submission(path: Path, language: str) -> str:
@@ -56,46 +111,92 @@ def read_submission(path: Path, language: str) -> str:
         if not path.is_file():  # Opening a named pipe would block.
             raise LabError(say("labs.no-file", language, file=path))
         with path.open("rb") as file:
-            data = file.read(MAX_FILE_BYTES + 1)
-        if len(data) > MAX_FILE_BYTES:
-            raise LabError(say("labs.file-too-large", language, file=path, limit=MAX_FILE_BYTES))
-        return decode_text(data, comment_marks="#")
-    except (OSError, UnreadableText) as error:
+            return _text(file.read(MAX_FILE_BYTES + 1), str(path), language)
+    except OSError as error:
         raise LabError(say("labs.unreadable", language, file=path, error=error)) from None
 
 
-def write_grades(grades: Sequence[tuple[Submission, Report]], *, csv_path: Path, json_path: Path) -> None:
-    """Writes one row for each submission. The JSON file also has the full report that the student would see."""
-    rows = [_row(submission, report) for submission, report in grades]
-    json_path.write_text(json.dumps(rows, indent=2, ensure_ascii=False) + "\n", encoding="utf-8", errors="backslashreplace")
-    # The byte-order mark makes Excel read names as UTF-8.
-    with csv_path.open("w", newline="", encoding="utf-8-sig") as file:
-        writer = csv.writer(file)
-        writer.writerow(COLUMNS)
-        writer.writerows([_cell(row[column]) for column in COLUMNS] for row in rows)
+def _text(data: bytes, file: str, language: str) -> str:
+    if len(data) > MAX_FILE_BYTES:
+        raise LabError(say("labs.file-too-large", language, file=file, limit=MAX_FILE_BYTES))
+    try:
+        return decode_text(data, comment_marks="#")
+    except UnreadableText as error:
+        raise LabError(say("labs.unreadable", language, file=file, error=error)) from None
 
 
-def _row(submission: Submission, report: Report) -> dict[str, Any]:
-    return {
-        "student": submission.student,
-        "lab": report.lab,
-        "score": report.score,
-        "status": report.status,
-        "safety": report.is_safe,
-        "progress": report.makes_progress,
-        "file": str(submission.path or ""),
-        "summary": report.summary,
-        "report": report.text,
-    }
+def _exercise_named(file_name: str, labs: Mapping[str, Lab]) -> str:
+    """Returns the exercise for a name such as `Vote (1).PY` or `commit-index-2.py.txt`, or an empty string."""
+    words = "-".join(re.findall(r"[a-z0-9]+", file_name.lower().partition(".")[0]))
+    return max((name for name in (*labs, FAULT_PLAN) if re.fullmatch(rf"{re.escape(name)}(?:-\d+)*", words)), key=len, default="")
 
 
-def _cell(value: object) -> str:
-    """Formats a value so that a spreadsheet never evaluates it as a formula."""
-    if value is None or isinstance(value, bool):
-        return {None: "", True: "ok", False: "violated"}[value]
-    text = printable(str(value))
-    return f"'{text}" if text.lstrip().startswith(_FORMULA_STARTS) else text
+def _is_class_folder(entries: Sequence[Entry], labs: Mapping[str, Lab]) -> bool:
+    """Returns whether everything is in one folder, which is not a student's."""
+    paths = [entry.parts for entry in entries if not entry.is_hidden]
+    if len({parts[0] for parts in paths}) != 1 or parse_exported_name(paths[0][0]) is not None:
+        return False
+    names = [parts[1] for parts in paths if len(parts) == 2]
+    return any(len(parts) > 1 for parts in paths) and not any(_exercise_named(name, labs) for name in names)
 
 
-def _is_hidden(name: str) -> bool:
-    return name.startswith((".", "__"))
+def _origins(entries: Sequence[Entry], *, skip: int) -> list[ExportedName | None]:
+    """Returns the student and the original name of each entry, or None if it is nobody's. The first `skip` parts of a path say nothing."""
+    paths = [() if entry.is_hidden else entry.parts[skip:] for entry in entries]
+    accounts: dict[str, set[Student]] = defaultdict(set)
+    for parts in filter(None, paths):
+        accounts[parts[0]].update(name.student for name in [_exported(parts)] if name is not None)
+    # A folder is an export if it is the only one, or has several accounts. A student's folder stays theirs, whatever its files are called.
+    exports = {top for top, students in accounts.items() if len(students) >= min(2, len(accounts))}
+    return [_origin(parts, entry, in_export=parts[0] in exports) if parts else None for entry, parts in zip(entries, paths, strict=True)]
+
+
+def _exported(parts: Sequence[str]) -> ExportedName | None:
+    return next(filter(None, map(parse_exported_name, parts)), None)
+
+
+def _origin(parts: Sequence[str], entry: Entry, *, in_export: bool) -> ExportedName | None:
+    file_name = parts[-1] if (own := parse_exported_name(parts[-1])) is None else own.file_name
+    if exported := _exported(parts if in_export else parts[:1]):
+        return attrs.evolve(exported, file_name=file_name)
+    if in_export and entry.is_folder:
+        return None
+    name, *below = parts[1:] if in_export and len(parts) > 1 else parts
+    if name.lower().endswith(".zip") or not (below or entry.is_folder):
+        stem = _SUFFIXES.sub("", name)
+        name = _PLAN_NAME.sub("", stem).strip("-_. ") or stem
+    return ExportedName(student=Student(name=name), is_late=False, file_name=file_name)
+
+
+def _submission(entry: Entry, blank: Submission, file_name: str, labs: Mapping[str, Lab], language: str) -> Submission | None:
+    """Fills in the lab and the source or the problem. Returns None if the entry is not meant as a solution."""
+    blank = attrs.evolve(blank, lab=_exercise_named(file_name, labs))
+    if entry.problem is not None or (not entry.is_folder and file_name.lower().endswith(_OTHER_FORMATS)):
+        reason = say("labs.other-format", language) if entry.problem is None else translate(entry.problem, language)
+        return attrs.evolve(blank, problem=say("labs.unreadable", language, file=blank.file, error=reason))
+    if entry.data is None:
+        return None
+    try:
+        source = _text(entry.data, blank.file, language)
+        return attrs.evolve(blank, lab=exercise_of(file_name, source, labs, language), source=source)
+    except LabError as error:
+        is_meant = blank.lab or _PYTHON_NAME.search(file_name) or is_fault_plan(file_name)
+        return attrs.evolve(blank, problem=str(error)) if is_meant else None
+
+
+def _limited(submissions: Sequence[Submission], language: str) -> Iterator[Submission]:
+    """Keeps one student's zip from occupying the grader for hours."""
+    count = 0
+    for each in submissions:
+        count += each.source is not None
+        is_over = each.source is not None and count > MAX_FILES_PER_STUDENT
+        yield (
+            attrs.evolve(each, source=None, problem=say("labs.too-many-files", language, limit=MAX_FILES_PER_STUDENT)) if is_over else each
+        )
+
+
+def _missing(student: Student, ignored: Sequence[tuple[Student | None, str]], language: str) -> Submission:
+    files = ", ".join(path for owner, path in ignored if owner == student)
+    return Submission(
+        student=student, problem=say("labs.only-other-files", language, files=files) if files else say("labs.missing", language)
+    )

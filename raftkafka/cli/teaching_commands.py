@@ -100,7 +100,8 @@ def _teach_live(lesson: Lesson, terminal: Terminal) -> None:
 @click.option(
     "--labs", "labs_folder", type=click.Path(exists=True, file_okay=False, path_type=Path), help="Also publish the labs in this folder."
 )
-def site(output: Path, folder: Path | None, labs_folder: Path | None) -> None:
+@click.option("--hide-solutions", is_flag=True, help="Leave out the source of the functions that the labs ask for.")
+def site(output: Path, folder: Path | None, labs_folder: Path | None, hide_solutions: bool) -> None:
     """Build a static web site that runs a cluster in the browser.
 
     The build needs npm and node. It plays every lesson, and fails if one does not match its run.
@@ -114,7 +115,7 @@ def site(output: Path, folder: Path | None, labs_folder: Path | None) -> None:
         if own is not None and own.resolve().is_relative_to(output.resolve()):
             raise click.UsageError(f"the build replaces {output}, and would delete your {what} in {own}; choose another --output")
     try:
-        size = build(output, Path("build") / "site-parts", lessons=course(folder), labs_folder=labs_folder)
+        size = build(output, Path("build") / "site-parts", lessons=course(folder), labs_folder=labs_folder, hide_solutions=hide_solutions)
     except (BuildError, LabError, LessonError, OSError) as error:
         click.echo(str(error), err=True)
         sys.exit(1)

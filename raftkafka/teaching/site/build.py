@@ -55,9 +55,9 @@ class BuildError(Exception):
     """Raised if a download or a build step fails."""
 
 
-def build(output: Path, cache: Path, *, lessons: Sequence[Lesson], labs_folder: Path | None = None) -> int:
+def build(output: Path, cache: Path, *, lessons: Sequence[Lesson], labs_folder: Path | None = None, hide_solutions: bool = False) -> int:
     """Builds the site and replaces `output` with it. Returns its size in bytes. Raises `BuildError`, `LessonError` or `LabError`."""
-    data, sources = page_data(lessons), source_pages(lessons)
+    data, sources = page_data(lessons), source_pages(lessons, hide_solutions=hide_solutions)
     cache.mkdir(parents=True, exist_ok=True)
     fresh = output.with_name(f"{output.name}.new")
     shutil.rmtree(fresh, ignore_errors=True)

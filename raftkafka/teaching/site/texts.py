@@ -5,15 +5,18 @@ The lessons are played when the site is built. The browser replays each one as a
 
 from __future__ import annotations
 
+import ast
 import html
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import attrs
 
 from raftkafka.base.rules import Rule
+from raftkafka.base.texts import LANGUAGES, say
 from raftkafka.simulation.trace_recorder import describe_rule
 from raftkafka.teaching.director import play
+from raftkafka.teaching.labs.contracts import CONTRACTS
 from raftkafka.teaching.lessons import Lesson, Part
 from raftkafka.teaching.source_links import SourceLink, source_link
 from raftkafka.trace.buffer import in_all_languages
@@ -34,10 +37,13 @@ def page_data(lessons: Sequence[Lesson]) -> dict[str, Any]:
     return in_all_languages({"rules": [describe_rule(rule) for rule in Rule], "lessons": [_lesson(lesson) for lesson in lessons]})
 
 
-def source_pages(lessons: Sequence[Lesson]) -> dict[str, str]:
-    """Returns a page for each linked function, by its path in the site. The page shows the function's whole file."""
+def source_pages(lessons: Sequence[Lesson], *, hide_solutions: bool = False) -> dict[str, str]:
+    """Returns a page for each linked function, by its path in the site. The page shows the function's whole file.
+
+    With `hide_solutions`, no page shows the body of a function that a lab can ask for.
+    """
     links = [source_link(reference) for lesson in lessons for reference in lesson.code]
-    return {_page_path(link): _source_page(link) for link in links}
+    return {_page_path(link): _source_page(link, hide_solutions=hide_solutions) for link in links}
 
 
 def _lesson(lesson: Lesson) -> dict[str, Any]:
@@ -71,11 +77,22 @@ def _page_path(link: SourceLink) -> str:
     return f"source/{link.function.__module__}.{link.name}.html"
 
 
-def _source_page(link: SourceLink) -> str:
-    lines = [f"{number:4}  {html.escape(line)}\n" for number, line in enumerate(link.file.read_text(encoding="utf-8").split("\n"), start=1)]
+def _source_page(link: SourceLink, *, hide_solutions: bool) -> str:
+    source = link.file.read_text(encoding="utf-8")
+    lines = [f"{number:4}  {html.escape(line)}\n" for number, line in enumerate(source.split("\n"), start=1)]
+    for body in _solutions_in(source) if hide_solutions else ():
+        note = "".join(f"{'':10}# {html.escape(say('labs.hidden-solution', language))}\n" for language in LANGUAGES)
+        lines[body.start : body.stop] = [note, *[""] * (len(body) - 1)]
     return SOURCE_PAGE.format(
         title=html.escape(f"{link.path}: {link.name}"),
         before="".join(lines[: link.first_line - 1]),
         function="".join(lines[link.first_line - 1 : link.last_line]),
         after="".join(lines[link.last_line :]),
     )
+
+
+def _solutions_in(source: str) -> Iterator[range]:
+    """Yields the indexes of the lines in each lab function's body. They include its docstring, which gives the answer in words."""
+    for node in ast.parse(source).body:
+        if isinstance(node, ast.FunctionDef) and node.name in CONTRACTS:
+            yield range(node.body[0].lineno - 1, node.end_lineno or node.lineno)

@@ -13,20 +13,23 @@ from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.base.rules import Rule, rule_named
 from raftkafka.base.texts import joined, named, phrase
+from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.invariants.registry import INVARIANTS
 from raftkafka.simulation.profiles import DEFAULT, Profile
+from raftkafka.simulation.record_contents import RecordContents
 from raftkafka.simulation.run import Result
 from raftkafka.simulation.world import World
 from raftkafka.trace.buffer import TraceBuffer
 from raftkafka.trace.event_log import EventLog
+from raftkafka.trace.facts import MAX_RECORDS, Facts
 from raftkafka.trace.focus import Focus
 from raftkafka.trace.messages import MessageReader
 from raftkafka.trace.moment import key_moment
 from raftkafka.trace.page import page
-from raftkafka.trace.replica_states import ReplicaStates
+from raftkafka.trace.replica_states import QUORUM, ReplicaChange, ReplicaStates
 
 MACHINE_STATES = {
     "starts": "up",
@@ -49,6 +52,8 @@ class RunRecorder:
         self._states = ReplicaStates(world)
         self._event_log = EventLog(world, self._buffer.event)
         self._reader = MessageReader(self._states.topic_name)
+        self._facts = Facts(world, self._buffer.fact)
+        self._contents = RecordContents(world, self._facts)
         self._in_flight: dict[tuple[int, str], deque[tuple[bytes, list[list[int]]]]] = {}
 
     def line(self, who: str, text: str) -> None:
@@ -78,9 +83,18 @@ class RunRecorder:
                 return
 
     def processed(self, who: str, node: NodePort) -> None:
+        if not isinstance(node, BrokerNode):
+            return
         for change in self._states.changes(who, node):
             self._buffer.replica(self._world.now_us, change)
             self._event_log.changed(change)
+            if not _may_have_new_contents(change):
+                continue
+            if change.subject == QUORUM:
+                self._facts.read_metadata_log(who, node, self._states.topic_name)
+            else:
+                self._contents.read(who, node, change.subject)
+        self._facts.read(who, node)
 
     def more(self) -> dict[str, Any]:
         """Returns the data recorded since the previous call, for a page that displays a run in progress."""
@@ -105,6 +119,14 @@ class RunRecorder:
             ]
             for fault in plan.faults
         ]
+
+
+def _may_have_new_contents(change: ReplicaChange) -> bool:
+    """Returns whether a replica may have appended or replaced a record below `MAX_RECORDS`."""
+    before, after = change.before, change.after
+    if before is None or before.epochs != after.epochs:
+        return True
+    return before.log_end_offset < min(after.log_end_offset, MAX_RECORDS)
 
 
 def outcome_of(recorded: dict[str, Any], result: Result, broken_rules: Sequence[Rule]) -> dict[str, Any]:

@@ -13,6 +13,8 @@ from typing import Any
 from raftkafka.base.ids import NodeId, PartitionKey
 from raftkafka.broker.node import BrokerNode
 from raftkafka.metadata.image import PartitionRegistration
+from raftkafka.raft.messages import Entry
+from raftkafka.raft.roles import Leader
 from raftkafka.raft.status import role_name
 from raftkafka.replication.partition import Partition
 from raftkafka.simulation.cluster_queries import controller_of, newest_image
@@ -22,6 +24,7 @@ from raftkafka.simulation.run import Run
 from raftkafka.simulation.workload.clients import TOPIC_NAMES
 from raftkafka.simulation.workload.producers.batch import values_in
 from raftkafka.storage.record_batch import read_header
+from raftkafka.trace.metadata_entries import decisions_in
 
 TOPIC = TOPIC_NAMES[0]
 PARTITION = f"{TOPIC}-0"
@@ -124,6 +127,25 @@ class NodeState:
         """Returns the highest index that this Raft leader knows a follower to have."""
         status = self._node.components.raft.status(0)
         return next((each.log_end_offset for each in (*status.voters, *status.observers) if each.node_id == follower._id), -1)
+
+    def next_index(self, follower: NodeState) -> int:
+        """Returns the index of the next entry that this Raft leader will send to a follower, or -1."""
+        role = self._node.components.raft.state.role
+        return role.replicas[follower._id].next_offset + 1 if isinstance(role, Leader) and follower._id in role.replicas else -1
+
+    def term_at(self, index: int) -> int | None:
+        """Returns the term of the entry at an index, or None if there is none."""
+        entry = self._entry(index)
+        return entry.epoch if entry is not None else None
+
+    def decisions(self, index: int) -> tuple[str, ...]:
+        """Returns the kinds of the first decisions in the entry at an index, such as `topic` or `fence`."""
+        entry = self._entry(index)
+        return tuple(each["kind"] for each in decisions_in(entry, lambda _: TOPIC)) if entry is not None else ()
+
+    def _entry(self, index: int) -> Entry | None:
+        log = self._node.components.raft.state.log
+        return log.entries(index - 1, index)[0] if log.start_offset < index <= log.end_offset else None
 
     @property
     def _node(self) -> BrokerNode:

@@ -40,7 +40,8 @@ TAIL_MS = 300
 MAX_SEEDS = 50
 """How many seeds are tried to meet the `given` conditions."""
 VIEWS = ("logs", "raft", "timeline")
-FIRST_FOCUS: Mapping[str, Any] = {"view": "logs", "partition": "records-0", "messages": None, "clients": True}
+CONTENTS = ("value", "sequence")
+FIRST_FOCUS: Mapping[str, Any] = {"view": "logs", "partition": "records-0", "messages": None, "clients": True, "contents": []}
 
 
 @attrs.frozen(kw_only=True)
@@ -289,20 +290,23 @@ class _Director:
                 self._focus["messages"] = [] if value == "none" else value.split()
             case "clients" if value in ("yes", "no"):
                 self._focus["clients"] = value == "yes"
+            case "contents" if value == "none" or (value and set(value.split()) <= set(CONTENTS)):
+                self._focus["contents"] = [] if value == "none" else value.split()
             case "nodes" if value:
                 self._focus["nodes"] = shown(evaluate(value, self._names)).split(", ")
             case "offset" if value and isinstance(offset := evaluate(value, self._names), int):
                 self._focus["offset"] = offset
             case _:
                 raise LessonError(
-                    f"expected view {'|'.join(VIEWS)}, partition NAME, messages KINDS, clients yes|no, nodes NODES or offset N"
+                    f"expected view {'|'.join(VIEWS)}, partition NAME, messages KINDS, clients yes|no, "
+                    f"contents {'|'.join(CONTENTS)}|none, nodes NODES or offset N"
                 )
 
     def _node_states(self) -> tuple[Mapping[str, Any], ...]:
         names = ("up", "leads", "epoch", "end", "hw", "role", "term", "last_index", "commit_index")
         state = self.state
         return tuple(
-            {"name": str(node), "is_controller": node is state.controller, "in_isr": node in state.isr}
+            {"name": str(node), "is_controller": node is state.controller, "in_isr": node in state.isr, "in_elr": node in state.elr}
             | {name: getattr(node, name) for name in names}
             for node in state.nodes
         )

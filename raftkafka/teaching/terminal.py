@@ -93,6 +93,8 @@ class Terminal:
                 facts = [self._word("down")]
             elif node["is_controller"]:
                 facts.append(self._word("controller"))
+            if node["in_elr"] and not is_raft:
+                facts.append(self._word("elr"))
             if facts:
                 yield f"{node['name']}: {'; '.join(facts)}"
 

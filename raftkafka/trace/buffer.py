@@ -13,6 +13,7 @@ from typing import Any
 
 from raftkafka.base.texts import LANGUAGES, translate, translations_of
 from raftkafka.trace.event_log import TraceLine
+from raftkafka.trace.facts import Fact
 from raftkafka.trace.messages import Kind, Message
 from raftkafka.trace.replica_states import ReplicaChange
 
@@ -24,7 +25,7 @@ KINDS = tuple(kind.value for kind in Kind)
 RESPONSE, IDLE = 1, 2
 """The flag bits of a message row."""
 
-TRANSLATED_FIELDS = ("title", "summary", "violations", "rules")
+TRANSLATED_FIELDS = ("title", "summary", "violations", "rules", "timeouts")
 
 
 class StringTable:
@@ -55,6 +56,8 @@ class TraceBuffer:
         self._events: list[list[int]] = []
         self._replicas: dict[tuple[str, str], list[list[Any]]] = {}
         self._machines: dict[str, list[list[Any]]] = {}
+        self._facts: list[Fact] = []
+        self._returned_facts = 0
         self._arrived: list[list[int]] = []
         self._returned: tuple[int, int, int, int, int, dict[tuple[str, str], int]] = (0, 0, 0, 0, 0, {})
         self._returned_until_us = 0
@@ -100,6 +103,9 @@ class TraceBuffer:
         """Records that a host is now `up`, `paused` or `down`."""
         self._machines.setdefault(name, []).append([at_us, state])
 
+    def fact(self, fact: Fact) -> None:
+        self._facts.append(fact)
+
     def more(self) -> dict[str, Any]:
         """Returns the data added since the previous call, so that a viewer can show the trace while it is recorded.
 
@@ -115,6 +121,7 @@ class TraceBuffer:
             "messages": self._messages[messages:],
             "arrivals": [each for each in late if each[0] < messages],
             "events": self._events[events:],
+            "facts": self._facts[self._returned_facts :],
             "machines": self._machines,
             "replicas": [
                 {"subject": subject, "who": who, "states": rows[returned:]}
@@ -130,6 +137,7 @@ class TraceBuffer:
             len(self._events),
             {key: len(rows) for key, rows in self._replicas.items()},
         )
+        self._returned_facts = len(self._facts)
         self._returned_until_us = self._messages[-1][0] if self._messages else 0
         return found
 
@@ -151,6 +159,7 @@ class TraceBuffer:
             "subjects": self._subjects.table,
             "messages": self._messages,
             "events": self._events,
+            "facts": self._facts,
             "faults": faults,
             "machines": self._machines,
             "replicas": [{"subject": subject, "who": who, "states": states} for (subject, who), states in sorted(self._replicas.items())],

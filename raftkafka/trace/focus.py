@@ -22,6 +22,8 @@ class Focus:
     offset: int | None = None
     """An offset to keep in view and to outline."""
     clients: bool | None = None
+    contents: tuple[Literal["value", "sequence"], ...] | None = None
+    """The fields to draw in each record of a partition."""
 
     def as_json(self) -> dict[str, Any]:
         """Returns the fields that are set, under the names that `viewer.show` takes."""

@@ -18,7 +18,7 @@ from raftkafka.trace.buffer import in_all_languages
 CATALOGUE_SCRIPT = "catalogues.js"
 SCRIPTS = (
     *(CATALOGUE_SCRIPT, "format.js", "texts.js", "model.js", "theme.js"),
-    *("dom.js", "scene.js", "clients.js", "traffic.js", "records.js", "cards.js", "arrows.js", "picture.js"),
+    *("dom.js", "facts.js", "scene.js", "clients.js", "traffic.js", "records.js", "cards.js", "arrows.js", "picture.js"),
     *("timeline.js", "overview.js", "numbers.js", "why.js", "playback.js", "events.js", "timeline_controls.js", "summary.js"),
     *("focus.js", "page.js"),
 )

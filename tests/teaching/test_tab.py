@@ -27,6 +27,7 @@ def test_trace_is_streamed_in_pieces_with_late_arrivals() -> None:
     for piece in pieces:
         for place, at in piece["arrivals"]:
             messages[place][1] = at
+    assert {fact[1] for piece in pieces for fact in piece["facts"]} >= {"session", "record"}
     assert sum(arrived < 0 for _, arrived, *_ in messages) < len(messages) / 10
 
 

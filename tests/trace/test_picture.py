@@ -176,13 +176,13 @@ def test_every_moment_can_be_drawn(page: Any, is_old: bool) -> None:
                 for (const { subject, states } of trace.replicas) {
                     for (const row of states) row.splice(8, 2, subject === "quorum" ? [] : row[8]);
                 }
-                growTrace({ ...trace, focus: undefined });
+                growTrace({ ...trace, focus: undefined, facts: undefined });
             }"""
         )
     broken = page.evaluate(
         """() => ["logs", "raft"].flatMap((view) => model.events.flatMap(({ at, what }) => {
             if (what === "hw" || what === "client") return [];
-            viewer.show({ view, at });
+            viewer.show({ view, at, offset: 2, contents: ["value", "sequence"] });
             drawPicture();
             return element("picture").innerHTML.match(/.{0,40}(undefined|NaN|null).{0,20}/) ?? [];
         }))"""

@@ -25,9 +25,19 @@ function nodeCard(scene, broker, role, ...body) {
   const className = classes("card", broker.leads && "leads", outage && "inactive", shownFocus.nodes.includes(name) && "highlighted");
   return tag("div", { class: className, "data-host": name, onclick: open },
     tag("div", { class: "head" }, tag("h3", {}, tag("span", { class: "wide" }, `${t(scene.isRaft ? "card.node" : "card.broker")} `), name),
-      [...new Set(problems)].map((text) => text && badge("problem", text)),
+      [...new Set(problems)].map((text) => text && badge("problem", text)), broker.isInElr && badge("eligible", t("elr.in")),
       open && tag("button", { class: "more", "aria-label": t("card.actions", { node: name }) }, "⋯")),
-    tag("div", { class: "roles" }, role, controls && badge(`controller ${controls}`, t(`controller.${controls}`))), body);
+    tag("div", { class: "roles" }, role, controls && badge(`controller ${controls}`, t(`controller.${controls}`)),
+      broker.coordinates && badge("coordinator", t("group.coordinator"))),
+    body, !scene.isRaft && sessionBar(sessionTimer(name, scene.at), broker));
+}
+
+/** Returns a bar that shows how long the controller will still wait for a broker's next heartbeat. */
+function sessionBar(timer, { isFenced }) {
+  if (!timer || (isFenced && timer.remainingMs)) return null; // The controller has stopped waiting for another reason, such as a crash.
+  return tag("div", { class: classes("session", timer.share < 0.3 && "low"), title: t("session.hint") },
+    fact(t("session.timer"), timer.remainingMs ? `${Math.ceil(timer.remainingMs)} ms` : t("session.expired")),
+    tag("div", { class: "track" }, tag("i", { style: `width: ${(timer.share * 100).toFixed(1)}%` })));
 }
 
 function brokerCard(scene, broker, room) {

@@ -3,7 +3,7 @@
 
 const VIEWS = ["logs", "raft", "timeline"];
 const BUSY_US = 20e6;
-const shownFocus = { view: "logs", partition: null, messages: null, caption: "", nodes: [], offset: null, clients: true };
+const shownFocus = { view: "logs", partition: null, messages: null, caption: "", nodes: [], offset: null, clients: true, contents: [] };
 
 const viewer = {
   onNode: null, // A callback for a click on a node. It receives the node's name and the position of the click.

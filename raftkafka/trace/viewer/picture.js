@@ -25,7 +25,7 @@ function drawPicture() {
   patchChildren(element("arrows"), lines);
   patchChildren(element("messages"), labels);
   patchChildren(element("log-facts"), logFacts(scene));
-  patchChildren(element("logs"), [scene.subject && alignedLogs(scene, room)]);
+  patchChildren(element("logs"), scene.subject ? [alignedLogs(scene, room), scene.isRaft && outlinedEntries(scene)] : []);
   patchChildren(element("key"), scene.subject ? recordKey(scene) : []);
 }
 
@@ -44,7 +44,7 @@ function cardBox(host, message) {
 }
 
 /** Returns the heading of the aligned logs, which names the leader and the controller separately. */
-function logFacts({ subject, isRaft, leader, brokers, minIsr, clusterFaults }) {
+function logFacts({ subject, isRaft, leader, brokers, minIsr, elr, groups, clusterFaults }) {
   if (!subject) return [tag("span", {}, t("log.noPartitions"))];
   const item = (name, value, isBad) => tag("span", { class: isBad ? "bad" : undefined }, `${name} `, tag("b", {}, value));
   const controller = brokers.find((broker) => broker.controls === "current");
@@ -54,6 +54,10 @@ function logFacts({ subject, isRaft, leader, brokers, minIsr, clusterFaults }) {
   return [
     tag("h3", {}, t("log.replicas", { subject })), leading,
     leader && [item(t("log.leaderEpoch"), leader.replica.epoch), item("ISR", nodeList(leader.replica.isr), leader.replica.isr.length < minIsr)],
+    elr.length > 0 && item("ELR", nodeList(elr)),
     minIsr !== null && item("min.insync.replicas", minIsr), item(t("controller.current"), controller?.name ?? t("log.none"), !controller), faults,
+    groups.map(({ name, coordinator, generation, isClassic, offset }) => tag("div", { class: "group" }, tag("h3", {}, t("group.name", { name })),
+      item(t("group.coordinator"), coordinator ?? t("log.none"), !coordinator), item(t(isClassic ? "group.generation" : "group.epoch"), generation),
+      item(`▲ ${t("group.offset")}`, offset ?? t("log.none")))),
   ];
 }

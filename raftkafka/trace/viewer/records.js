@@ -15,6 +15,20 @@ function columnWidth(scene) {
   return Math.max(27, digits * 7 + 10);
 }
 
+/** Returns the text of a record's content. Of a partition's record, it has only the given fields. */
+function contentText(content, fields = ["value", "sequence"]) {
+  if (!content) return "";
+  if (content.decisions) return content.decisions.map((each) => t(`entry.${each.kind}`, each)).join("; ");
+  return fields.filter((field) => Number.isInteger(content[field])).map((field) => t(`content.${field}`, content)).join(", ");
+}
+
+/** Returns the width of the label that holds a record's content, or 0 if the focus shows no contents. */
+function labelWidth(scene) {
+  if (scene.isRaft || !shownFocus.contents.length) return 0;
+  const texts = [...factsOf("record")].filter(([key]) => key.startsWith(`${scene.subject} `)).map(([, rows]) => contentText(rows.at(-1)[1], shownFocus.contents));
+  return texts.length ? Math.max(...texts.map((text) => text.length)) * 6 + 6 : 0;
+}
+
 /** Returns the x coordinate of the boundary before an offset, or null if the offset is outside the columns. */
 function boundaryX(columns, width, offset) {
   const after = columns.indexOf(offset);
@@ -26,10 +40,10 @@ function boundaryX(columns, width, offset) {
 }
 
 /** Returns the records of a log in the given columns. A Raft entry shows its term, as in the paper, and a Kafka record its offset. */
-function recordCells(scene, log, columns, width, { divergesAt = null, isTruncated = false } = {}) {
+function recordCells(scene, { name, divergesAt }, log, { columns, width, label = 0 }, isTruncated = false) {
   return columns.map((offset, index) => {
     const place = { transform: `translate(${index * width} 0)` };
-    const caption = (text) => tag("text", { x: width / 2, y: RECORD_HEIGHT / 2 }, text);
+    const caption = (text, x = width / 2) => tag("text", { x, y: RECORD_HEIGHT / 2 }, text);
     const box = (...inside) => tag("rect", { x: 1.5, y: 0.5, width: width - 3, height: RECORD_HEIGHT - 1, rx: 4 }, inside);
     if (offset === null) {
       const hidesRecords = log.start < (columns[index + 1] ?? Infinity) && log.end > (columns[index - 1] ?? -1) + 1;
@@ -38,11 +52,15 @@ function recordCells(scene, log, columns, width, { divergesAt = null, isTruncate
     if (offset < log.start || offset >= log.end) return tag("g", { ...place, class: "slot" }, !isTruncated && offset >= log.end && box());
     const epoch = epochOf(log, offset);
     const status = isTruncated ? "truncated" : offset < log.highWatermark ? "committed" : "uncommitted";
-    const marks = [divergesAt !== null && offset >= divergesAt && "diverged", offset === shownFocus.offset && "outlined"];
+    const marks = [!isTruncated && divergesAt !== null && offset >= divergesAt && "diverged", offset === shownFocus.offset && "outlined"];
     const title = t(scene.isRaft ? "record.entry" : "record.record", { index: offset + 1, offset, epoch: epoch ?? "?", status: t(`record.${status}`) });
+    const content = contentAt(scene.subject, name, offset, isTruncated ? log.lastSeen ?? log.time : scene.at);
+    const labelled = label > 0 && contentText(content, shownFocus.contents);
     return tag("g", { ...place, class: classes("record", status, epochClass(epoch), ...marks), "data-offset": offset },
-      box(tag("title", {}, title)), caption(scene.isRaft ? epoch ?? "?" : offset),
-      isTruncated && tag("path", { d: `M3 ${RECORD_HEIGHT - 3}L${width - 3} 3` }));
+      box(tag("title", {}, title, content && `: ${contentText(content)}`)), caption(scene.isRaft ? epoch ?? "?" : offset, (width - label) / 2),
+      labelled && tag("g", { class: "content" },
+        tag("path", { d: `M${width - label - 5} 4h${label}v${RECORD_HEIGHT - 8}h${-label}z` }), caption(labelled, width - label / 2 - 5)),
+      isTruncated && tag("path", { d: `M3 ${RECORD_HEIGHT - 3}L${width - label - 3} 3` }));
   });
 }
 
@@ -51,24 +69,26 @@ function watermarkLine(x, top) {
 }
 
 /** Returns the last records of a replica, for its card. All cards of replicas that are equally long show the same offsets. */
-function logTail(scene, { replica, divergesAt }, room) {
+function logTail(scene, broker, room) {
+  const { replica } = broker;
   const width = columnWidth(scene);
   const count = Math.max(1, Math.floor(room / width));
-  const longest = Math.max(...scene.brokers.map((broker) => broker.replica?.end ?? 0));
+  const longest = Math.max(...scene.brokers.map((each) => each.replica?.end ?? 0));
   const first = Math.max(replica.start, Math.min(longest - count, replica.end - Math.ceil(count / 2)));
   const columns = Array.from({ length: count }, (_, index) => first + index);
   const watermark = boundaryX(columns, width, replica.highWatermark);
   return tag("svg", { class: "tail", width: count * width, height: RECORD_HEIGHT },
-    recordCells(scene, replica, columns, width, { divergesAt }), watermark !== null && watermarkLine(watermark, -3));
+    recordCells(scene, broker, replica, { columns, width }), watermark !== null && watermarkLine(watermark, -3));
 }
 
 /** Returns all replicas, one above the other, so that equal offsets are in the same column. */
 function alignedLogs(scene, room) {
   const isNarrow = room < NARROW;
   const [left, right] = isNarrow ? [28, 30] : [116, scene.isRaft ? 60 : 112];
-  const width = columnWidth(scene);
-  const columns = chooseColumns(scene, Math.max(4, Math.floor((room - left - right) / width)), shownFocus.offset);
-  const layout = { columns, width, left, isNarrow, right: room - left };
+  const label = labelWidth(scene);
+  const width = columnWidth(scene) + label;
+  const columns = chooseColumns(scene, Math.max(label ? 3 : 4, Math.floor((room - left - right) / width)), shownFocus.offset);
+  const layout = { columns, width, label, left, isNarrow, right: room - left };
   let y = scene.isRaft ? 34 : 16;
   const replicas = scene.brokers.filter((broker) => broker.isAssigned);
   const rows = replicas.map((broker) => {
@@ -78,21 +98,47 @@ function alignedLogs(scene, room) {
   });
   const indexes = scene.isRaft && tag("g", { class: "indexes", transform: `translate(${left} 8)` }, !isNarrow && tag("text", { class: "axis", x: -left }, "index"),
     columns.map((offset, index) => offset !== null && tag("text", { x: (index + 0.5) * width }, offset + 1)));
-  return tag("svg", { width: room, height: y - 12 }, indexes, rows);
+  const commits = scene.groups.filter((group) => group.offset !== null).map((group) => commitMarker(group, layout, y - 16));
+  return tag("svg", { width: room, height: y - (commits.length ? 2 : 12) }, indexes, rows, commits);
+}
+
+/** Marks a group's committed offset, which is the next record that the group will read, below the logs. */
+function commitMarker({ offset }, layout, y) {
+  const x = columnCentre(layout, offset);
+  return !Number.isNaN(x) && tag("g", { class: "commit", transform: `translate(${layout.left + x} ${y})` },
+    tag("path", { d: "M0 0l6 10h-12z" }), !layout.isNarrow && tag("text", { x: 10, y: 6 }, `${t("group.offset")} ${offset}`));
+}
+
+/** Returns the x coordinate of an offset's column, which may be just after the last one, or NaN. */
+function columnCentre({ columns, width }, offset) {
+  return ((columns.includes(offset) ? columns.indexOf(offset) : boundaryX(columns, 1, offset) ?? NaN) + 0.5) * width;
+}
+
+/** Returns a line for each different entry that the nodes have at the outlined index. */
+function outlinedEntries({ subject, brokers, at }) {
+  const { offset } = shownFocus;
+  const holders = new Map();
+  for (const { name, replica } of brokers) {
+    const content = offset !== null && replica && offset >= replica.start && offset < replica.end && contentAt(subject, name, offset, at);
+    if (!content) continue;
+    const text = `term ${epochOf(replica, offset)}, ${contentText(content)}`;
+    holders.set(text, [...holders.get(text) ?? [], name]);
+  }
+  return [...holders].map(([text, names]) => tag("p", { class: "entry" }, tag("b", {}, t("log.entry", { index: offset + 1, nodes: names.join(", ") })), ` ${text}`));
 }
 
 function logRow(scene, broker, layout) {
   const { replica, truncated } = broker;
-  const { columns, width, left, isNarrow } = layout;
+  const { left, isNarrow } = layout;
   const middle = RECORD_HEIGHT / 2;
   const role = broker.outage ? t(`state.${broker.outage}`) : broker.leads ? t(`row.${broker.leads}`) : scene.isRaft && replica ? t(`raft.${replica.role}`).toLowerCase() : t("row.follower");
   const name = tag("text", { class: "name", x: -left, y: middle }, broker.name, !isNarrow && tag("tspan", { dx: 6 }, role));
   if (!replica) return [name, tag("text", { class: "note", x: 2, y: middle }, t(broker.outage && model.isSampled ? "log.unknown" : "log.unopened"))];
   return [
-    name, recordCells(scene, replica, columns, width, broker), scene.isRaft ? raftMarkers(broker, layout) : partitionMarkers(broker, layout),
+    name, recordCells(scene, broker, replica, layout), scene.isRaft ? raftMarkers(broker, layout) : partitionMarkers(broker, layout),
     truncated && tag("g", { transform: `translate(0 ${RECORD_HEIGHT + (scene.isRaft ? 9 : 5)})` },
       tag("text", { class: "note bad", x: -left, y: middle }, isNarrow ? "✕" : t(broker.isErased ? "log.erased" : "log.truncated", { count: truncated.end - truncated.start })),
-      recordCells(scene, truncated, columns, width, { isTruncated: true })),
+      recordCells(scene, broker, truncated, layout, true)),
   ];
 }
 
@@ -115,7 +161,7 @@ function partitionMarkers({ replica }, layout) {
 
 /** Marks the leader's matchIndex for this follower with a dot, and its nextIndex with an arrow, as RaftScope does. */
 function raftMarkers({ replica, progress }, layout) {
-  const centre = (offset) => (layout.columns.includes(offset) ? layout.columns.indexOf(offset) + 0.5 : (boundaryX(layout.columns, 1, offset) ?? NaN) + 0.5) * layout.width;
+  const centre = (offset) => columnCentre(layout, offset);
   const [next, match] = progress ? [centre(progress[0]), progress[1] > 0 ? centre(progress[1] - 1) : NaN] : [NaN, NaN];
   return [
     watermarkMarker(replica, layout, `commitIndex ${replica.highWatermark}`),
@@ -133,6 +179,7 @@ function recordKey(scene) {
     epochs.map((epoch) => entry(`committed ${epochClass(epoch)}`, t(scene.isRaft ? "key.term" : "key.epoch", { epoch }))),
     entry("committed epoch-unknown", t("key.committed")), entry("uncommitted epoch-unknown", t("key.uncommitted")),
     scene.brokers.some((broker) => broker.divergesAt !== null) && entry("diverged", t("key.diverged")),
+    labelWidth(scene) > 0 && entry("content", shownFocus.contents.map((field) => t(`key.${field}`)).join(", ")),
     scene.isRaft && [tag("span", {}, "● matchIndex"), tag("span", {}, "▲ nextIndex"), tag("span", { class: "aside" }, t("key.raft"))],
   ];
 }

@@ -80,16 +80,20 @@ function sceneAt(subject, at) {
   const brokers = model.nodes.map((name) => brokerAt(subject, name, at, faults));
   const leader = brokers.find((broker) => broker.leads === "current" && broker.replica) ?? null;
   const known = (leader ?? brokers.find((broker) => broker.replica))?.replica.details ?? {};
+  const elr = factAt("elr", subject, at)[1] ?? [];
+  const groups = subject === QUORUM ? [] : groupsAt(subject, at);
   for (const broker of brokers) {
     const id = Number(broker.name.slice(1));
     broker.isAssigned = Boolean(broker.replica) || subject === QUORUM || (known.assigned?.includes(id) ?? false);
     broker.isInSync = leader?.replica.isr.length && broker.isAssigned ? leader.replica.isr.includes(id) : null;
+    broker.isInElr = elr.includes(id);
+    broker.coordinates = groups.some((group) => group.coordinator === broker.name);
     broker.divergesAt = leader && broker.replica && broker !== leader ? divergence(broker.replica, leader.replica) : null;
     broker.progress = leader?.replica.details.progress?.find(([node]) => node === id)?.slice(1) ?? null;
   }
   if (leader && model.isSampled) reconcileReports(leader.replica, brokers);
   return {
-    subject, at, brokers, leader, isRaft: subject === QUORUM, minIsr: known.min_isr ?? null, faults,
+    subject, at, brokers, leader, isRaft: subject === QUORUM, minIsr: known.min_isr ?? null, elr, groups, faults,
     clusterFaults: faults.filter((fault) => fault.isClusterWide && !PROCESS_FAULTS.test(fault.kind)),
   };
 }
@@ -133,7 +137,7 @@ function chooseColumns(scene, count, wanted = null) {
   const leader = scene.leader?.replica;
   const places = [
     wanted, leader?.end, ...scene.brokers.flatMap((broker) => [broker.divergesAt, broker.truncated?.start]), leader?.highWatermark,
-    ...logs.map((log) => log.end), ...replicas.map((replica) => replica.highWatermark),
+    ...scene.groups.map((group) => group.offset), ...logs.map((log) => log.end), ...replicas.map((replica) => replica.highWatermark),
   ].filter((place) => Number.isInteger(place) && place >= start && place <= end);
   const kept = new Set();
   const columns = () => [...kept].sort((a, b) => a - b).flatMap((offset) => (offset > start && !kept.has(offset - 1) ? [null, offset] : [offset]));

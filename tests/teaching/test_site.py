@@ -107,6 +107,14 @@ def test_lesson_in_korean_on_a_phone(site: str) -> None:
         assert page.evaluate("document.documentElement.scrollWidth") <= PHONE["width"]
 
 
+def test_language_switch_keeps_the_run_the_step_and_the_predictions(site: str) -> None:
+    with opened(f"{site}#lesson=acks&run=2&step=2&lang=en") as page:  # An address cannot skip a prediction.
+        page.get_by_role("button", name="It is lost, as with acks=1").click(timeout=SIMULATION_TIMEOUT_MS)
+        page.get_by_role("link", name="한국어").click()
+        expect(page.locator("#caption")).to_contain_text("2 / 2프로듀서가 재시도하고", timeout=SIMULATION_TIMEOUT_MS)
+        expect(page.locator("#lesson .feedback.wrong")).to_contain_text("acks=1일 때처럼 유실됩니다")
+
+
 def test_lesson_hides_the_result_until_the_prediction_and_shows_the_configs_of_its_run(site: str) -> None:
     with opened(f"{site}#lesson=2") as page:
         expect(page.locator("#lesson .predict")).to_be_visible(timeout=SIMULATION_TIMEOUT_MS)
@@ -166,6 +174,7 @@ def test_student_drops_a_raft_message_and_forces_a_timeout(site: str) -> None:
         page.get_by_role("button", name="Force an election timeout").click()
         page.wait_for_function(is_done, timeout=SIMULATION_TIMEOUT_MS)
         assert page.evaluate("model.events.filter((event) => event.text.startsWith('times out')).map((event) => event.who)") == [name]
+        expect(page.locator("#caption")).to_contain_text(f"rejected the pre-vote of {name}")
 
 
 @pytest.mark.long

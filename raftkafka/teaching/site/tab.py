@@ -14,8 +14,9 @@ from raftkafka.simulation.profiles import DEFAULT, ProfileError, load_profile
 from raftkafka.simulation.run import Run
 from raftkafka.simulation.script import parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
-from raftkafka.simulation.trace_recorder import RunRecorder, outcome_of, title_of
+from raftkafka.simulation.trace_recorder import outcome_of, title_of
 from raftkafka.simulation.world import World
+from raftkafka.teaching.site.forced_timeouts import TimeoutRecorder
 from raftkafka.trace.buffer import in_all_languages
 
 SEND_INTERVAL_S = 0.3
@@ -43,7 +44,7 @@ def run(script: str, random_faults: bool, send: Callable[[str], None]) -> None:
     seed = 1 if given.seed is None else given.seed
     plan = None if random_faults else given.plan
     made = Run(seed, profile=profile, plan=plan, broken_rules=rules, ignored_invariants=given.ignored_invariants, sink=None, detailed=False)
-    recorder = RunRecorder(made.world)
+    recorder = TimeoutRecorder(made.world)
     made.world.trace.watcher = recorder
     pace = _PeriodicSender(
         lambda: send_message("more", **recorder.more(), faults=recorder.faults(made.plan, made.profile), start_us=made.world.start_us)
@@ -60,7 +61,7 @@ def run(script: str, random_faults: bool, send: Callable[[str], None]) -> None:
     result = made.run()
     recorded = recorder.content(result, rules)
     send_message("more", **recorder.more(), faults=recorded["faults"], start_us=made.world.start_us)
-    send_message("end", **outcome_of(recorded, result, rules))
+    send_message("end", **outcome_of(recorded, result, rules), timeouts=recorder.outcomes())
 
 
 def _configs(made: Run) -> dict[str, str]:

@@ -23,7 +23,9 @@ function buildLab() {
   nodes.id = "lab-nodes";
   const faults = document.createElement("ul");
   faults.id = "lab-faults";
-  lab.append(textElement("h2", t("lab.title")), busyLine, textElement("p", t("lab.break")), nodes, faults, buildSettings(), buildSharing(), buildLessons());
+  const timeouts = document.createElement("div");
+  timeouts.id = "lab-timeouts";
+  lab.append(textElement("h2", t("lab.title")), busyLine, textElement("p", t("lab.break")), nodes, faults, timeouts, buildSettings(), buildSharing(), buildLessons());
   viewer.onNode = openMenu;
   viewer.onMessage = openMessageMenu;
   const menu = document.createElement("dialog");
@@ -86,10 +88,29 @@ function openMenu(node, x, y) {
     button.dataset.fault = kind;
     return button;
   });
-  const hasTimer = shownFocus.view === "raft" && !model.outageAt(node, state.cursor) && electionTimer(node, state.cursor) !== null;
-  const timeout = hasTimer ? [actionButton(t("lab.timeout"), () => rerunWith([`${atMs} ms +0 election-timeout ${node}`], atMs), "primary")] : [];
-  const hint = hasTimer && model.leaderAt(QUORUM, state.cursor) ? [textElement("p", t("lab.timeoutHint"), "hint")] : [];
-  showMenu(t("lab.menu", { node, at: seconds(state.cursor, 3) }), [...timeout, ...hint, ...choices, ...(active.length ? [] : faultButtons)], x, y);
+  const timeout = shownFocus.view === "raft" && !model.outageAt(node, state.cursor) ? timeoutItems(node, atMs, lasts) : [];
+  showMenu(t("lab.menu", { node, at: seconds(state.cursor, 3) }), [...timeout, ...choices, ...(active.length ? [] : faultButtons)], x, y);
+}
+
+/** Returns the menu items that force a timeout. While a leader is at work, only its failure leads to an election, so that is offered too. */
+function timeoutItems(node, atMs, lasts) {
+  if (electionTimer(node, state.cursor) === null) return [textElement("p", t("lab.noTimer"), "hint")];
+  const force = actionButton(t("lab.timeout"), () => rerunWith([`${atMs} ms +0 election-timeout ${node}`], atMs), "primary");
+  const leader = model.leaderAt(QUORUM, state.cursor)?.who;
+  const isIsolated = activeFaults(state.cursor).some(({ kind, hosts }) => kind === "isolate" && hosts.includes(leader));
+  if (!leader || isIsolated || model.outageAt(leader, state.cursor)) return [force];
+  const isolate = actionButton(t("lab.isolateLeader", { leader }), () => rerunWith([`${atMs} ms +${lasts} isolate ${leader}`], atMs));
+  return [force, textElement("p", t("lab.timeoutHint"), "hint"), isolate];
+}
+
+/** Says what became of the forced timeouts. The caption has the one that is nearest to the latest change of the run. */
+function showTimeouts() {
+  const outcomes = site.lesson ? [] : localized(site.trace).timeouts ?? [];
+  element("lab-timeouts").replaceChildren(...outcomes.map(({ at, text }) => sentence(`${at} s`, text)));
+  if (site.lesson) return;
+  const distance = ({ at }) => Math.abs(at * 1e6 - site.changedAt);
+  const [nearest] = [...outcomes].sort((a, b) => distance(a) - distance(b));
+  viewer.show({ caption: nearest ? `${nearest.at} s: ${nearest.text}` : "" });
 }
 
 function openMessageMenu(message, x, y) {
@@ -140,6 +161,7 @@ function showLab() {
     return entry;
   });
   element("lab-faults").replaceChildren(...lines);
+  showTimeouts();
   element("lab-digest").textContent = site.trace.digest ? t("lab.digest", { digest: site.trace.digest, command: commandOf(site.run) }) : "";
   element("lab-seed").value = site.run.seed;
 }

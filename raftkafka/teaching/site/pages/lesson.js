@@ -33,9 +33,29 @@ function buildLessons() {
   return box;
 }
 
+/** Returns the URL fragment of the student's place in the open lesson, with the predictions made so far. */
+function lessonAddress() {
+  const { lesson, part, step, choices } = site.lesson;
+  const chosen = [...choices.values()].map((choice) => choice + 1).join(",");
+  return `#lesson=${encodeURIComponent(lesson.name)}&run=${part + 1}&step=${step + 1}${chosen && `&chose=${chosen}`}`;
+}
+
+/** Returns the `step` and the `choices` that an address asks for. An address cannot skip a prediction. */
+function resumed(steps, wanted) {
+  const choices = new Map();
+  let step = 0;
+  for (const [index, { prediction }] of steps.entries()) {
+    const choice = wanted.choices[choices.size] - 1;
+    if (prediction && !prediction.choices[choice]) break;
+    if (prediction) choices.set(index, choice);
+    if (index <= wanted.step) step = index;
+  }
+  return { step, choices };
+}
+
 /** Shows the text of a run at once, and simulates the run. `choices` maps a step to the student's prediction for it. */
-function openLesson(lesson, part) {
-  site.lesson = { lesson, part, step: 0, furthest: 0, choices: new Map(), isReady: false };
+function openLesson(lesson, part, progress = { step: 0, choices: [] }) {
+  site.lesson = { lesson, part, ...resumed(lesson.parts[part].steps, progress), furthest: 0, isReady: false };
   document.body.classList.add("teaching", "loading");
   element("lessons").open = false;
   element("title").textContent = lesson.title[language];
@@ -53,14 +73,14 @@ function closeLesson() {
   document.body.classList.remove("teaching", "loading");
   viewer.setLimit(null);
   viewer.setSteps(null);
-  viewer.show({ caption: "", nodes: [], offset: null, messages: null, clients: true });
+  viewer.show({ caption: "", nodes: [], offset: null, messages: null, clients: true, contents: [] });
 }
 
 /** Is called when the run of the lesson has been simulated. */
 function onLessonReady() {
   site.lesson.isReady = true;
   document.body.classList.remove("loading");
-  showStep(0);
+  showStep(site.lesson.step);
 }
 
 function currentSteps() {

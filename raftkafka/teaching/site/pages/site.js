@@ -21,6 +21,7 @@ function readAddress() {
   return {
     lesson: given.get("lesson"),
     part: Number(given.get("run")) - 1,
+    progress: { step: Number(given.get("step")) - 1, choices: list("chose", ",").map(Number) },
     at: Number(given.get("at")) || 0,
     run: isEmpty ? { seed: 7, profile: "", broken: [], ignored_invariants: [], settings: { duration_ms: 10000 }, plan: [] } : {
       seed: given.get("seed") || "1", profile: given.get("profile") || "", broken: list("break", ","),
@@ -46,7 +47,7 @@ function addressOf(run, at) {
 class GrowingTrace {
   constructor(begun, kinds) {
     Object.assign(this, begun, {
-      kinds, lanes: [], texts: [], subjects: [], messages: [], events: [], machines: {}, faults: [], violations: [], rules: [], end_us: 1, command: "", verdict: "", summary: "",
+      kinds, lanes: [], texts: [], subjects: [], messages: [], events: [], facts: [], machines: {}, faults: [], violations: [], rules: [], end_us: 1, command: "", verdict: "", summary: "",
       nodeCount: begun.nodes.length,
     });
     this.states = new Map();
@@ -62,7 +63,7 @@ class GrowingTrace {
 
   add(more) {
     this.addTranslations(more);
-    for (const name of ["lanes", "texts", "subjects", "messages", "events"]) for (const each of more[name]) this[name].push(each);
+    for (const name of ["lanes", "texts", "subjects", "messages", "events", "facts"]) for (const each of more[name]) this[name].push(each);
     for (const [place, at] of more.arrivals) this.messages[place][1] = at;
     for (const { subject, who, states } of more.replicas) {
       const key = `${subject} ${who}`;
@@ -88,6 +89,7 @@ const site = {
   isOpen: false,
   nextAt: 0, // The earliest time of the next page update.
   shownFrom: 0, // The old trace stays visible until the new run has reached this time.
+  changedAt: 0, // The time from which the run differs from the previous one.
   staysPaused: false, // Whether playback waits at that time.
   isUntouched: true, // Whether the page may move the cursor, because the user has not interacted yet.
 };
@@ -96,7 +98,7 @@ const site = {
 function simulate(run, { at = 0, staysPaused = false } = {}) {
   site.staysPaused = staysPaused;
   site.run = run;
-  site.shownFrom = at;
+  site.shownFrom = site.changedAt = at;
   site.isUntouched = !at;
   if (site.isComputing) {
     site.worker.terminate(); // The worker cannot receive messages while Python is running.
@@ -192,11 +194,11 @@ function commandOf(run) {
 }
 
 function openAddress() {
-  const { lesson: name, part, run } = readAddress();
+  const { lesson: name, part, progress, run } = readAddress();
   const lesson = name && findLesson(name);
   element("lesson-unknown").textContent = name && !lesson ? t("lesson.unknown", { name }) : "";
   if (lesson) {
-    openLesson(lesson, lesson.parts[part] ? part : 0);
+    openLesson(lesson, lesson.parts[part] ? part : 0, progress);
   } else {
     closeLesson();
     element("lessons").open = Boolean(name) || /^#?(lang=\w\w)?$/.test(window.location.hash);
@@ -204,9 +206,24 @@ function openAddress() {
   }
 }
 
+/** Returns a link to the same place in the other language. Its address is completed when it is used, because the cursor keeps moving. */
+function languageLink() {
+  const link = textElement("a", t("editor.otherLanguage"));
+  const other = LANGUAGES.find((each) => each !== language);
+  const update = () => {
+    const isUnchanged = /^#?(lang=\w\w)?$/.test(window.location.hash) && !site.lesson;
+    const place = site.lesson ? lessonAddress() : isUnchanged || !site.run ? "" : addressOf(site.run, state.cursor);
+    link.href = `?lang=${other}${place}`;
+  };
+  for (const each of ["pointerdown", "focus", "click"]) link.addEventListener(each, update);
+  update();
+  return Object.assign(link, { id: "other-language", lang: other, hreflang: other });
+}
+
 writeTexts(); // The trace arrives later.
 element("title").textContent = document.title;
 for (const each of ["pointerdown", "keydown"]) document.addEventListener(each, () => (site.isUntouched = false), { capture: true });
 window.addEventListener("hashchange", openAddress);
+document.querySelector("header").append(languageLink());
 buildLab();
 openAddress();

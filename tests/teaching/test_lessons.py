@@ -99,6 +99,19 @@ def test_lesson_is_translated_with_the_same_values(lesson: Lesson) -> None:
         assert not re.search(r"\}(이|가|은|는|을|를|과|와|로|으로) ", korean), "a particle after a value must be computed"
 
 
+@each_lesson
+def test_lesson_says_how_apache_kafka_differs(lesson: Lesson) -> None:
+    """Every lesson has a shorter timeout, a faster failover or another kind of Raft than Apache Kafka."""
+    assert any(all("Apache Kafka" in text for text in part.closing.values()) for part in lesson.parts)
+
+
+@pytest.mark.slow
+def test_slow_follower_is_removed_by_the_lag_check_that_apache_kafka_has_too() -> None:
+    (part,) = find_lesson(LESSONS, "slow-network").parts
+    config = run_of(part.script).cluster.configs[1]
+    assert config.follower_silence_ms > 2 * config.replica_lag_time_max_ms
+
+
 @pytest.mark.parametrize("term", TERMS)
 def test_term_is_introduced_once(term: str) -> None:
     course_text = " ".join(text["en"] for lesson in LESSONS for text in texts_of(lesson))

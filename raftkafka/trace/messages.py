@@ -232,7 +232,7 @@ def _raft_message(message: raft.RaftMessage) -> Message:
         case raft.SnapshotResponse():
             name, is_response = "Snapshot", True
             text = phrase("events.snapshot-response", epoch=epoch, size=message.next_position)
-        case raft.TimeoutNow() | raft.Resigned():
+        case raft.TimeoutNow() | raft.Resigned() | raft.LeaderHint():
             text = phrase("events.epoch", epoch=epoch)
     return Message(kind=Kind.RAFT, name=name, is_response=is_response, text=text, idle=idle)
 

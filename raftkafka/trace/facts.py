@@ -27,8 +27,8 @@ from raftkafka.trace.source import TraceSource
 
 MAX_RECORDS = 100
 """The contents of a log are recorded only below this offset, so that the trace of a long run stays small."""
-MAX_GROUPS = 10
-"""The number of groups that are recorded for each partition of the offsets topic."""
+MAX_GROUPS = 3
+"""The number of newest groups that are recorded for each partition of the offsets topic, once they have had a member."""
 US_PER_MS = 1_000
 
 
@@ -48,6 +48,7 @@ class Facts:
         self._source = source
         self._sink = sink
         self._versions: dict[tuple[str, str], object] = {}
+        self._groups: set[str] = set()
         self._image_offset = -1
 
     def read(self, who: str, node: BrokerNode) -> None:
@@ -100,9 +101,11 @@ class Facts:
             log = components.replicas.partition(PartitionKey(topic.topic_id, number))
             if log is None or (table := components.groups.active_table(number, log.leader_epoch)) is None:
                 continue
-            for name in islice(table.state.groups, MAX_GROUPS):
-                if (group := table.peek_any(name)) is None:
+            for name in islice(reversed(table.state.groups), MAX_GROUPS):
+                group = table.peek_any(name)
+                if group is None or not (group.members or name in self._groups):
                     continue
+                self._groups.add(name)
                 generation = group.generation if isinstance(group, ClassicGroup) else group.epoch
                 # A committed offset changes only with the high watermark, so the offsets need not be decoded after every event.
                 if self._has_changed("group", f"{who} {name}", (log.leader_epoch, log.high_watermark, generation)):

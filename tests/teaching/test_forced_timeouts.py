@@ -25,7 +25,7 @@ HEAD = "seed 0\nprofile course\nset duration_ms 900\n"
         ("190 ms +700 kill n1\n199 ms +0 election-timeout n2", "n3", "n2 was holding a pre-vote too, so n3 let it go first"),
         ("190 ms +700 kill n1\n213 ms +600 isolate n2", "n2", "started an election in term 2, but did not get a majority"),
         (
-            "20 ms +100 kill n2\n100 ms +700 cut n1 n2\n192 ms +700 kill n1",
+            "20 ms +100 kill n2\n100 ms +700 cut n1 n2\n180 ms +700 kill n1",
             "n2",
             "the pre-vote of n2 was rejected (n3: this node's log is newer",
         ),

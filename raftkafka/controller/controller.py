@@ -244,6 +244,10 @@ class QuorumController:
         if self._active and self._sessions.was_heard(node_id):
             self.broker_lost(node_id, incarnation_id, now_ms)
 
+    def session_deadline_ms(self, node_id: NodeId) -> int:
+        """Returns when a broker's session expires, for the trace viewer."""
+        return self._sessions.next_deadline_ms((node_id,))
+
     def broker_connected(self, node_id: NodeId) -> None:
         """Records that the broker is connected to this node again."""
         self._unreachable.pop(node_id, None)

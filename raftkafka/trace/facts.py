@@ -87,7 +87,7 @@ class Facts:
             return
         for node_id in controller.pending.brokers:
             subject = f"{who} n{node_id}"
-            deadline_ms = controller._sessions.next_deadline_ms((node_id,))
+            deadline_ms = controller.session_deadline_ms(node_id)
             if self._has_changed("session", subject, deadline_ms):
                 expires_us = self._source.now_us + (deadline_ms - node.now_ms) * US_PER_MS
                 self.report("session", subject, expires_us if deadline_ms < NEVER_MS else None)

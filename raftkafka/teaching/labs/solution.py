@@ -30,7 +30,7 @@ class SolutionError(Exception):
     """A solution cannot be loaded, or one of its calls produced no usable answer."""
 
     def __init__(self, key: str, **values: Any) -> None:
-        super().__init__(phrase(f"labs.{key}", **values))
+        super().__init__(phrase(key if "." in key else f"labs.{key}", **values))
         self.call: Call | None = None
         self.printed = ""
 
@@ -38,27 +38,79 @@ class SolutionError(Exception):
         return translate(self.args[0], language)
 
 
+class UsageError(BaseException):
+    """The student's code has called the grader's interface incorrectly. Its argument is a phrase. `except Exception` must not hide it."""
+
+
 class _OutOfSteps(BaseException):
     """Stops the student's code. It is not an `Exception`, so that `except Exception` does not catch it."""
+
+
+class StudentCode:
+    """A student's compiled file. Raises `SolutionError` if the file is not valid Python."""
+
+    def __init__(self, source: str, file_name: str) -> None:
+        self._file_name = file_name
+        self._lines = source.split("\n")
+        self._steps = 0
+        try:
+            self._code = compile(_with_step_counter(ast.parse(source, file_name)), file_name, "exec", dont_inherit=True)
+        except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
+            line = getattr(error, "lineno", None) or 1
+            raise SolutionError("syntax-error", error=getattr(error, "msg", error), place=self._place(line)) from None
+
+    def load(self, **names: Any) -> dict[str, Any]:
+        """Runs the file in a new module that has these names, and returns its global variables. Raises `SolutionError`."""
+        module = sys.modules[MODULE] = types.ModuleType(MODULE)  # `dataclasses` looks for the module of a class there.
+        vars(module).update({**names, _STEP: self._count_step})
+        self.guarded(lambda: exec(self._code, vars(module)))
+        return vars(module)
+
+    def guarded(self, action: Callable[[], Any]) -> Any:
+        """Calls into the student's code, and turns whatever goes wrong there into a `SolutionError`."""
+        self._steps = 0
+        try:
+            return action()
+        except KeyboardInterrupt:
+            raise
+        except BaseException as error:
+            raise self._described(error) from None
+
+    def running_line(self) -> str:
+        """Returns the place and the text of the student's line that is running, or "" if none is."""
+        lines = (line for frame, line in traceback.walk_stack(sys._getframe()) if frame.f_code.co_filename == self._file_name)
+        return next(map(self._place, lines), "")
+
+    def _count_step(self) -> bool:
+        self._steps += 1
+        if self._steps > MAX_STEPS_PER_CALL:
+            raise _OutOfSteps
+        return True
+
+    def _described(self, error: BaseException) -> SolutionError:
+        lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame.f_code.co_filename == self._file_name]
+        place = self._place(lines[-1]) if lines else self._file_name
+        if isinstance(error, _OutOfSteps):
+            return SolutionError("endless-loop", steps=f"{MAX_STEPS_PER_CALL:,}", place=place)
+        if isinstance(error, UsageError):
+            return SolutionError("projects.usage", problem=error.args[0], place=place)
+        if isinstance(error, NotImplementedError):
+            return SolutionError("not-written", place=place)
+        return SolutionError("exception", error=traceback.format_exception_only(error)[-1].strip()[:MAX_PRINTED_CHARS], place=place)
+
+    def _place(self, line: int) -> str:
+        text = self._lines[line - 1].strip() if 0 < line <= len(self._lines) else ""
+        return f"{self._file_name}:{line}: {text[:200]}"
 
 
 class Solution:
     """The functions in one student's file. Raises `SolutionError` if the file does not define them all."""
 
     def __init__(self, source: str, functions: Sequence[str], *, file_name: str = "solution.py") -> None:
-        self._file_name = file_name
-        self._lines = source.split("\n")
         self._output = io.StringIO()
-        self._steps = 0
-        try:
-            code = compile(_with_step_counter(ast.parse(source, file_name)), file_name, "exec", dont_inherit=True)
-        except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
-            line = getattr(error, "lineno", None) or 1
-            raise SolutionError("syntax-error", error=getattr(error, "msg", error), place=self._place(line)) from None
-        module = sys.modules[MODULE] = types.ModuleType(MODULE)  # `dataclasses` looks for the module of a class there.
-        vars(module).update({"print": self._print, _STEP: self._count_step})
-        self._guarded(lambda: exec(code, vars(module)))
-        self.functions = {name: self._function(name, vars(module).get(name)) for name in functions}
+        self._code = StudentCode(source, file_name)
+        defined = self._code.load(print=self._print)
+        self.functions = {name: self._function(name, defined.get(name)) for name in functions}
 
     @property
     def printed(self) -> str:
@@ -71,10 +123,10 @@ class Solution:
         contract = CONTRACTS[call.function]
         self._output = io.StringIO()
         try:
-            answer = self._guarded(lambda: self.functions[call.function](**arguments))
+            answer = self._code.guarded(lambda: self.functions[call.function](**arguments))
             if not contract.has_type(answer):
                 key = "returns-nothing" if answer is None else "wrong-type"
-                shown = self._guarded(lambda: reprlib.repr(answer))
+                shown = self._code.guarded(lambda: reprlib.repr(answer))
                 raise SolutionError(key, function=call.function, answer=shown, type=phrase(f"labs.{contract.returns}"))
         except SolutionError as error:
             error.call, error.printed = call, self.printed
@@ -93,34 +145,6 @@ class Solution:
     def _print(self, *values: Any, sep: str = " ", end: str = "\n", **_: Any) -> None:
         if self._output.tell() < MAX_PRINTED_CHARS:
             print(*values, sep=sep, end=end, file=self._output)
-
-    def _count_step(self) -> bool:
-        self._steps += 1
-        if self._steps > MAX_STEPS_PER_CALL:
-            raise _OutOfSteps
-        return True
-
-    def _guarded(self, action: Callable[[], Any]) -> Any:
-        self._steps = 0
-        try:
-            return action()
-        except KeyboardInterrupt:
-            raise
-        except BaseException as error:
-            raise self._described(error) from None
-
-    def _described(self, error: BaseException) -> SolutionError:
-        lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame.f_code.co_filename == self._file_name]
-        place = self._place(lines[-1]) if lines else self._file_name
-        if isinstance(error, _OutOfSteps):
-            return SolutionError("endless-loop", steps=f"{MAX_STEPS_PER_CALL:,}", place=place)
-        if isinstance(error, NotImplementedError):
-            return SolutionError("not-written", place=place)
-        return SolutionError("exception", error=traceback.format_exception_only(error)[-1].strip()[:MAX_PRINTED_CHARS], place=place)
-
-    def _place(self, line: int) -> str:
-        text = self._lines[line - 1].strip() if 0 < line <= len(self._lines) else ""
-        return f"{self._file_name}:{line}: {text[:200]}"
 
 
 def _with_step_counter(tree: ast.Module) -> ast.Module:

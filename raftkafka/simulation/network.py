@@ -126,6 +126,7 @@ class Network:
         self._link_delay_us: dict[tuple[str, str], int] = {}
         self._refusals: dict[Route, int] = {}
         self._drops: list[Callable[[Side, bytes], bool]] = []
+        self._datagram_arrivals_us: dict[tuple[str, str], int] = {}
         self._next_number = 1
 
     def add_machine(self, name: str, acceptor: Acceptor) -> None:
@@ -185,6 +186,14 @@ class Network:
         """Discards a machine's connections without notifying the peers."""
         for side in self._sides_of(machine):
             self._forget(side)
+
+    def send_datagram(self, source: str, target: str, arrive: Callable[[], None], *, in_order: bool) -> None:
+        """Sends one message without a connection, as the nodes of the course projects do. A network partition loses it."""
+        arrives_us = self._heap.now_us + self._delay_us(source, target)
+        if in_order:
+            arrives_us = self._datagram_arrivals_us[source, target] = max(arrives_us, self._datagram_arrivals_us.get((source, target), 0))
+        if not self._is_cut(source, target):
+            self._heap.schedule_at(arrives_us, lambda: None if self._is_cut(source, target) else arrive())
 
     # Faults
 

@@ -17,13 +17,14 @@ from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, load_layout
 from raftkafka.cluster.processes import pid_of
 from raftkafka.operating_system import usable_cpu_count
 from raftkafka.teaching.fault_plans import exercise_file
-from raftkafka.teaching.labs.catalog import LabError, has_lab_line, lab_named, load_labs
+from raftkafka.teaching.labs.catalog import Lab, LabError, has_lab_line, lab_named, lab_of, load_exercises
 from raftkafka.teaching.labs.grade_files import GradeFiles, gradescope_student, write_grades
 from raftkafka.teaching.labs.gradebook import Gradebook
 from raftkafka.teaching.labs.isolation import Job, grade_in_processes
 from raftkafka.teaching.labs.plan_authors import PlanAuthors
 from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.product_use import with_product_use_flagged
+from raftkafka.teaching.labs.projects.project import Project
 from raftkafka.teaching.labs.real_nodes import SavedSolution, save_solutions
 from raftkafka.teaching.labs.report import Report
 from raftkafka.teaching.labs.roster import read_roster
@@ -37,9 +38,10 @@ MEMORY_LIMIT_MB = 1024
 class LabActions:
     """The lab commands for one set of labs and one language. Each raises `LabError` or `OSError` for an expected failure."""
 
-    def __init__(self, folder: Path | None, language: str) -> None:
+    def __init__(self, folder: Path | None, language: str, *, stage: int | None = None) -> None:
         self._folder = folder
-        self._labs = load_labs(folder)
+        self._stage = stage
+        self._labs = load_exercises(folder)
         self._language = language
 
     def list_labs(self) -> None:
@@ -85,7 +87,7 @@ class LabActions:
         existing = load_layout(name)
         if existing is not None and not (existing.directory / LAB_SOLUTIONS_FILE).exists():
             raise LabError(self._say("not-a-lab-cluster", name=name))
-        solutions = self._runnable_solutions(files or self._files_here(with_plans=False))
+        solutions = self._runnable_solutions(files or self._files_here(only_functions=True))
         if existing is not None and any(map(pid_of, existing.nodes)):
             local_cluster.down(name=name)
         local_cluster.up(
@@ -173,9 +175,10 @@ class LabActions:
         solutions: list[SavedSolution] = []
         for path in files:
             job = self._job_for_file(path, seeds=0)
-            functions: Sequence[str] = getattr(self._labs.get(job.lab), "functions", ())
-            if not functions:
+            lab = self._labs.get(job.lab)
+            if not isinstance(lab, Lab):
                 raise LabError(self._say("not-for-cluster", file=path))
+            functions = lab.functions
             for function in functions:
                 if any(function in each.functions for each in solutions):
                     raise LabError(self._say("function-twice", function=function))
@@ -193,6 +196,8 @@ class LabActions:
         return self._job(exercise_of(path.name, source, self._labs, self._language), source, path.name, seeds=seeds)
 
     def _job(self, lab: str, source: str, file_name: str, *, seeds: int) -> Job:
+        exercise = self._labs.get(lab)
+        stages = len(exercise.stages) if isinstance(exercise, Project) and self._stage is None else 1
         return Job(
             lab=lab,
             source=source,
@@ -200,17 +205,21 @@ class LabActions:
             language=self._language,
             seeds=seeds,
             labs_folder=None if self._folder is None else str(self._folder.absolute()),
-            time_limit_s=BASE_TIME_LIMIT_S + seeds,
+            stage=self._stage,
+            time_limit_s=(BASE_TIME_LIMIT_S + seeds) * stages,
             memory_limit_mb=MEMORY_LIMIT_MB,
         )
 
-    def _files_here(self, *, with_plans: bool = True) -> list[Path]:
+    def _files_here(self, *, only_functions: bool = False) -> list[Path]:
         """Returns the lab files in the current directory. Other Python files are never run."""
         found = []
         for path in sorted(Path().iterdir()):
             with contextlib.suppress(LabError):
-                is_solution = path.suffix.lower() == ".py" and has_lab_line(read_submission(path, self._language))
-                if is_solution or (with_plans and is_fault_plan(path.name)):
+                source = read_submission(path, self._language) if path.suffix.lower() == ".py" else ""
+                if has_lab_line(source):
+                    if not only_functions or isinstance(lab_of(self._labs, source, self._language), Lab):
+                        found.append(path)
+                elif not only_functions and is_fault_plan(path.name):
                     found.append(path)
         if not found:
             raise LabError(self._say("no-lab-files", command=self._command("start", next(iter(self._labs)))))

@@ -39,13 +39,13 @@ def lab_command(name: str) -> Callable[[Callable[..., bool | None]], click.Comma
         )
         @click.option("--lang", "language", type=click.Choice(["en", "ko"]), callback=_language, help="Default: the terminal's locale.")
         @functools.wraps(function)
-        def run(folder: Path | None, language: str, **options: Any) -> None:
+        def run(folder: Path | None, language: str, stage: int | None = None, **options: Any) -> None:
             from raftkafka.cli.lab_actions import LabActions
             from raftkafka.teaching.labs.catalog import LabError
             from raftkafka.teaching.labs.printing import printable
 
             try:
-                succeeded = function(LabActions(folder, language), **options)
+                succeeded = function(LabActions(folder, language, stage=stage), **options)
             except BrokenPipeError:
                 raise
             except (LabError, OSError) as error:
@@ -59,19 +59,21 @@ def lab_command(name: str) -> Callable[[Callable[..., bool | None]], click.Comma
 
 
 seeds_option = click.option("--seeds", type=click.IntRange(0, 10_000), default=20, show_default=True, help="The number of random runs.")
+stage_option = click.option("--stage", type=click.IntRange(1, 3), help="Grade only this stage of a project. Default: all three.")
 
 
 @click.group("lab", cls=SectionedGroup, sections=SECTIONS)
 def lab_group() -> None:
     """Write a part of Raft or Kafka, and have it graded.
 
-    Each lab asks for one small decision, such as granting a vote. Your function then runs inside the real nodes.
+    Each lab asks for one small decision, such as granting a vote. Your function then runs inside the real nodes. In the
+    two projects, you write a whole Raft node or Kafka replica.
     """
 
 
 @lab_command("list")
 def list_labs(actions: LabActions) -> None:
-    """List the labs."""
+    """List the labs and the projects."""
     actions.list_labs()
 
 
@@ -79,13 +81,14 @@ def list_labs(actions: LabActions) -> None:
 @click.argument("name")
 @click.option("--student", help="Your name or student number, which selects your variant of the fault-plan exercise.")
 def start(actions: LabActions, name: str, student: str | None) -> None:
-    """Write a file with the task and an empty function."""
+    """Write a file with the task and the code to fill in."""
     actions.start(name, student)
 
 
 @lab_command("check")
 @click.argument("files", nargs=-1, type=click.Path(path_type=Path))
 @seeds_option
+@stage_option
 def check(actions: LabActions, files: tuple[Path, ...], seeds: int) -> bool:
     """Grade your solutions, and explain what fails.
 
@@ -133,7 +136,8 @@ def cluster(actions: LabActions, files: tuple[Path, ...], name: str, first_port:
 )
 @click.option("--assigned", metavar="LAB", multiple=True, help="A lab that counts. Repeat it for each. Default: all that were handed in.")
 @seeds_option
-@click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds for each file. Default: 30, plus 1 per seed.")
+@stage_option
+@click.option("--time-limit", "time_limit_s", type=click.IntRange(1, 86_400), help="Seconds per file. Default: 30 + seeds, per stage.")
 @click.option("--memory-limit", "memory_limit_mb", type=click.IntRange(100), default=1024, show_default=True, help="MB for each file.")
 @click.option("--jobs", type=click.IntRange(1, 256), help="The number of files to grade at once. Default: the number of CPUs.")
 def grade(

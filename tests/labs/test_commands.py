@@ -14,6 +14,7 @@ from click.testing import CliRunner, Result
 from raftkafka.base.program import program
 from raftkafka.cli.commands import commands
 from raftkafka.cluster.ports import free_range
+from tests.labs.projects.bugs import BUGS, SOLUTIONS
 from tests.labs.solutions import CORRECT, LABS, source
 from tests.labs.test_submissions import zipped
 from tests.teaching.test_fault_plans import solution
@@ -255,3 +256,17 @@ def test_real_brokers_fail_over_with_a_students_election() -> None:
     finally:
         run("cluster", "clean", "--name", "lab")
     assert not Path("clusters/lab").exists()
+
+
+def test_project_is_started_checked_by_stage_and_graded_with_a_class() -> None:
+    assert "kafka-replication" in lab("list").output
+    assert lab("start", "raft").exit_code == 0
+    write("raft.py", BUGS["raft: never syncs"].source)
+    assert lab("check", "--stage", "2", "--seeds", "1").exit_code == 0
+    failed = lab("check", "--seeds", "0")
+    assert (failed.exit_code, failed.output.count("Score: 75/100"), Path("raft.failure.html").exists()) == (1, 1, True)
+    write("class/kim/kafka_replication.py", SOLUTIONS["kafka_replication"])
+    assert lab("grade", "class", "--stage", "1", "--seeds", "1").exit_code == 0
+    assert [(row["lab"], row["score"]) for row in json.loads(Path("grades.json").read_text(encoding="utf-8"))] == [
+        ("kafka-replication", 100)
+    ]

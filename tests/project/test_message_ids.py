@@ -30,6 +30,7 @@ COMPUTED = {
     "labs": r"(fault-plan-title)|(?:raft|partition|fault|name|damage)-(.+)|(safety|progress)-(?:holds|fails)|(.+)",
     "nodes": r"[\w-]+\.(.+)",
     "plan": r"(.+)",
+    "projects": r"(?:case|fault|verdict)-(.+)|(raft|kafka-replication)-(?:title|stage-\d)|(.+)",
     "terminal": r"(?:role-)?(.+)",
     "violations": r"named\.(.+)",
 }

@@ -16,7 +16,10 @@ from raftkafka.base.rules import Rule
 from raftkafka.simulation.profiles import load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.teaching.course import course
+from raftkafka.teaching.labs.grader import check
+from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.teaching.site.build import build
+from tests.labs.projects.bugs import BUGS
 from tests.simulation.counterexample import read
 from tests.trace.browser import PHONE, expect, opened
 
@@ -189,6 +192,18 @@ def test_lab_in_the_browser_grades_a_wrong_solution_and_shows_its_failed_run(sit
         expect(page.locator("#report")).to_contain_text("grant_vote(candidate_id=")
         failed_run = page.frame_locator("#failed-run")
         expect(failed_run.locator(".card.highlighted")).to_contain_text("votedFor", timeout=SIMULATION_TIMEOUT_MS)
+
+
+@pytest.mark.long
+def test_project_in_the_browser_gets_the_report_that_it_gets_in_a_terminal(site: str) -> None:
+    source = BUGS["kafka: truncates to the high watermark"].source
+    with opened(site.replace("index.html", "labs.html#kafka-replication")) as page:
+        expect(page.locator("#task")).to_contain_text("AlterPartition")
+        page.locator("#source").fill(source)
+        page.get_by_role("button", name="Check").click()
+        page.locator("#status:is(.passed, .failed, .error)").wait_for(timeout=SIMULATION_TIMEOUT_MS)
+        assert page.locator("#report").text_content() == check(PROJECTS["kafka-replication"], source).text
+        expect(page.frame_locator("#failed-run").locator("#caption")).to_contain_text("KIP-101", timeout=SIMULATION_TIMEOUT_MS)
 
 
 @pytest.mark.long

@@ -26,6 +26,8 @@ from raftkafka.simulation.script import parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
 from raftkafka.teaching.labs.calls import Call, parameters_of
 from raftkafka.teaching.labs.contracts import CONTRACTS, mistake_in
+from raftkafka.teaching.labs.projects.catalog import PROJECTS
+from raftkafka.teaching.labs.projects.project import Project
 
 BUILTIN = Path(__file__).with_name("builtin")
 DEFAULT_PROFILE = "lesson"
@@ -78,6 +80,9 @@ class Lab:
     def title(self, language: str) -> str:
         return self.titles[language]
 
+    def task(self, language: str) -> str:
+        return self.tasks[language]
+
     def starter(self, language: str) -> str:
         """Returns the file that a student starts from: the task and the empty functions."""
         text = f"{self.title(language)}\n\n{self.tasks[language].strip()}\n\n{say('labs.starter-rules', language, file=self.file_name)}"
@@ -90,6 +95,9 @@ class Lab:
         return f'# lab: {self.name}\n"""{docstring}\n"""\n{functions}'
 
 
+Exercise = Lab | Project
+
+
 def load_labs(folder: Path | None = None) -> dict[str, Lab]:
     """Returns the built-in labs and then those in a lecturer's folder, which replace built-in labs of the same name. Raises `LabError`."""
     labs = _labs_in(BUILTIN)
@@ -98,7 +106,13 @@ def load_labs(folder: Path | None = None) -> dict[str, Lab]:
     return labs
 
 
-def lab_named(labs: Mapping[str, Lab], name: str, language: str) -> Lab:
+def load_exercises(folder: Path | None = None) -> dict[str, Exercise]:
+    """Returns the labs, and then the projects whose names no lab has. Raises `LabError`."""
+    labs = load_labs(folder)
+    return {**labs, **{name: project for name, project in PROJECTS.items() if name not in labs}}
+
+
+def lab_named(labs: Mapping[str, Exercise], name: str, language: str) -> Exercise:
     """Returns the lab with this name, or raises `LabError` with the names that exist."""
     if name not in labs:
         names = difflib.get_close_matches(name, labs, n=1) or list(labs)
@@ -111,13 +125,16 @@ def has_lab_line(source: str) -> bool:
     return _MARKER.match(source) is not None
 
 
-def lab_of(labs: Mapping[str, Lab], source: str, language: str) -> Lab:
-    """Returns the lab that a file solves, according to its `# lab:` line or else its functions. Raises `LabError`."""
+def lab_of(labs: Mapping[str, Exercise], source: str, language: str) -> Exercise:
+    """Returns the lab that a file solves, according to its `# lab:` line or else its functions or its class. Raises `LabError`."""
     marker = _MARKER.search(source)
     if marker is not None:
         return lab_named(labs, marker[1][:80], language)
     for lab in labs.values():
-        if any(f"def {function}(" in source for function in lab.functions):
+        if isinstance(lab, Project) and re.search(rf"^class {lab.checker.CLASS_NAME}\b", source, re.MULTILINE):
+            return lab
+    for lab in labs.values():
+        if isinstance(lab, Lab) and any(f"def {function}(" in source for function in lab.functions):
             return lab
     raise LabError(say("labs.which-lab", language))
 

@@ -15,11 +15,12 @@ import attrs
 
 from raftkafka.base.texts import say
 from raftkafka.teaching.labs.calls import Call
-from raftkafka.teaching.labs.catalog import Lab, Scenario
+from raftkafka.teaching.labs.catalog import Exercise, Lab, Scenario
 from raftkafka.teaching.labs.cluster_runs import ClusterRun, shrunken
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY, WrongAnswer, mistake_in
 from raftkafka.teaching.labs.failure_page import viewer_data
 from raftkafka.teaching.labs.printing import printable
+from raftkafka.teaching.labs.projects.grader import check_project
 from raftkafka.teaching.labs.report import Report, damage_text, paragraph, problem_lines, trace_lines
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
@@ -49,17 +50,24 @@ class _Part:
 
 
 def check(
-    lab: Lab,
+    lab: Exercise,
     source: str,
     *,
     language: str = "en",
     seeds: int = DEFAULT_SEEDS,
     file_name: str | None = None,
+    stage: int | None = None,
     on_progress: Callable[[str], None] = lambda line: None,
 ) -> Report:
-    """Returns the report for a student's file. It raises nothing for a mistake in that file. `on_progress` gets each row of the score."""
-    load = functools.partial(Solution, source, lab.functions, file_name=file_name or lab.file_name)
+    """Returns the report for a student's file. It raises nothing for a mistake in that file. `on_progress` gets each row of the score.
+
+    `stage` selects one stage of a project. A lab has no stages, and is always graded whole.
+    """
+    file_name = file_name or lab.file_name
     try:
+        if not isinstance(lab, Lab):
+            return check_project(lab, source, language=language, seeds=seeds, stage=stage, file_name=file_name, on_progress=on_progress)
+        load = functools.partial(Solution, source, lab.functions, file_name=file_name)
         return _Grading(lab, load, language, on_progress).run(seeds)
     except SolutionError as error:
         lines = [lab.title(language), "", *problem_lines(error, language), "", say("labs.score", language, score=0)]

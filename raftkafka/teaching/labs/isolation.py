@@ -26,7 +26,7 @@ from raftkafka.base.program import module
 from raftkafka.base.texts import say
 from raftkafka.operating_system import limit_cpu_time
 from raftkafka.teaching.fault_plans import check_plan
-from raftkafka.teaching.labs.catalog import load_labs
+from raftkafka.teaching.labs.catalog import load_exercises
 from raftkafka.teaching.labs.grader import check
 from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.report import Report
@@ -49,6 +49,7 @@ class Job:
     labs_folder: str | None
     time_limit_s: int
     memory_limit_mb: int
+    stage: int | None = None
     student: str | None = None
     """The student whose variant a fault plan must solve. None accepts the student that the plan names."""
 
@@ -82,7 +83,9 @@ class _Worker:
         self._folder = Path(self._directory.name)
         (self._folder / "job.json").write_text(json.dumps(attrs.asdict(job)))
         null = subprocess.DEVNULL
-        self._process = subprocess.Popen(module(__name__, str(self._folder)), stdin=null, stdout=null, stderr=null, start_new_session=True)
+        environment = {**os.environ, "PYTHONHASHSEED": "0"}  # A student's loop over a set of strings must have the same order every time.
+        command = module(__name__, str(self._folder))
+        self._process = subprocess.Popen(command, stdin=null, stdout=null, stderr=null, env=environment, start_new_session=True)
         self._started_s = time.monotonic()
         self._asleep_s = 0.0
 
@@ -123,12 +126,12 @@ class _Worker:
 def _work(folder: Path) -> None:
     job = Job(**json.loads((folder / "job.json").read_text()))
     limit_cpu_time(job.time_limit_s + 1)  # This ends the process even if its parent has been killed.
-    labs = load_labs(None if job.labs_folder is None else Path(job.labs_folder))
+    labs = load_exercises(None if job.labs_folder is None else Path(job.labs_folder))
     os.chdir(folder)
     if job.lab == FAULT_PLAN:
         report = _check_fault_plan(job)
     else:
-        report = check(labs[job.lab], job.source, language=job.language, seeds=job.seeds, file_name=job.file_name)
+        report = check(labs[job.lab], job.source, language=job.language, seeds=job.seeds, file_name=job.file_name, stage=job.stage)
     (folder / "report.json").write_text(json.dumps(report.as_json()))
 
 

@@ -15,7 +15,7 @@ import attrs
 from raftkafka.base.text_files import UnreadableText, decode_text
 from raftkafka.base.texts import say, translate
 from raftkafka.teaching.fault_plans import looks_like_plan
-from raftkafka.teaching.labs.catalog import Lab, LabError, lab_of
+from raftkafka.teaching.labs.catalog import Exercise, LabError, lab_of
 from raftkafka.teaching.labs.exports import MAX_FILE_BYTES, Entry, list_entries
 from raftkafka.teaching.labs.roster import match_roster
 from raftkafka.teaching.labs.students import ExportedName, Student, parse_exported_name
@@ -54,7 +54,7 @@ class HandedIn:
 
 
 def find_submissions(
-    root: Path, labs: Mapping[str, Lab], language: str, *, roster: Sequence[Student] = (), only_student: Student | None = None
+    root: Path, labs: Mapping[str, Exercise], language: str, *, roster: Sequence[Student] = (), only_student: Student | None = None
 ) -> HandedIn:
     """Reads a folder or a zip. With `only_student`, all files are that student's. Raises `LabError`."""
     entries = list_entries(root)
@@ -89,7 +89,7 @@ def find_submissions(
     return HandedIn(submissions=submissions, ignored=ignored, unlisted=[each for each in found if roster and each not in roster])
 
 
-def exercise_of(file_name: str, source: str, labs: Mapping[str, Lab], language: str) -> str:
+def exercise_of(file_name: str, source: str, labs: Mapping[str, Exercise], language: str) -> str:
     """Returns the name of the exercise that a file solves, according to its content or else its name. Raises `LabError`."""
     if is_fault_plan(file_name) or looks_like_plan(source):
         return FAULT_PLAN
@@ -125,13 +125,13 @@ def _text(data: bytes, file: str, language: str) -> str:
         raise LabError(say("labs.unreadable", language, file=file, error=error)) from None
 
 
-def _exercise_named(file_name: str, labs: Mapping[str, Lab]) -> str:
+def _exercise_named(file_name: str, labs: Mapping[str, Exercise]) -> str:
     """Returns the exercise for a name such as `Vote (1).PY` or `commit-index-2.py.txt`, or an empty string."""
     words = "-".join(re.findall(r"[a-z0-9]+", file_name.lower().partition(".")[0]))
     return max((name for name in (*labs, FAULT_PLAN) if re.fullmatch(rf"{re.escape(name)}(?:-\d+)*", words)), key=len, default="")
 
 
-def _is_class_folder(entries: Sequence[Entry], labs: Mapping[str, Lab]) -> bool:
+def _is_class_folder(entries: Sequence[Entry], labs: Mapping[str, Exercise]) -> bool:
     """Returns whether everything is in one folder, which is not a student's."""
     paths = [entry.parts for entry in entries if not entry.is_hidden]
     if len({parts[0] for parts in paths}) != 1 or parse_exported_name(paths[0][0]) is not None:
@@ -168,7 +168,7 @@ def _origin(parts: Sequence[str], entry: Entry, *, in_export: bool) -> ExportedN
     return ExportedName(student=Student(name=name), is_late=False, file_name=file_name)
 
 
-def _submission(entry: Entry, blank: Submission, file_name: str, labs: Mapping[str, Lab], language: str) -> Submission | None:
+def _submission(entry: Entry, blank: Submission, file_name: str, labs: Mapping[str, Exercise], language: str) -> Submission | None:
     """Fills in the lab and the source or the problem. Returns None if the entry is not meant as a solution."""
     blank = attrs.evolve(blank, lab=_exercise_named(file_name, labs))
     if entry.problem is not None or (not entry.is_folder and file_name.lower().endswith(_OTHER_FORMATS)):

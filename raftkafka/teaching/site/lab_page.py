@@ -9,7 +9,7 @@ from pathlib import Path
 
 import raftkafka
 from raftkafka.base.texts import LANGUAGES
-from raftkafka.teaching.labs.catalog import Lab, load_labs
+from raftkafka.teaching.labs.catalog import Exercise, load_exercises
 from raftkafka.teaching.site.lab_tab import LECTURER_LABS
 from raftkafka.trace.page import empty_page
 
@@ -21,7 +21,7 @@ def write_lab_page(site: Path, lecturer_folder: Path | None) -> None:
     """Writes the page, its tasks, and the empty viewer that shows a failed run. Raises `LabError`."""
     for name in PAGES:
         shutil.copy(Path(__file__).with_name("pages") / name, site / name)
-    labs = [{language: _shown(lab, language) for language in LANGUAGES} for lab in load_labs(lecturer_folder).values()]
+    labs = [{language: _shown(lab, language) for language in LANGUAGES} for lab in load_exercises(lecturer_folder).values()]
     (site / "labs-data.js").write_text(f'"use strict";\nconst LABS = {json.dumps(labs, ensure_ascii=False)};\n', encoding="utf-8")
     (site / "viewer.txt").write_text(empty_page("raftkafka"), encoding="utf-8")
 
@@ -34,8 +34,8 @@ def lecturer_files(folder: Path | None) -> Iterator[tuple[str, Path]]:
         yield from (((target / lab.name / name).as_posix(), lab / name) for name in LAB_FILES if (lab / name).exists())
 
 
-def _shown(lab: Lab, language: str) -> dict[str, str]:
+def _shown(lab: Exercise, language: str) -> dict[str, str]:
     """The page shows the task beside the editor, so the editor starts without the docstring that repeats it."""
     functions = lab.starter(language).rpartition('"""\n')[2].lstrip()
     starter = f"# lab: {lab.name}\n\n{functions}"
-    return {"name": lab.name, "file": lab.file_name, "title": lab.title(language), "task": lab.tasks[language].strip(), "starter": starter}
+    return {"name": lab.name, "file": lab.file_name, "title": lab.title(language), "task": lab.task(language).strip(), "starter": starter}

@@ -41,6 +41,7 @@ function messageLabel(message, subject) {
 }
 
 function raftDetail({ name, isResponse, text }) {
+  if (trace.is_project) return text.split(" (")[0]; // The message of a student's node has a label, and then its own fields.
   if (isResponse && name === "Append") return t(text.includes("accepted") ? "message.success" : "message.rejected");
   if (isResponse) return name === "Snapshot" ? "" : t(text.includes("granted") ? `message.granted${name}` : "message.rejected");
   if (name !== "Append") return `term ${Number(/^epoch (\d+)/.exec(text)[1]) + (name === "PreVote" ? 1 : 0)}`; // A pre-vote is for the next term.

@@ -1,0 +1,98 @@
+"""The base class of the checks that watch a run, and what they can find.
+
+A checker sees only messages, disks and responses, so it does not depend on the design of the student's class. It reports two things:
+
+- A *mistake* is a step of one node that the protocol forbids. It names the cause, and it fails the run even if no harm follows.
+- *Damage* is what a user of the cluster would notice, such as a lost write. It ends the run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, ClassVar, Protocol
+
+import attrs
+
+from raftkafka.teaching.labs.projects.interface import Entry, Host, Message
+from raftkafka.teaching.labs.projects.node import Node
+from raftkafka.trace.replica_states import ReplicaState
+
+
+@attrs.frozen(kw_only=True)
+class Finding:
+    """A mistake or damage. `key` names its `text` in the catalogue, and `kind` is `SAFETY` or `PROGRESS`."""
+
+    key: str
+    kind: str
+    text: str
+    at_us: int
+    node: int | None
+    place: str = ""
+    """The student's line that was running."""
+
+
+class Reporter(Protocol):
+    """Receives what a checker finds. `key` names a text in `projects.toml`, and `values` fill it."""
+
+    def mistake(self, node: int, key: str, /, **values: object) -> None: ...
+
+    def damage(self, key: str, /, **values: object) -> None: ...
+
+    def milestone(self, host: Host, key: str, /, **values: object) -> None:
+        """Adds an event that every explanation shows, such as a new leader."""
+
+
+class Checker:
+    """Watches the nodes of one run. Each method is called just before the node's step takes effect, and does nothing by default."""
+
+    CLASS_NAME: ClassVar[str]
+    SUBJECT: ClassVar[str]
+    """The name of the log in the viewer."""
+    EMPTY_DISK: ClassVar[Mapping[str, Any]]
+    REQUIRED_FIELDS: ClassVar[Mapping[str, Mapping[str, type]]]
+    """The fields that the checks read from each type of message."""
+    KEEPS_ORDER: ClassVar[bool]
+    """Whether the network delivers the messages between two hosts in order, and at most once."""
+
+    def __init__(self, nodes: Mapping[int, Node], report: Reporter, *, stage: int) -> None:
+        self.nodes = nodes
+        self.report = report
+        self.stage = stage
+
+    def started(self, node: Node, *, lost_power: bool) -> None:
+        """A process has started, and the student's `__init__` is about to run."""
+
+    def first_message(self) -> Message | None:
+        """Returns the message that a process handles right after its start, if any."""
+        return None
+
+    def is_outdated(self, node: Node, message: Message) -> bool:
+        """Returns whether the handout promises that the node never sees this message."""
+        return False
+
+    def received(self, node: Node, message: Message) -> None:
+        """The node is about to handle a message or a request."""
+
+    def sent(self, node: Node, target: Host, message: Message) -> None: ...
+
+    def responded(self, node: Node, request: Message, fields: Mapping[str, Any]) -> None: ...
+
+    def applied(self, node: Node, index: int, command: str | None) -> None: ...
+
+    def disk_changed(self, node: Node, before: Mapping[str, Any]) -> None:
+        """`node.stored` has changed from `before`, or has been synced."""
+
+    def state_of(self, node: Node) -> ReplicaState:
+        """Returns the state of a node for the viewer."""
+        raise NotImplementedError
+
+
+def common_length(one: list[Entry], other: list[Entry]) -> int:
+    """Returns the length of the longest common prefix of two logs."""
+    length = min(len(one), len(other))
+    return length if one[:length] == other[:length] else next(index for index in range(length) if one[index] != other[index])
+
+
+def epoch_starts(log: list[Entry]) -> tuple[tuple[int, int], ...]:
+    """Returns the term or epoch, and the first position, of each run of entries."""
+    return tuple((entry[0], position) for position, entry in enumerate(log) if not position or log[position - 1][0] != entry[0])

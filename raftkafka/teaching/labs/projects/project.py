@@ -1,0 +1,59 @@
+"""What a project consists of: a handout, a starter class, a checker, and stages of scripted cases and random runs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import attrs
+
+from raftkafka.base.text_files import read_text_file
+from raftkafka.base.texts import say
+from raftkafka.simulation.faults import FaultPlan
+from raftkafka.teaching.labs.projects.checker import Checker
+from raftkafka.teaching.labs.projects.run import ProjectRun
+
+
+@attrs.frozen
+class Case:
+    """A scripted run. The text `projects.case-NAME` describes it."""
+
+    name: str
+    script: Callable[[ProjectRun], None]
+    node_count: int = 3
+
+
+@attrs.frozen(kw_only=True)
+class Stage:
+    """A part of a project that is graded by itself. Its random runs draw their faults from `fault_kinds`."""
+
+    points: int
+    cases: Sequence[Case]
+    fault_kinds: tuple[str, ...]
+
+
+@attrs.frozen(kw_only=True)
+class Project:
+    """A project. Its `folder` has the handout in each language, and the starter class."""
+
+    name: str
+    folder: Path
+    checker: type[Checker]
+    stages: Sequence[Stage]
+    node_counts: Sequence[int]
+    random_run: Callable[[ProjectRun, FaultPlan, int, int], None]
+    """Drives a run with a plan, for a duration in ms, and with a number of requests per second."""
+
+    @property
+    def file_name(self) -> str:
+        return f"{self.name.replace('-', '_')}.py"
+
+    def title(self, language: str) -> str:
+        return say(f"projects.{self.name}-title", language)
+
+    def task(self, language: str) -> str:
+        return read_text_file(self.folder / f"handout.{language}.txt")
+
+    def starter(self, language: str) -> str:
+        """Returns the file that a student starts from: the handout and a class that does nothing."""
+        return f'# lab: {self.name}\n"""{self.title(language)}\n\n{self.task(language)}"""\n\n{read_text_file(self.folder / "starter.txt")}'

@@ -1,0 +1,327 @@
+"""Checks a student's Raft nodes against the rules of the paper, by their messages, disks and responses.
+
+The checker works out for itself who was elected and which entries are committed, and compares each step of a node with that. It accepts
+what the paper and Ongaro's dissertation allow beyond figure 2, such as no-op entries, a pre-vote, and a leader that syncs late.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from typing import Any, ClassVar
+
+from raftkafka.base.texts import phrase
+from raftkafka.teaching.labs.projects.checker import Checker, Reporter, common_length, epoch_starts
+from raftkafka.teaching.labs.projects.interface import CLIENT, Entry, Host, Message, name_of, require_entries, short
+from raftkafka.teaching.labs.projects.node import Node
+from raftkafka.teaching.labs.solution import UsageError
+from raftkafka.trace.replica_states import QUORUM, RaftDetails, ReplicaState
+
+CRASH_STAGE = 3
+"""Before this stage no node crashes, so whatever is written counts as synced."""
+
+
+class RaftChecker(Checker):
+    CLASS_NAME = "RaftNode"
+    SUBJECT = QUORUM
+    EMPTY_DISK: ClassVar[Mapping[str, Any]] = {"current_term": 0, "voted_for": None, "log": []}
+    REQUIRED_FIELDS: ClassVar[Mapping[str, Mapping[str, type]]] = {
+        "RequestVote": {"term": int, "candidate_id": int, "last_log_index": int, "last_log_term": int},
+        "RequestVoteResponse": {"term": int, "vote_granted": bool},
+        "AppendEntries": {
+            "term": int,
+            "leader_id": int,
+            "prev_log_index": int,
+            "prev_log_term": int,
+            "entries": list,
+            "leader_commit": int,
+        },
+        "AppendEntriesResponse": {"term": int, "success": bool},
+        "WriteResponse": {"index": int},
+    }
+    KEEPS_ORDER = False
+
+    def __init__(self, nodes: Mapping[int, Node], report: Reporter, *, stage: int) -> None:
+        super().__init__(nodes, report, stage=stage)
+        self.majority = len(nodes) // 2 + 1
+        self.candidates: dict[int, set[int]] = defaultdict(set)
+        self.leaders: dict[int, int] = {}
+        """The nodes that have sent RequestVote, and the node that has sent AppendEntries, in each term."""
+        self.votes_received: dict[tuple[int, int], set[int]] = defaultdict(set)
+        """The voters that each candidate knows of, by candidate and term."""
+        self.leading: dict[int, int] = {}
+        """The term of each node that acts as a leader now."""
+        self.last_append: dict[int, Message] = {}
+        self.committed: list[Entry] = []
+        self.applied_index = dict.fromkeys(nodes, 0)
+        self._votes_given: dict[tuple[int, int], int] = {}
+        self._eligible: dict[tuple[int, int, int], bool] = {}
+        """Whether a candidate's log was up to date when its request arrived, by voter, candidate and term."""
+        self._leader_logs: dict[int, list[Entry]] = {}
+        self._accepted: dict[int, dict[int, int]] = defaultdict(dict)
+        """For each term, the last index of that term that each node has stored durably during it."""
+        self._log_before: list[Entry] = []
+        self._term_before = 0
+        self._applied: dict[int, object] = {}
+        self._acknowledged: dict[int, tuple[str, int]] = {}
+        """The command that a client was told is at each index, and the highest term at that time."""
+
+    def leader(self) -> int | None:
+        """Returns the running node that leads the highest term."""
+        return max((node for node in self.leading if self.nodes[node].machine.process), key=self.leading.__getitem__, default=None)
+
+    def started(self, node: Node, *, lost_power: bool) -> None:
+        self.leading.pop(node.id, None)
+        self.applied_index[node.id] = 0
+        # A candidate may ask for votes before it has synced its own. That vote is void if a crash loses it.
+        for voter, term in [key for key, candidate in self._votes_given.items() if key[0] == candidate == node.id]:
+            if not _has_voted(node.stored, term, voter) and self.leaders.get(term) != voter:
+                del self._votes_given[voter, term]
+
+    def received(self, node: Node, message: Message) -> None:
+        self._log_before, self._term_before = node.log, node.stored["current_term"]
+        if message.type == "RequestVote":
+            is_eligible = (message.last_log_term, message.last_log_index) >= _last_of(node.log)
+            key = (node.id, message.candidate_id, message.term)
+            self._eligible[key] = is_eligible or self._eligible.get(key, False)
+        elif message.type == "RequestVoteResponse" and message.vote_granted:
+            self.votes_received[node.id, message.term].add(int(message.sender))
+        elif message.type == "AppendEntries":
+            self.last_append[node.id] = message
+
+    def sent(self, node: Node, target: Host, message: Message) -> None:
+        if message.type in ("RequestVote", "AppendEntries") and message.term != node.stored["current_term"]:
+            self.report.mistake(node.id, "wrong-term", type=message.type, term=message.term, current=node.stored["current_term"])
+        if message.type == "RequestVote":
+            self._check_candidate(node, message)
+        elif message.type == "RequestVoteResponse" and message.vote_granted:
+            self._check_vote(node, int(target), message.term)
+        elif message.type == "AppendEntries":
+            require_entries(message.entries, "entries")
+            self._check_leader(node, message.term)
+            self._check_append_request(node, message)
+        elif message.type == "AppendEntriesResponse" and message.success:
+            self._check_success(node, target)
+
+    def responded(self, node: Node, request: Message, fields: Mapping[str, Any]) -> None:
+        if "error" in fields:
+            return
+        index = fields["index"]
+        log = self.committed if index <= len(self.committed) else node.log
+        if not 0 < index <= len(log) or log[index - 1][1] != request.command:
+            found = short(log[index - 1]) if 0 < index <= len(log) else phrase("projects.nothing")
+            self.report.mistake(node.id, "wrong-acknowledgement", command=request.command, index=index, found=found)
+        else:
+            self._check_commit(node, index, log)
+        self._acknowledged[index] = request.command, max(self.leaders, default=0)
+
+    def applied(self, node: Node, index: int, command: str | None) -> None:
+        previous = self.applied_index[node.id]
+        self.applied_index[node.id] = index
+        if not 0 < index <= len(node.log) or node.log[index - 1][1] != command:
+            self.report.mistake(node.id, "apply-wrong-command", index=index, command=short(command))
+        elif index <= previous or any(each is not None for _, each in node.log[previous : index - 1]):
+            self.report.mistake(node.id, "apply-out-of-order", index=index, previous=previous)
+        else:
+            self._check_commit(node, index, node.log)
+        if self._applied.setdefault(index, command) != command:
+            self.report.damage("applied-differently", index=index, one=short(self._applied[index]), other=short(command))
+
+    def disk_changed(self, node: Node, before: Mapping[str, Any]) -> None:
+        term = node.stored["current_term"]
+        if term != before["current_term"]:
+            self.leading.pop(node.id, None)
+        kept = common_length(before["log"], node.log)
+        has_lost_vote = before["voted_for"] is not None and not _has_voted(node.stored, before["current_term"], before["voted_for"])
+        if node.is_starting and (has_lost_vote or term < before["current_term"] or kept < len(before["log"])):
+            self.report.mistake(node.id, "disk-reset")
+        elif term < before["current_term"]:
+            self.report.mistake(node.id, "term-decreased", before=before["current_term"], term=term)
+        if before["log"] != node.log:
+            self._check_log_change(node, before["log"], kept)
+        self._advance_commit(node)
+
+    def state_of(self, node: Node) -> ReplicaState:
+        term = node.stored["current_term"]
+        has_leader = node.id in self.last_append and self.last_append[node.id].term == term
+        role = "leader" if node.id in self.leading else "candidate" if node.id in self.candidates[term] and not has_leader else "follower"
+        votes = tuple(sorted({node.id, *self.votes_received[node.id, term]})) if role == "candidate" else ()
+        return ReplicaState(
+            role=role,
+            leader_epoch=term,
+            log_start_offset=0,
+            log_end_offset=len(node.log),
+            high_watermark=self.applied_index[node.id],
+            epochs=epoch_starts(node.log),
+            details=RaftDetails(voted_for=node.stored["voted_for"], votes=votes),
+        )
+
+    # Elections
+
+    def _check_candidate(self, node: Node, request: Message) -> None:
+        if request.candidate_id != node.id:
+            raise UsageError(phrase("projects.not-own-id", field="candidate_id"))
+        if node.id not in self.candidates[request.term]:
+            self.candidates[request.term].add(node.id)
+            self.report.milestone(node.id, "is-candidate", term=request.term)
+        last_term, last_index = _last_of(node.log)
+        if (request.last_log_term, request.last_log_index) != (last_term, last_index):
+            self.report.mistake(node.id, "wrong-last-entry", index=last_index, term=last_term)
+        if node.stored["voted_for"] != node.id:
+            self.report.mistake(node.id, "vote-not-stored", candidate=name_of(node.id), term=request.term, stored=node.stored["voted_for"])
+        self._count_vote(node, node.id, request.term)
+
+    def _check_vote(self, node: Node, candidate: int, term: int) -> None:
+        values = {"candidate": name_of(candidate), "term": term}
+        is_eligible, request = self._eligible.get((node.id, candidate, term)), node.handling
+        if request is not None and request.type == "RequestVote" and request.term > node.stored["current_term"]:
+            self.report.mistake(node.id, "term-not-updated", type=request.type, term=request.term, current=node.stored["current_term"])
+        elif is_eligible is None or (request is not None and request.type == "RequestVote" and request.term < self._term_before):
+            self.report.mistake(node.id, "vote-for-old-term", candidate=name_of(candidate), term=node.stored["current_term"])
+        elif not is_eligible:
+            self.report.mistake(node.id, "vote-for-stale-log", **values)
+        self._count_vote(node, candidate, term)
+        if not _has_voted(node.stored, term, candidate):
+            self.report.mistake(node.id, "vote-not-stored", **values, stored=node.stored["voted_for"])
+        elif not _has_voted(self._durable(node), term, candidate):
+            self.report.mistake(node.id, "vote-not-synced", **values)
+
+    def _count_vote(self, node: Node, candidate: int, term: int) -> None:
+        first = self._votes_given.setdefault((node.id, term), candidate)
+        if first != candidate:
+            self.report.mistake(node.id, "vote-twice", term=term, first=name_of(first), candidate=name_of(candidate))
+
+    def _is_elected(self, node: Node, term: int) -> bool:
+        return node.id in self.candidates[term] and len({node.id, *self.votes_received[node.id, term]}) >= self.majority
+
+    def _check_leader(self, node: Node, term: int) -> None:
+        if self.leading.get(node.id) == term:
+            return
+        self.leading[node.id] = term
+        self.report.milestone(node.id, "is-leader", term=term)
+        voters = sorted({node.id, *self.votes_received[node.id, term]})
+        if node.id not in self.candidates[term]:
+            self.report.mistake(node.id, "leader-without-election", term=term)
+        elif len(voters) < self.majority:
+            self.report.mistake(node.id, "leader-without-majority", term=term, voters=_names(voters), majority=self.majority)
+        elif len(voters) == self.majority and not _has_voted(self._durable(node), term, node.id):
+            self.report.mistake(node.id, "vote-not-synced", candidate=name_of(node.id), term=term)
+        if self.leaders.setdefault(term, node.id) != node.id:
+            self.report.damage("two-leaders", term=term, one=name_of(self.leaders[term]), other=name_of(node.id))
+        self._leader_logs[term] = node.log
+        for index, (command, since_term) in self._acknowledged.items():
+            if term > since_term and not any(each == command for _, each in node.log):
+                self.report.damage("write-lost", command=command, index=index, leader=name_of(node.id), term=term)
+
+    # Log replication
+
+    def _check_append_request(self, node: Node, request: Message) -> None:
+        previous, entries = request.prev_log_index, list(request.entries)
+        if not 0 <= previous <= len(node.log) or request.prev_log_term != _term_at(node.log, previous):
+            self.report.mistake(node.id, "wrong-previous-entry", index=previous, term=request.prev_log_term)
+        elif node.log[previous : previous + len(entries)] != entries:
+            self.report.mistake(node.id, "wrong-entries", previous=previous, first=previous + 1, entries=short(entries))
+        elif request.leader_commit > 0:
+            self._check_commit(node, request.leader_commit, node.log)
+
+    def _check_success(self, node: Node, target: Host) -> None:
+        """Checks a successful response that a node sends at once. A later one may belong to any request, so commits check that."""
+        request = node.handling
+        if request is None or request.type != "AppendEntries" or request.sender != target:
+            return
+        previous, entries, term = request.prev_log_index, list(request.entries), node.stored["current_term"]
+        if request.term < self._term_before:
+            self.report.mistake(node.id, "accepted-old-leader", term=request.term, current=self._term_before)
+        elif request.term > term:
+            self.report.mistake(node.id, "term-not-updated", type=request.type, term=request.term, current=term)
+        self._check_previous_entry(node)
+        if node.log[previous : previous + len(entries)] != entries:
+            self.report.mistake(node.id, "entries-not-stored", first=previous + 1, entries=short(entries))
+        elif entries and self._durable(node)["log"][previous : previous + len(entries)] != entries:
+            self.report.mistake(node.id, "entries-not-synced", first=previous + 1)
+
+    def _check_previous_entry(self, node: Node) -> None:
+        """Checks that the AppendEntries on which a node acts has passed the consistency check."""
+        request, log = node.handling, self._log_before
+        if request is not None and request.type == "AppendEntries":
+            previous = request.prev_log_index
+            if previous > len(log) or _term_at(log, previous) != request.prev_log_term:
+                self.report.mistake(node.id, "accepted-mismatch", index=previous, term=request.prev_log_term)
+
+    def _check_log_change(self, node: Node, before: list[Entry], kept: int) -> None:
+        term, request = node.stored["current_term"], node.handling
+        if request is not None and request.type == "AppendEntries" and request.term != term:
+            key = "accepted-old-leader" if request.term < term else "term-not-updated"
+            self.report.mistake(node.id, key, type=request.type, term=request.term, current=term)
+        leader_log = self._leader_logs.get(term, [])
+        if kept < len(before) and (leader_log[: kept + 1] == before[: kept + 1] or self.committed[: kept + 1] == before[: kept + 1]):
+            self.report.mistake(node.id, "deleted-matching-entry", index=kept + 1, entry=short(before[kept]))
+        if self._is_elected(node, term) and all(entry_term == term for entry_term, _ in node.log[kept:]):
+            self._leader_logs[term] = node.log
+        elif request is not None and request.sender == CLIENT and not self._is_elected(node, term):
+            self.report.mistake(node.id, "append-without-leadership", term=term)
+        if kept < len(node.log):
+            self._check_previous_entry(node)
+        for position in range(kept, len(node.log)):
+            entry = node.log[position]
+            origin = self._leader_logs.get(entry[0], [])
+            if origin[position : position + 1] != [entry]:
+                self.report.mistake(node.id, "entry-misplaced", entry=short(entry), index=position + 1)
+            elif position and origin[position - 1] != node.log[position - 1]:
+                self.report.mistake(node.id, "conflict-kept", index=position, entry=short(node.log[position - 1]))
+
+    def _advance_commit(self, node: Node) -> None:
+        """An entry is committed once a majority has stored it, or a later one, during the term of that entry, or all nodes have it."""
+        durable = self._durable(node)
+        term, log = durable["current_term"], durable["log"]
+        if log and log[-1][0] == term:
+            accepted = self._accepted[term]
+            accepted[node.id] = max(len(log), accepted.get(node.id, 0))
+            index = sorted(accepted.values())[-self.majority] if len(accepted) >= self.majority else 0
+            if index > len(self.committed):
+                self.committed = self._leader_logs.get(term, log)[:index]
+        logs = [self._durable(each)["log"] for each in self.nodes.values()]
+        if min(map(len, logs)) > len(self.committed):
+            self.committed = max(self.committed, log[: min(common_length(log, each) for each in logs)], key=len)
+
+    def _check_commit(self, node: Node, index: int, log: list[Entry]) -> None:
+        """Checks a node's claim that a log is committed up to an index."""
+        if index <= len(log) and self.committed[index - 1 : index] == log[index - 1 : index]:
+            return
+        term = node.stored["current_term"]
+        self._check_previous_entry(node)
+        if index > len(log):
+            self.report.mistake(node.id, "commit-beyond-log", index=index, last=len(log))
+            return
+        entry = log[index - 1]
+        holders = [each.id for each in self.nodes.values() if each.log[index - 1 : index] == [entry]]
+        unsynced = [each for each in holders if self._durable(self.nodes[each])["log"][index - 1 : index] != [entry]]
+        if not self._is_elected(node, term):
+            key = "commit-on-follower"
+        elif len(holders) < self.majority:
+            key = "commit-on-minority"
+        elif len(holders) - len(unsynced) < self.majority:
+            key = "commit-not-synced"
+        else:
+            key = "commit-of-old-term" if entry[0] < term else "commit-on-minority"
+        self.report.mistake(node.id, key, index=index, entry=short(entry), term=term, holders=_names(holders), unsynced=_names(unsynced))
+
+    def _durable(self, node: Node) -> Mapping[str, Any]:
+        return node.synced if self.stage >= CRASH_STAGE else node.stored
+
+
+def _has_voted(disk: Mapping[str, Any], term: int, candidate: int) -> bool:
+    """Returns whether a disk prevents any other vote in a term."""
+    return bool(disk["current_term"] > term or (disk["current_term"], disk["voted_for"]) == (term, candidate))
+
+
+def _term_at(log: list[Entry], index: int) -> int:
+    return log[index - 1][0] if index > 0 else 0
+
+
+def _last_of(log: list[Entry]) -> tuple[int, int]:
+    return _term_at(log, len(log)), len(log)
+
+
+def _names(nodes: list[int]) -> str:
+    return ", ".join(map(name_of, nodes))

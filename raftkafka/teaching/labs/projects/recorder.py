@@ -1,0 +1,162 @@
+"""Records a run of a project: the lines that its report can show, and the trace for the viewer."""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Callable, Hashable, Mapping
+from typing import Any
+
+import attrs
+
+from raftkafka.base.texts import phrase
+from raftkafka.simulation.faults import Fault
+from raftkafka.simulation.world import World
+from raftkafka.teaching.labs.projects.checker import Checker, Finding, common_length
+from raftkafka.teaching.labs.projects.interface import CLIENT, Host, Message, name_of, short
+from raftkafka.teaching.labs.projects.message_summaries import summary_of
+from raftkafka.teaching.labs.projects.node import Node
+from raftkafka.trace.buffer import TraceBuffer
+from raftkafka.trace.event_log import TraceLine
+from raftkafka.trace.phrases import Category
+from raftkafka.trace.replica_states import ReplicaChange, ReplicaState
+
+MAX_PRINTED_LINES, MAX_PRINTED_CHARS = 20_000, 300
+_STATE_AFTER = {"kill": "down", "power-off": "down", "pause": "paused"}
+
+
+class _Output(io.TextIOBase):
+    """Passes each line that the student's code prints to `sink`, or discards it."""
+
+    def __init__(self) -> None:
+        self.sink: Callable[[str], object] | None = None
+        self._unfinished = ""
+
+    def write(self, text: str) -> int:
+        if self.sink is None:
+            self._unfinished = ""
+        else:
+            *lines, rest = (self._unfinished + text).split("\n")
+            self._unfinished = rest[:MAX_PRINTED_CHARS]
+            for line in lines:
+                self.sink(line[:MAX_PRINTED_CHARS])
+        return len(text)
+
+
+OUTPUT: Any = _Output()
+"""All runs share this stream, because `logging` keeps the one that it sees first."""
+
+
+@attrs.frozen
+class Line:
+    """An event. `mark` is `>` for the mistake and `!` for the damage. A report always shows the events that are `notable`."""
+
+    at_us: int
+    host: str
+    text: str
+    notable: bool = False
+    mark: str = ""
+
+
+class Recorder:
+    """The events of one run, and the disks at the moment of its first finding."""
+
+    def __init__(self, world: World, checker: Checker) -> None:
+        self.lines: list[Line] = []
+        self.disks: dict[int, Mapping[str, Any]] = {}
+        self._world = world
+        self._checker = checker
+        self._buffer = TraceBuffer(list(world.machines))
+        self._states: dict[int, ReplicaState] = {}
+        self._machine_states: dict[str, str] = {}
+        self._faults: dict[Fault, list[Any]] = {}
+        self._printed_lines = 0
+
+    def sent(self, target: Host, message: Message) -> Callable[[], None]:
+        """Records a message, and returns the function to call when it arrives."""
+        source = name_of(message.sender)
+        self._add(source, phrase("projects.sends", message=repr(message), host=name_of(target)))
+        row = self._buffer.message(self._world.now_us, source, name_of(target), summary_of(message, self._checker.SUBJECT))
+        return lambda: self._buffer.arrived(row, self._world.now_us)
+
+    def received(self, node: int, message: Message) -> None:
+        self._add(name_of(node), phrase("projects.receives", message=repr(message), host=name_of(message.sender)))
+
+    def responded(self, node: int, request: Message, fields: Mapping[str, Any]) -> None:
+        response, now_us = Message(f"{request.type}Response", node, fields), self._world.now_us
+        self._add(name_of(node), phrase("projects.responds", request=repr(request), response=repr(response)), Category.LOG)
+        summary = summary_of(response, self._checker.SUBJECT, request)
+        self._buffer.arrived(self._buffer.message(now_us, name_of(node), CLIENT, summary), now_us + 1)
+
+    def timer_fired(self, node: int, name: Hashable) -> None:
+        self._add(name_of(node), phrase("projects.timer-fires", name=short(name)))
+
+    def applied(self, node: int, index: int, command: object) -> None:
+        self._add(name_of(node), phrase("projects.applies", index=index, command=short(command)), Category.HIGH_WATERMARK)
+
+    def synced(self, node: int) -> None:
+        self._add(name_of(node), phrase("projects.syncs"))
+
+    def printed(self, node: int, line: str) -> None:
+        self._printed_lines += 1
+        if self._printed_lines <= MAX_PRINTED_LINES:
+            self._add(name_of(node), phrase("projects.prints", line=line), Category.NODE)
+
+    def milestone(self, host: Host, text: str) -> None:
+        self._add(name_of(host), text, Category.LEADER, notable=True)
+
+    def disk_changed(self, node: Node, before: Mapping[str, Any]) -> None:
+        names = [name for name in self._checker.EMPTY_DISK if name != "log" and node.stored[name] != before[name]]
+        changes = [f"{name} = {node.stored[name]}" for name in names]
+        kept = common_length(before["log"], node.log)
+        if kept < len(before["log"]):
+            changes.append(f"del log[{kept}:]")
+        if kept < len(node.log):
+            changes.append(f"log += {short(node.log[kept:])}")
+        if changes:
+            self._add(name_of(node.id), phrase("projects.writes", changes="; ".join(changes)), Category.LOG)
+
+    def stepped(self, node: Node) -> None:
+        self._machine(name_of(node.id), "up")
+        state = self._checker.state_of(node)
+        if state != self._states.get(node.id):
+            self._buffer.replica(self._world.now_us, ReplicaChange(name_of(node.id), self._checker.SUBJECT, None, state))
+            self._states[node.id] = state
+
+    def fault_changed(self, fault: Fault, phase: str) -> None:
+        now_us, name = self._world.now_us, phrase(f"projects.fault-{fault.kind}", node=fault.node, peer=fault.peer, ms=fault.amount)
+        if phase == "begin":
+            self._faults[fault] = [now_us, None, list(fault.machines or self._world.machines), fault.kind, fault, name]
+            if fault.kind in _STATE_AFTER and self._machine_states.get(fault.node) != "down":
+                self._machine(fault.node, _STATE_AFTER[fault.kind])
+        else:
+            self._faults[fault][1] = now_us
+        text = phrase("events.fault-begins" if phase == "begin" else "events.fault-ends", fault=name)
+        self._add("".join(fault.machines[:1]), text, Category.FAULT, notable=True)
+
+    def found(self, finding: Finding) -> None:
+        is_first = not self.disks
+        self.disks = self.disks or {number: node.stored for number, node in self._checker.nodes.items()}
+        host = name_of(finding.node or "") if is_first else ""
+        self._add(host, finding.text, Category.VIOLATION, notable=True, mark=">" if is_first else "!")
+
+    def trace(self, translate: Callable[[str], str]) -> dict[str, Any]:
+        """Returns the recorded part of the viewer's data."""
+        end_us = self._world.now_us + 1
+        faults = [
+            [start_us, until_us, hosts, kind, str(attrs.evolve(fault, duration_ms=(until_us - start_us) // 1000)), translate(name)]
+            for start_us, stop_us, hosts, kind, fault, name in self._faults.values()
+            for until_us in [end_us if stop_us is None else stop_us]
+        ]
+        return self._buffer.content(end_us=end_us, faults=faults)
+
+    def _machine(self, name: str, state: str) -> None:
+        if self._machine_states.get(name) != state:
+            self._machine_states[name] = state
+            self._buffer.machine(self._world.now_us, name, state)
+
+    def _add(self, host: str, text: str, category: Category | None = None, *, notable: bool = False, mark: str = "") -> None:
+        """Only a line with a category is an event in the viewer, which draws the messages."""
+        self.lines.append(Line(self._world.now_us, host, text, notable, mark))
+        if category is not None:
+            where = "" if category in (Category.FAULT, Category.VIOLATION) else self._checker.SUBJECT
+            self._buffer.event(TraceLine(at_us=self._world.now_us, who=host or "world", what=category, where=where, text=text))

@@ -1,0 +1,261 @@
+"""One simulated run of a student's nodes. A case drives it: it injects faults, sends requests, and waits for what the nodes must do.
+
+Invariant: a run depends only on the student's file, the seed and the case. It seeds the `random` module, which the student's code uses.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import random
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any, NoReturn, cast
+
+from raftkafka.base.texts import phrase
+from raftkafka.broker.node_port import NodePort
+from raftkafka.faults.kinds import ALL
+from raftkafka.simulation.events import US_PER_MS
+from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan, Nemesis
+from raftkafka.simulation.network import NetworkSettings
+from raftkafka.simulation.world import World, WorldSettings
+from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
+from raftkafka.teaching.labs.projects.checker import Checker, Finding
+from raftkafka.teaching.labs.projects.interface import CLIENT, CONTROLLER, Host, Message, name_of
+from raftkafka.teaching.labs.projects.node import Node
+from raftkafka.teaching.labs.projects.process import Process, deliver
+from raftkafka.teaching.labs.projects.recorder import OUTPUT, Recorder
+from raftkafka.teaching.labs.solution import SolutionError, StudentCode, UsageError
+
+NETWORK = NetworkSettings(min_delay_us=2_000, mean_extra_delay_us=1_500)
+UNRELIABLE = "heavy-tails"
+"""While this fault is active, the network also loses messages, and duplicates them if the project allows that."""
+LOSS_SHARE = DUPLICATE_SHARE = 0.1
+MAX_STEPS = 60_000
+"""The limit on the calls and messages of one run. The reference solutions need less than a tenth of it."""
+AFTERMATH_MS = 2_000
+"""How long a run continues after a mistake, to show the damage."""
+
+Rule = Callable[[Host, Message], Sequence[int] | None]
+"""Decides the fate of a message to a host: one extra delay in ms for each copy that is delivered, or `HOLD`."""
+DELIVER, DROP, HOLD = (0,), (), None
+
+
+class _Over(BaseException):
+    """Ends the case."""
+
+
+def _deliver_all(target: Host, message: Message) -> Sequence[int]:
+    return DELIVER
+
+
+class ProjectRun:
+    """The nodes, their checker and the network between them. With `records`, it also keeps what a report and the viewer show."""
+
+    def __init__(self, code: StudentCode, checker: type[Checker], *, stage: int, seed: int, node_count: int, records: bool) -> None:
+        settings = WorldSettings(node_count=node_count, network=NETWORK, max_clock_drift_ppm=0, max_wall_offset_ms=0)
+        self.code = code
+        self.world = World(seed, make_node=lambda node_id, disk, rng: cast(NodePort, Process(self, self.nodes[node_id])), settings=settings)
+        self.nodes = {number: Node(number, machine, checker.EMPTY_DISK) for number, machine in enumerate(self.world.machines.values(), 1)}
+        self.checker = checker(self.nodes, self, stage=stage)
+        self.recorder = Recorder(self.world, self.checker) if records else None
+        self.first_mistake: Finding | None = None
+        self.first_damage: Finding | None = None
+        self.is_over = False
+        self.running = 0
+        """The node whose code is running, or ran last."""
+        self.rule: Rule = _deliver_all
+        self.favoured: int | None = None
+        """The only node whose long timers fire on time, if any. A case uses this to choose the next candidate."""
+        self.to_controller: Callable[[Message], None] | None = None
+        self.responses: dict[Message, Mapping[str, Any]] = {}
+        self._rng = self.world.rng("messages")
+        self._held: list[tuple[Host, Message, Callable[[], None]]] = []
+        self._active_faults: list[tuple[Fault, Callable[[], None]]] = []
+        self._unreliable = 0
+        self._steps = self._requests = 0
+        self.world.checks.append(self._stop_if_over)
+
+    def play(self, case: Callable[[], None]) -> None:
+        """Runs a case until it returns or the checker has ended the run."""
+        state = random.getstate()
+        random.seed(self.world.seed)
+        OUTPUT.sink = None if self.recorder is None else lambda line: self.recorder and self.recorder.printed(self.running, line)
+        try:
+            with contextlib.redirect_stdout(OUTPUT), contextlib.redirect_stderr(OUTPUT), contextlib.suppress(_Over):
+                case()
+        finally:
+            random.setstate(state)
+            OUTPUT.sink = None
+            self.world.heap.abandon()
+
+    @property
+    def finding(self) -> Finding | None:
+        """What best explains the failure of the run, or None if it passed."""
+        return self.first_mistake or self.first_damage
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether no fault that a case has injected is active."""
+        return not self._active_faults
+
+    # For the nodes' processes and the checker
+
+    def count_step(self, node: int) -> None:
+        self._steps += 1
+        if self._steps > MAX_STEPS:
+            self._end(node, "too-many-steps", PROGRESS, phrase("projects.too-many-steps", steps=f"{MAX_STEPS:,}"))
+            if self.code.running_line():
+                raise UsageError("")  # The student's code may be in a loop that sends.
+
+    def fail(self, node: int, error: SolutionError) -> None:
+        self._end(node, "error", PROGRESS, error.args[0])
+
+    def mistake(self, node: int, key: str, /, **values: object) -> None:
+        if self.first_mistake is None and not self.is_over:
+            text = phrase(f"projects.{key}", node=name_of(node), **values)
+            self.first_mistake = self._found(node, key, SAFETY, text)
+            self.world.heap.schedule_after(AFTERMATH_MS * US_PER_MS, partial(setattr, self, "is_over", True))
+
+    def damage(self, key: str, /, **values: object) -> None:
+        self._end(self.running, key, SAFETY, phrase(f"projects.{key}", **values))
+
+    def milestone(self, host: Host, key: str, /, **values: object) -> None:
+        if self.recorder is not None:
+            self.recorder.milestone(host, phrase(f"projects.{key}", **values))
+
+    def send(self, target: Host, message: Message) -> None:
+        """Sends a message, unless the case's rule or an unreliable network decides otherwise."""
+        delays_ms = self.rule(target, message)
+        if self._unreliable and message.sender != CLIENT:
+            chance = self._rng.random()
+            if chance < LOSS_SHARE:
+                delays_ms = DROP
+            elif chance > 1 - DUPLICATE_SHARE and not self.checker.KEEPS_ORDER:
+                delays_ms = (0, self._rng.randrange(100))
+        if delays_ms is None:
+            self._held.append((target, message, self._transmission(target, message)))
+            return
+        if not delays_ms:
+            self._transmission(target, message)
+        for delay_ms in delays_ms:
+            transmit = self._transmission(target, message)
+            if delay_ms:
+                self.world.heap.schedule_after(delay_ms * US_PER_MS, transmit)
+            else:
+                transmit()
+
+    def respond(self, node: Node, request: Message, fields: Mapping[str, Any]) -> None:
+        """A client ignores all responses but the first. The checker sees every one."""
+        if self.recorder is not None:
+            self.recorder.responded(node.id, request, fields)
+        self.responses.setdefault(request, fields)
+        self.checker.responded(node, request, fields)
+
+    # For the cases
+
+    def request(self, node: int, kind: str, **fields: Any) -> Message:
+        """Sends a client's request. Its response appears in `responses`."""
+        self._requests += 1
+        request = Message(kind, CLIENT, fields, self._requests)
+        self.send(node, request)
+        return request
+
+    def succeeded(self, request: Message) -> bool:
+        return "error" not in self.responses.get(request, ["error"])
+
+    def wait(self, duration_ms: int) -> None:
+        self.world.run_for(duration_ms)
+
+    def wait_until(self, condition: Callable[[], object], timeout_ms: int) -> bool:
+        return self.world.run_until(lambda: bool(condition()), timeout_ms=timeout_ms)
+
+    def stalled(self, node: int | None, key: str, /, **values: object) -> NoReturn:
+        """Fails the run, because the nodes did not do what every correct solution does. `node` is the one to look at."""
+        if self.first_mistake is None:
+            self._end(node, key, PROGRESS, phrase(f"projects.{key}", node=name_of(node or ""), **values))
+        raise _Over
+
+    def favour(self, node: int | None) -> None:
+        self.favoured = node
+        for each in self.nodes.values():
+            if node in (None, each.id):
+                deliver(each, Process.release_timers)
+
+    def release(self, matches: Callable[[Host, Message], bool] = lambda target, message: True) -> None:
+        """Transmits messages that the rule has held."""
+        held, self._held = self._held, []
+        for target, message, transmit in held:
+            if matches(target, message):
+                transmit()
+            else:
+                self._held.append((target, message, transmit))
+
+    def inject(self, kind: str, node: int, peer: int | None = None, amount: int = 0) -> Fault:
+        """Starts one of the simulator's faults. It lasts until `end` or `heal`."""
+        at_ms, peer_name = self.world.now_us // US_PER_MS, name_of(peer or "")
+        fault = Fault(at_ms=at_ms, duration_ms=0, kind=kind, node=name_of(node), peer=peer_name, amount=amount)
+        self._fault_changed(fault, "begin")
+        self._active_faults.append((fault, ACTIONS[kind](self.world, fault)))
+        return fault
+
+    def end(self, *faults: Fault) -> None:
+        for active in [each for each in self._active_faults if each[0] in faults]:
+            self._active_faults.remove(active)
+            self._fault_changed(active[0], "end")
+            active[1]()
+
+    def heal(self) -> None:
+        """Ends the injected faults, the rule and the favour, and transmits all held messages."""
+        self.rule = _deliver_all
+        self.end(*(fault for fault, _ in self._active_faults))
+        self.release()
+        self.favour(None)
+
+    @contextlib.contextmanager
+    def plan(self, plan: FaultPlan) -> Iterator[None]:
+        """Injects the faults of a plan, whose times count from now, and ends them all on exit."""
+        self.world.start_us = self.world.now_us
+        nemesis = Nemesis(self.world, plan, on_change=self._fault_changed)
+        yield
+        nemesis.end_all()
+
+    # Implementation
+
+    def _transmission(self, target: Host, message: Message) -> Callable[[], None]:
+        """Records a message as sent, and returns the action that puts it on the network."""
+        arrived = None if self.recorder is None else self.recorder.sent(target, message)
+
+        def arrive() -> None:
+            if target == CONTROLLER:
+                assert self.to_controller is not None
+                self.to_controller(message)
+            elif (node := self.nodes[cast(int, target)]).machine.process is None:
+                return
+            else:
+                deliver(node, lambda process: process.receive(message))
+            if arrived is not None:
+                arrived()
+
+        network = self.world.network
+        return partial(network.send_datagram, name_of(message.sender), name_of(target), arrive, in_order=self.checker.KEEPS_ORDER)
+
+    def _fault_changed(self, fault: Fault, phase: str) -> None:
+        if (fault.kind, fault.node) == (UNRELIABLE, ALL):
+            self._unreliable += 1 if phase == "begin" else -1
+        if self.recorder is not None:
+            self.recorder.fault_changed(fault, phase)
+
+    def _end(self, node: int | None, key: str, kind: str, text: str) -> None:
+        if not self.is_over:
+            self.first_damage = self._found(node, key, kind, text)
+            self.is_over = True
+
+    def _found(self, node: int | None, key: str, kind: str, text: str) -> Finding:
+        finding = Finding(key=key, kind=kind, text=text, at_us=self.world.now_us, node=node, place=self.code.running_line())
+        if self.recorder is not None:
+            self.recorder.found(finding)
+        return finding
+
+    def _stop_if_over(self, world: World) -> None:
+        if self.is_over:
+            raise _Over

@@ -87,7 +87,10 @@ class Recording:
         self.add(time.monotonic_ns(), OpType.INFO, NEMESIS, fault, value)
 
     def end_offsets(self) -> dict[str, int]:
-        """Returns for each key the highest offset plus one that a client has written or read."""
+        """Returns for each key the highest known offset plus one of a record that a read_committed consumer must receive.
+
+        The share group's reads do not count. It uses read_uncommitted, so its last record may belong to an aborted transaction.
+        """
         with self._lock:
             return dict(self._end_offsets)
 
@@ -117,13 +120,17 @@ class Recording:
             self._count_sends(op)
         elif op.f == "join":
             self._group_of[op.process] = op.value["group"]
-        elif op.f in ("poll", "take") and op.type is OpType.OK:
-            self._count_reads(op.process, op.value[0][1] if op.f == "poll" else op.value)
+        elif op.f == "poll" and op.type is OpType.OK:
+            records = op.value[0][1]
+            self._count_reads(op.process, records)
+            for key, pairs in records.items():
+                self._note_offset(key, pairs[-1][0])
+        elif op.f == "take" and op.type is OpType.OK:
+            self._count_reads(op.process, op.value)
 
     def _count_reads(self, process: Process, records: Mapping[str, list[list[int]]]) -> None:
         for key, pairs in records.items():
             self.progress.read += len(pairs)
-            self._note_offset(key, pairs[-1][0])
             if process in self._group_of:
                 self._values_read.setdefault((self._group_of[process], key), set()).update(value for _, value in pairs)
 

@@ -43,8 +43,8 @@ def _read_back(context: WorkerContext) -> Iterator[str]:
         yield f"The last transaction of {transactional_id} could not be ended."
     if settings.consumers is Consumers.SHARE and not drain_share_group(context):
         yield "The share group did not consume all records in time."
-    if not final_reads(context, [*settings.keys, *(COPY_KEYS if settings.transactional_workers else ())]):
-        yield "The final reads did not get past every known offset."
+    if problem := final_reads(context, [*settings.keys, *(COPY_KEYS if settings.transactional_workers else ())]):
+        yield problem
 
 
 _PROGRAMS: Mapping[ClientKind, Callable[[WorkerContext], Iterable[str] | None]] = {

@@ -12,7 +12,7 @@ Invariants
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from jepsen_like.chaos.clients.session import Session
 from jepsen_like.chaos.clients.worker import Worker, WorkerContext
@@ -92,8 +92,8 @@ def _new_session(context: WorkerContext, *, group: str, protocol: str = "classic
     return Session(process=process, client=context.client, topic=context.topic, group=group, protocol=protocol, recording=context.recording)
 
 
-def final_reads(context: WorkerContext, keys: Sequence[str]) -> bool:
-    """Reads every key from its beginning to beyond the highest known offset. Returns false on timeout.
+def final_reads(context: WorkerContext, keys: Sequence[str]) -> str | None:
+    """Reads every key from its beginning to beyond the highest known offset. On timeout, returns a sentence for the report.
 
     It continues until no more records arrive, because a send with an unknown outcome may have a higher offset. In a steady load, the
     checker reports a value that this consumer misses even if another consumer has read it before.
@@ -108,9 +108,21 @@ def final_reads(context: WorkerContext, keys: Sequence[str]) -> bool:
         while time.monotonic() < deadline:
             if session.poll(timeout_s=0.2):
                 silent_since = time.monotonic()
-            past_all = all(session.positions.get(key, 0) >= end for key, end in context.task.ends.items())
-            if past_all and time.monotonic() - silent_since > _SILENCE_S:
-                return True
-        return False
+            if not _unread(session, context.task.ends) and time.monotonic() - silent_since > _SILENCE_S:
+                return None
+        return (
+            f"The final reader (process {session.process}, read_committed) did not finish within {FINAL_READ_S:.0f} s,"
+            f" and received no record in the last {time.monotonic() - silent_since:.0f} s."
+            f" Known offsets that it did not reach: {', '.join(_unread(session, context.task.ends)) or 'none'}."
+        )
     finally:
         session.close()
+
+
+def _unread(session: Session, ends: Mapping[str, int]) -> list[str]:
+    """Describes each key whose highest known offset the session has not read yet."""
+    return [
+        f"{key} offset {end - 1} (position {position})"
+        for key, end in sorted(ends.items())
+        if (position := session.positions.get(key, 0)) < end
+    ]

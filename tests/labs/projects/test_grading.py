@@ -107,6 +107,12 @@ def test_report_and_viewer_show_what_the_node_prints_and_its_own_line() -> None:
     assert any(text.startswith("print: <b>voted") for text in report.trace["texts"])
 
 
+def test_report_blames_no_line_for_a_change_of_the_disk_that_an_earlier_line_made() -> None:
+    report = graded(BUGS["kafka: counts what it has sent"].source, stage=1, file_name="mine.py")
+    assert "advanced its high watermark" in report.summary
+    assert "mine.py:" not in report.text
+
+
 def test_nodes_share_no_variable() -> None:
     source = edited(
         "raft",

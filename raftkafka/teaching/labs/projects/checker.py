@@ -58,6 +58,7 @@ class Checker:
         self.nodes = nodes
         self.report = report
         self.stage = stage
+        self.requires_sync = False
 
     def started(self, node: Node, *, lost_power: bool) -> None:
         """A process has started, and the student's `__init__` is about to run."""

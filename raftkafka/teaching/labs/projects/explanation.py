@@ -37,9 +37,13 @@ def explanation_lines(run: ProjectRun, language: str) -> Iterator[str]:
     yield from (_text(recorder.lines[index], language) for index in sorted({*notable, *own}))
     yield _text(Line(finding.at_us, name_of(finding.node or ""), say("projects.here", language), mark=">"), language)
     if run.first_mistake is not None and run.first_damage is not None:
+        yield f"  {say('projects.aftermath', language)}"
         yield from (_text(line, language) for line in after[-NOTABLE_LINES:])
     yield from ("", say("projects.disks-heading", language))
-    yield from (f"  {name_of(node)}  {_disk_text(disk, run.checker.EMPTY_DISK)}" for node, disk in recorder.disks.items())
+    for node, (stored, synced) in recorder.disks.items():
+        yield f"  {name_of(node)}  {_disk_text(stored, run.checker.EMPTY_DISK)}"
+        if run.checker.requires_sync and synced != stored:
+            yield f"      {say('projects.last-sync', language)}  {_disk_text(synced, run.checker.EMPTY_DISK)}"
 
 
 def viewer_data(run: ProjectRun, *, title: str, language: str) -> dict[str, Any]:

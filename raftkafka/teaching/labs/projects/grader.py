@@ -56,10 +56,8 @@ def check_project(
         for row in grading.grade_stage(number, seeds):
             rows.append(row)
             on_progress(row)
-    if stage:
-        rows.append(say("projects.only-stage", language, stage=stage))
     score = int(100 * grading.points / sum(project.stages[number - 1].points for number in stages))
-    return grading.report(rows, score)
+    return grading.report(rows, score, only_stage=stage)
 
 
 class _Grading:
@@ -94,7 +92,7 @@ class _Grading:
         self.points += stage.points * share
         yield f"        {say('projects.points', language, points=int(stage.points * share), total=stage.points)}"
 
-    def report(self, rows: Sequence[str], score: int) -> Report:
+    def report(self, rows: Sequence[str], score: int, *, only_stage: int | None) -> Report:
         language, title = self._language, self._project.title(self._language)
         lines, summary, trace = [title, "", *rows], "", None
         if self._failures:
@@ -108,6 +106,7 @@ class _Grading:
             else:
                 summary, trace = translate(run.finding.text, language), viewer_data(run, title=title, language=language)
                 lines += explanation_lines(run, language)
+        lines += ["", *([say("projects.only-stage", language, stage=only_stage)] if only_stage else [])]
         violated = {run.finding.kind for _, run in self._failures if run.finding is not None}
         return Report(
             lab=self._project.name,
@@ -116,7 +115,7 @@ class _Grading:
             is_safe=SAFETY not in violated,
             makes_progress=PROGRESS not in violated,
             summary=printable(" ".join(summary.split())),
-            text=printable("\n".join([*lines, "", say("labs.score", language, score=score)])),
+            text=printable("\n".join([*lines, say("labs.score", language, score=score)])),
             trace=trace,
         )
 

@@ -44,6 +44,7 @@ class Surroundings(Protocol):
     checker: Checker
     recorder: Recorder | None
     is_over: bool
+    is_checking_disk: bool
     running: int
     favoured: int | None
     to_controller: Callable[[Message], None] | None
@@ -179,7 +180,9 @@ class Process:
         before, node.stored = node.stored, {**copied(current), "log": list(log)}
         if self._run.recorder is not None:
             self._run.recorder.disk_changed(node, before)
+        self._run.is_checking_disk = True
         self._run.checker.disk_changed(node, before)
+        self._run.is_checking_disk = False
 
     # The methods of `env` and of its disk
 

@@ -58,11 +58,11 @@ class Line:
 
 
 class Recorder:
-    """The events of one run, and the disks at the moment of its first finding."""
+    """The events of one run, and the stored and synced disks at the moment of its first finding."""
 
     def __init__(self, world: World, checker: Checker) -> None:
         self.lines: list[Line] = []
-        self.disks: dict[int, Mapping[str, Any]] = {}
+        self.disks: dict[int, tuple[Mapping[str, Any], Mapping[str, Any]]] = {}
         self._world = world
         self._checker = checker
         self._buffer = TraceBuffer(list(world.machines))
@@ -135,7 +135,7 @@ class Recorder:
 
     def found(self, finding: Finding) -> None:
         is_first = not self.disks
-        self.disks = self.disks or {number: node.stored for number, node in self._checker.nodes.items()}
+        self.disks = self.disks or {number: (node.stored, node.synced) for number, node in self._checker.nodes.items()}
         host = name_of(finding.node or "") if is_first else ""
         self._add(host, finding.text, Category.VIOLATION, notable=True, mark=">" if is_first else "!")
 

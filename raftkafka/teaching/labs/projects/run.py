@@ -61,6 +61,8 @@ class ProjectRun:
         self.first_mistake: Finding | None = None
         self.first_damage: Finding | None = None
         self.is_over = False
+        self.is_checking_disk = False
+        """A change of the disk is noticed only later, so the student's line that is running did not make it."""
         self.running = 0
         """The node whose code is running, or ran last."""
         self.rule: Rule = _deliver_all
@@ -251,7 +253,8 @@ class ProjectRun:
             self.is_over = True
 
     def _found(self, node: int | None, key: str, kind: str, text: str) -> Finding:
-        finding = Finding(key=key, kind=kind, text=text, at_us=self.world.now_us, node=node, place=self.code.running_line())
+        place = "" if self.is_checking_disk else self.code.running_line()
+        finding = Finding(key=key, kind=kind, text=text, at_us=self.world.now_us, node=node, place=place)
         if self.recorder is not None:
             self.recorder.found(finding)
         return finding

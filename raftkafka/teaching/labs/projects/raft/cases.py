@@ -41,6 +41,20 @@ def leader_isolated(run: ProjectRun) -> None:
     raft.finish()
 
 
+def former_leader_runs(run: ProjectRun) -> None:
+    """n1 steps down because of a response, and hears from no leader or candidate after that."""
+    raft = RaftDriver(run)
+    raft.elect(1)
+    run.wait(200)
+    isolation = run.inject("isolate", 1)
+    raft.rule = lambda target, message: DROP if message.type == "AppendEntries" and message.sender != 1 else DELIVER
+    raft.elect(2)
+    run.inject("isolate", 2)
+    run.end(isolation)
+    raft.elect(1)
+    raft.finish()
+
+
 def split_vote(run: ProjectRun) -> None:
     raft = RaftDriver(run)
     raft.rule = lambda target, message: (150,) if message.type == "RequestVote" else DELIVER
@@ -251,6 +265,7 @@ RAFT = Project(
             cases=(
                 Case("first-election", first_election),
                 Case("leader-isolated", leader_isolated),
+                Case("former-leader-runs", former_leader_runs),
                 Case("split-vote", split_vote, 5),
                 Case("duplicated-votes", duplicated_votes, 5),
                 Case("late-votes", late_votes),

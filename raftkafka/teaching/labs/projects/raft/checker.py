@@ -43,6 +43,7 @@ class RaftChecker(Checker):
 
     def __init__(self, nodes: Mapping[int, Node], report: Reporter, *, stage: int) -> None:
         super().__init__(nodes, report, stage=stage)
+        self.requires_sync = stage >= CRASH_STAGE
         self.majority = len(nodes) // 2 + 1
         self.candidates: dict[int, set[int]] = defaultdict(set)
         self.leaders: dict[int, int] = {}
@@ -307,7 +308,7 @@ class RaftChecker(Checker):
         self.report.mistake(node.id, key, index=index, entry=short(entry), term=term, holders=_names(holders), unsynced=_names(unsynced))
 
     def _durable(self, node: Node) -> Mapping[str, Any]:
-        return node.synced if self.stage >= CRASH_STAGE else node.stored
+        return node.synced if self.requires_sync else node.stored
 
 
 def _has_voted(disk: Mapping[str, Any], term: int, candidate: int) -> bool:

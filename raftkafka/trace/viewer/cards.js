@@ -27,7 +27,7 @@ function nodeCard(scene, broker, role, ...body) {
     tag("div", { class: "head" }, tag("h3", {}, tag("span", { class: "wide" }, `${t(scene.isRaft ? "card.node" : "card.broker")} `), name),
       [...new Set(problems)].map((text) => text && badge("problem", text)), broker.isInElr && badge("eligible", t("elr.in")),
       open && tag("button", { class: "more", "aria-label": t("card.actions", { node: name }) }, "⋯")),
-    tag("div", { class: "roles" }, role, controls && badge(`controller ${controls}`, t(`controller.${controls}`)),
+    tag("div", { class: "roles" }, role, controls && !trace.is_project && badge(`controller ${controls}`, t(`controller.${controls}`)),
       broker.coordinates && badge("coordinator", t("group.coordinator"))),
     body, !scene.isRaft && sessionBar(sessionTimer(name, scene.at), broker));
 }

@@ -106,7 +106,8 @@ function showCaptionBar() {
 
 function showTabs() {
   const { view } = shownFocus;
-  patchChildren(element("tabs"), VIEWS.map((name) => tag("button", {
+  const hasLog = (name) => name === "timeline" || (name === "raft") === model.replicas.has(QUORUM); // A project has only one kind of log.
+  patchChildren(element("tabs"), VIEWS.filter((name) => !trace.is_project || hasLog(name)).map((name) => tag("button", {
     role: "tab", "aria-selected": String(name === view), "data-view": name, onclick: () => selectView(name),
   }, t(`view.${name}`))));
   element("picture").hidden = view === "timeline";

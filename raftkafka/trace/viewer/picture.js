@@ -55,7 +55,7 @@ function logFacts({ subject, isRaft, leader, brokers, minIsr, elr, groups, clust
     tag("h3", {}, t("log.replicas", { subject })), leading,
     leader && [item(t("log.leaderEpoch"), leader.replica.epoch), item("ISR", nodeList(leader.replica.isr), leader.replica.isr.length < minIsr)],
     elr.length > 0 && item("ELR", nodeList(elr)),
-    minIsr !== null && item("min.insync.replicas", minIsr), item(t("controller.current"), controller?.name ?? t("log.none"), !controller), faults,
+    minIsr !== null && item("min.insync.replicas", minIsr), !trace.is_project && item(t("controller.current"), controller?.name ?? t("log.none"), !controller), faults,
     groups.map(({ name, coordinator, generation, isClassic, offset }) => tag("div", { class: "group" }, tag("h3", {}, t("group.name", { name })),
       item(t("group.coordinator"), coordinator ?? t("log.none"), !coordinator), item(t(isClassic ? "group.generation" : "group.epoch"), generation),
       item(`▲ ${t("group.offset")}`, offset ?? t("log.none")))),

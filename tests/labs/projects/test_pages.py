@@ -30,6 +30,8 @@ def test_failing_run_opens_in_the_viewer(project: str, bug: str, cause: str, tmp
     with opened(path.as_uri()) as shown:
         expect(shown.locator("#caption")).to_contain_text(cause)
         expect(shown.locator(".card.highlighted")).to_have_count(1)
+        expect(shown.locator("#tabs button")).to_have_count(2)
+        expect(shown.locator("#picture")).not_to_contain_text("Controller")
         assert shown.locator(".log .record").count() > 3
         shown.evaluate("for (let at = 0; at < model.end; at += 20000) { goTo(at); drawPicture(); }")
         shown.evaluate("goTo(0)")

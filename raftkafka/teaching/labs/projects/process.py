@@ -159,7 +159,8 @@ class Process:
         run.count_step(self._node.id)
         run.running = self._node.id
         try:
-            run.code.guarded(lambda: (action(), self._show_disk()))
+            run.code.guarded(action)
+            run.code.guarded(self._show_disk)
         except SolutionError as error:
             run.fail(self._node.id, error)
         if run.recorder is not None:

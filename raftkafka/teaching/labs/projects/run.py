@@ -81,7 +81,8 @@ class ProjectRun:
         """Runs a case until it returns or the checker has ended the run."""
         state = random.getstate()
         random.seed(self.world.seed)
-        OUTPUT.sink = None if self.recorder is None else lambda line: self.recorder and self.recorder.printed(self.running, line)
+        recorder = self.recorder
+        OUTPUT.sink = None if recorder is None else lambda line: recorder.printed(self.running, line)
         try:
             with contextlib.redirect_stdout(OUTPUT), contextlib.redirect_stderr(OUTPUT), contextlib.suppress(_Over):
                 case()

@@ -13,7 +13,7 @@ import reprlib
 import sys
 import traceback
 import types
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 from raftkafka.base.texts import phrase, translate
@@ -22,6 +22,7 @@ from raftkafka.teaching.labs.contracts import CONTRACTS
 
 MAX_STEPS_PER_CALL = 1_000_000
 MAX_PRINTED_CHARS = 1_000
+MAX_SHOWN_CALLS = 4
 MODULE = "lab_solution"
 _STEP = "__count_step__"
 
@@ -77,9 +78,8 @@ class StudentCode:
             raise self._described(error) from None
 
     def running_line(self) -> str:
-        """Returns the place and the text of the student's line that is running, or "" if none is."""
-        lines = (line for frame, line in traceback.walk_stack(sys._getframe()) if frame.f_code.co_filename == self._file_name)
-        return next(map(self._place, lines), "")
+        """Returns the student's line that is running, after those that have called it, or "" if none is."""
+        return self._calls(reversed(list(traceback.walk_stack(sys._getframe()))))
 
     def _count_step(self) -> bool:
         self._steps += 1
@@ -88,8 +88,7 @@ class StudentCode:
         return True
 
     def _described(self, error: BaseException) -> SolutionError:
-        lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame.f_code.co_filename == self._file_name]
-        place = self._place(lines[-1]) if lines else self._file_name
+        place = self._calls(traceback.walk_tb(error.__traceback__)) or self._file_name
         if isinstance(error, _OutOfSteps):
             return SolutionError("endless-loop", steps=f"{MAX_STEPS_PER_CALL:,}", place=place)
         if isinstance(error, UsageError):
@@ -97,6 +96,11 @@ class StudentCode:
         if isinstance(error, NotImplementedError):
             return SolutionError("not-written", place=place)
         return SolutionError("exception", error=traceback.format_exception_only(error)[-1].strip()[:MAX_PRINTED_CHARS], place=place)
+
+    def _calls(self, frames: Iterable[tuple[types.FrameType, int]]) -> str:
+        """Returns the innermost of the student's lines in a stack, indented as the messages indent the first."""
+        lines = dict.fromkeys(line for frame, line in frames if frame.f_code.co_filename == self._file_name)
+        return "\n    ".join(map(self._place, list(lines)[-MAX_SHOWN_CALLS:]))
 
     def _place(self, line: int) -> str:
         text = self._lines[line - 1].strip() if 0 < line <= len(self._lines) else ""

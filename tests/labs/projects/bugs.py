@@ -85,6 +85,12 @@ BUGS = {
     "raft: counts the responses of an old term": raft(
         2, "commit-on-minority", ('"leader" or response.term != self.disk.current_term:', '"leader":')
     ),
+    "raft: a follower reports the length of its log as matching": raft(
+        2,
+        "commit-on-minority",
+        ("success=True, index=last_new", "success=True, index=len(log)"),
+        ("max(self.match_index[peer], response.index)", "max(self.match_index[peer], min(response.index, len(self.disk.log)))"),
+    ),
     "raft: acknowledges at once": raft(
         2, "commit-on-minority", ("self.waiting[len(self.disk.log)] = request", "self.env.respond(request, index=len(self.disk.log))")
     ),
@@ -165,6 +171,9 @@ BUGS = {
         3, "commit-with-diverged", ("if epoch != fetch.last_fetched_epoch or end < offset:", "if end < offset:")
     ),
     "kafka: truncates only to the leader's end offset": kafka(3, "not-truncated", (TRUNCATION, "leader_end")),
+    "kafka: repeats a useless truncation without a pause": kafka(
+        3, "not-truncated", (f"self.truncate({TRUNCATION})", "self.truncate(leader_end); self.fetch()")
+    ),
     "kafka: truncates only to its own end offset": kafka(3, "not-truncated", (TRUNCATION, "self.end_of_epoch(epoch)[1]")),
     "kafka: keeps the followers' offsets of an earlier epoch": kafka(
         3, "commit-without-isr", ("self.end_offsets = dict.fromkeys(", "self.end_offsets = self.end_offsets or dict.fromkeys(")

@@ -103,7 +103,7 @@ def test_report_and_viewer_show_what_the_node_prints_and_its_own_line() -> None:
     )
     report = graded(source, stage=1, file_name="mine.py")
     assert re.search(r"print: <b>voted \d", report.text)
-    assert re.search(r"mine\.py:\d+: self\.env\.send\(", report.text)
+    assert re.search(r"mine\.py:\d+: self\.send\(request.*\n    mine\.py:\d+: self\.env\.send\(", report.text)
     assert any(text.startswith("print: <b>voted") for text in report.trace["texts"])
 
 

@@ -83,6 +83,10 @@ class Checker:
     def disk_changed(self, node: Node, before: Mapping[str, Any]) -> None:
         """`node.stored` has changed from `before`, or has been synced."""
 
+    def cause_of_storm(self) -> tuple[int, str] | None:
+        """Returns a node and a text that explain why the nodes exchange messages without end, if their disks show that."""
+        return None
+
     def state_of(self, node: Node) -> ReplicaState:
         """Returns the state of a node for the viewer."""
         raise NotImplementedError

@@ -90,7 +90,8 @@ class _Grading:
             counts = say("labs.counts-skipped" if skipped else "labs.counts", language, passed=passed, failed=failed, skipped=skipped)
             yield _row(not failed, f"{say('labs.seeds', language)}: {counts}")
         self.points += stage.points * share
-        yield f"        {say('projects.points', language, points=int(stage.points * share), total=stage.points)}"
+        earned = f"{int(10 * stage.points * share) / 10:g}"
+        yield f"        {say('projects.points', language, points=earned, total=stage.points)}"
 
     def report(self, rows: Sequence[str], score: int, *, only_stage: int | None) -> Report:
         language, title = self._language, self._project.title(self._language)

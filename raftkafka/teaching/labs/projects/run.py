@@ -30,7 +30,7 @@ NETWORK = NetworkSettings(min_delay_us=2_000, mean_extra_delay_us=1_500)
 UNRELIABLE = "heavy-tails"
 """While this fault is active, the network also loses messages, and duplicates them if the project allows that."""
 LOSS_SHARE = DUPLICATE_SHARE = 0.1
-MAX_STEPS = 60_000
+MAX_STEPS = 40_000
 """The limit on the calls and messages of one run. The reference solutions need less than a tenth of it."""
 AFTERMATH_MS = 2_000
 """How long a run continues after a mistake, to show the damage."""
@@ -106,7 +106,8 @@ class ProjectRun:
     def count_step(self, node: int) -> None:
         self._steps += 1
         if self._steps > MAX_STEPS:
-            self._end(node, "too-many-steps", PROGRESS, phrase("projects.too-many-steps", steps=f"{MAX_STEPS:,}"))
+            node, text = self.checker.cause_of_storm() or (node, phrase("projects.too-many-steps", steps=f"{MAX_STEPS:,}"))
+            self._end(node, "too-many-steps", PROGRESS, text)
             if self.code.running_line():
                 raise UsageError("")  # The student's code may be in a loop that sends.
 

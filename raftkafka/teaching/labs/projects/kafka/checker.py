@@ -120,6 +120,14 @@ class KafkaChecker(Checker):
         elif watermark > before["high_watermark"] and not self._is_excused(node):
             self._commit(node, watermark, phrase("projects.advances-watermark", watermark=watermark))
 
+    def cause_of_storm(self) -> tuple[int, str] | None:
+        leader = self.nodes.get(self.controller.leader or 0)
+        for node in self.nodes.values():
+            if leader is not None and node.is_running and (at := common_length(node.log, leader.log)) < len(node.log):
+                values = {"node": name_of(node.id), "offset": at, "entry": short(node.log[at]), "leader": name_of(leader.id)}
+                return node.id, phrase("projects.not-truncated", **values)
+        return None
+
     def state_of(self, node: Node) -> ReplicaState:
         known = self.controller.known.get(node.id) or self.controller.metadata()
         leads = known.leader == node.id

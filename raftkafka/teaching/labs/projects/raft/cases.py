@@ -185,6 +185,27 @@ def late_responses(run: ProjectRun) -> None:
     raft.finish()
 
 
+def longer_stale_log(run: ProjectRun) -> None:
+    """n2 accepts a heartbeat of a new leader although it has stale entries beyond it. The leader's next entry reaches only n4."""
+    raft = RaftDriver(run)
+    raft.elect(1)
+    raft.commit([1])
+    raft.await_applied(run.nodes)
+    minority = run.inject("minority", 1, 2)
+    raft.write(1, 6)
+    run.wait(150)
+    raft.elect(3)
+    raft.rule = lambda target, message: DROP if target == 1 else HOLD if message.sender == 2 else DELIVER
+    run.end(minority)
+    run.wait(200)
+    raft.rule = _no_entries_for(1, 2, 5)
+    raft.write(3)
+    run.wait(20)
+    run.release()
+    run.wait(200)
+    raft.finish()
+
+
 def figure_8(run: ProjectRun, fault: str) -> None:
     raft = RaftDriver(run)
     raft.elect(1)
@@ -281,6 +302,7 @@ RAFT = Project(
                 Case("leader-in-minority", leader_in_minority, 5),
                 Case("reordered-requests", reordered_requests),
                 Case("late-responses", late_responses, 5),
+                Case("longer-stale-log", longer_stale_log, 5),
                 Case("figure-8", partial(figure_8, fault="isolate"), 5),
             ),
         ),

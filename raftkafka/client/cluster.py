@@ -357,10 +357,9 @@ class ClusterClient:
                     reasons.append(error)
             is_permanent = bool(reasons) and not self._versions and all(isinstance(reason, _PERMANENT) for reason in reasons)
             if is_permanent or once or trio.current_time() + BACKOFF_S >= deadline:
-                raise Unreachable(
-                    f"No broker is reachable: {reasons[-1] if reasons else f'there is no broker {broker_id}'}".removesuffix("?").rstrip(".")
-                    + "."
-                )
+                what = "No broker is reachable" if broker_id is None else f"Broker {broker_id} is not reachable"
+                reason = str(reasons[-1]) if reasons else "it is not among the live brokers"
+                raise Unreachable(f"{what}: {reason.removesuffix('?').rstrip('.')}.")
             if reasons and not warned and self._on_unreachable is not None:
                 self._on_unreachable(str(reasons[-1]))
                 warned = True
@@ -387,7 +386,10 @@ class ClusterClient:
         return connection
 
     def _forget(self, connection: BrokerConnection) -> None:
+        """Drops a failed connection. Its broker is tried last from now on, because an isolated broker accepts every new connection."""
+        failed = [address for address, each in self._connections.items() if each is connection]
         self._connections = {address: each for address, each in self._connections.items() if each is not connection}
+        self._bootstrap = sorted(self._known(), key=lambda address: address in failed)
 
 
 @contextlib.asynccontextmanager

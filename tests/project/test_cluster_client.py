@@ -157,7 +157,7 @@ async def test_request_goes_to_the_named_broker() -> None:
         async with open_cluster(f"127.0.0.1:{first.port}") as cluster:
             await cluster.send(ListGroupsRequest(), 2)
             await cluster.send(ListGroupsRequest())
-            with pytest.raises(Unreachable, match="there is no broker 9"):
+            with pytest.raises(Unreachable, match=r"^Broker 9 is not reachable: it is not among the live brokers"):
                 await cluster.send(ListGroupsRequest(), 9, 0.2)
     assert second.requested == ["ListGroups"]
     assert first.requested.count("ListGroups") == 1
@@ -186,6 +186,14 @@ async def test_broken_connection_retries_a_read_but_not_a_mutation() -> None:
                 await cluster.send_to_controller(DeleteTopicsRequest())
     assert not raised.value.definite
     assert only.requested == ["ListGroups", "ListGroups", "DeleteTopics"]
+
+
+async def test_broker_that_disconnects_the_client_is_tried_last() -> None:
+    async with brokers(2) as (isolated, working):
+        isolated.script("Metadata", DISCONNECT)
+        async with open_cluster(f"127.0.0.1:{isolated.port},127.0.0.1:{working.port}") as cluster:
+            assert len(await cluster.brokers()) == 2
+    assert isolated.requested == ["Metadata"]
 
 
 async def test_not_controller_is_retried() -> None:

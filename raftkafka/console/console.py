@@ -18,10 +18,11 @@ from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 
 from raftkafka.base.program import program
-from raftkafka.client.cluster import ClusterClient
+from raftkafka.console.client import ConsoleClient
 from raftkafka.console.handlers import json_handler, read_json_body
 from raftkafka.console.polling.event_log import EventLog
 from raftkafka.console.polling.health import effective_min_isr, node_state, partition_state, serving_nodes
+from raftkafka.console.polling.lag import LagPoller
 from raftkafka.console.polling.latencies import LatencyPoller
 from raftkafka.console.polling.live_state import LiveState
 from raftkafka.console.polling.open_pages import OpenPages
@@ -30,8 +31,8 @@ from raftkafka.console.polling.watcher import Snapshot, Watcher
 from raftkafka.console.records.schemas import SchemaRegistry
 from raftkafka.console.target import Target
 
-Query = Callable[[ClusterClient, Request], Awaitable[object]]
-Change = Callable[[ClusterClient, dict[str, Any]], Awaitable[object]]
+Query = Callable[[ConsoleClient, Request], Awaitable[object]]
+Change = Callable[[ConsoleClient, dict[str, Any]], Awaitable[object]]
 
 
 class Console:
@@ -45,7 +46,8 @@ class Console:
         self.watcher = Watcher(target, self._on_snapshot)
         self.event_log = EventLog(lambda entries: self.live_state.put("story", entries))
         volumes, latencies = TopicStats(target, self.live_state, lambda: self.watcher.partitions), LatencyPoller(target, self.live_state)
-        self.background_tasks: list[Callable[[], Awaitable[None]]] = [self._follow, volumes.run, latencies.run]
+        self.lag = LagPoller(target, self.live_state)
+        self.background_tasks: list[Callable[[], Awaitable[None]]] = [self._follow, volumes.run, latencies.run, self.lag.run]
         """The background tasks that run while a page is open. Modules add their tasks before `run` is called."""
         self._published: tuple[object, ...] = ()
         """The inputs from which the partition states were last computed."""
@@ -83,7 +85,7 @@ class Console:
 
         return Route(path, json_handler(handle), methods=["POST"])
 
-    async def with_client(self, work: Callable[[ClusterClient], Awaitable[object]]) -> object:
+    async def with_client(self, work: Callable[[ConsoleClient], Awaitable[object]]) -> object:
         """Opens a cluster client, calls the function with it, and returns the result."""
         async with self.target.client(preferred=self.watcher.responsive_addresses) as cluster:
             return await work(cluster)
@@ -123,6 +125,7 @@ class Console:
         self.live_state.put(
             "nodes",
             {
+                "hasMetadata": snapshot.has_metadata,
                 "quorum": {
                     "leader": quorum.leader_id,
                     "epoch": quorum.leader_epoch,

@@ -8,12 +8,13 @@ from contextlib import asynccontextmanager
 
 import attrs
 
-from raftkafka.client.cluster import ClusterClient, open_cluster
+from raftkafka.client.bootstrap import parse_bootstrap
 from raftkafka.client.security import PLAINTEXT_SECURITY, ClientSecurity
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, load_layout
 from raftkafka.cluster.node_files import http_address
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
 from raftkafka.cluster.securing import admin_properties_file, http_password, security_of
+from raftkafka.console.client import ConsoleClient
 
 CLIENT_ID = "raftkafka-console"
 REQUEST_TIMEOUT_S = 5.0
@@ -34,6 +35,8 @@ class Target:
     own_password: str = attrs.field(factory=lambda: secrets.token_urlsafe(18), repr=False)
     """Protects a console whose credentials contain no password, such as a client certificate or a token."""
     _last_password: str | None = attrs.field(default=None, init=False, repr=False)
+    _learned: list[str] = attrs.field(factory=list, init=False)
+    """The brokers that an external cluster has named. They keep the console working when its bootstrap servers fail."""
 
     def layout(self) -> ClusterLayout | None:
         """Returns the current layout of a local cluster, or None if the cluster is external or has been deleted."""
@@ -45,10 +48,10 @@ class Target:
             return None
 
     def addresses(self, *, preferred: Iterable[str] = ()) -> str:
-        """Returns a value for `bootstrap.servers`. For a local cluster it lists the running nodes, with the preferred addresses first."""
+        """Returns a value for `bootstrap.servers`. The preferred addresses come first. A local cluster lists only its running nodes."""
         layout = self.layout()
         if layout is None:
-            return self.bootstrap
+            return ",".join(dict.fromkeys([*preferred, self.bootstrap, *self._learned]))
         running = [node.address for node in layout.nodes if process_state(node) is ProcessState.RUNNING]
         responsive_addresses = [address for address in preferred if address in running]
         return ",".join(dict.fromkeys([*responsive_addresses, *running])) or layout.bootstrap
@@ -85,13 +88,19 @@ class Target:
         return self._last_password
 
     @asynccontextmanager
-    async def client(self, *, preferred: Iterable[str] = ()) -> AsyncIterator[ClusterClient]:
+    async def client(self, *, preferred: Iterable[str] = ()) -> AsyncIterator[ConsoleClient]:
         """Opens a new client. A client per operation avoids waiting again on a connection to a broker that hangs."""
-        async with open_cluster(
-            self.addresses(preferred=preferred),
+        cluster = ConsoleClient(
+            parse_bootstrap(self.addresses(preferred=preferred)),
             client_id=CLIENT_ID,
             timeout_s=TIMEOUT_S,
             request_timeout_s=REQUEST_TIMEOUT_S,
             security=self.security(),
-        ) as cluster:
+        )
+        try:
+            await cluster.open()
             yield cluster
+        finally:
+            if self.name is None:
+                self._learned = cluster.learned_addresses or self._learned
+            await cluster.close()

@@ -18,6 +18,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from raftkafka.base.program import program
 from raftkafka.cluster.ports import free_range
+from tests.ports import unused_ports
 
 playwright = pytest.importorskip("playwright.sync_api", reason="playwright is not installed")
 expect = playwright.expect
@@ -53,6 +54,18 @@ class Running:
         done = subprocess.run(arguments, env=self.environment, capture_output=True, text=True, timeout=120, check=False)
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
+
+    @contextlib.contextmanager
+    def console(self, *options: str) -> Iterator[str]:
+        """Runs another console for this cluster, and yields its address."""
+        (port,) = unused_ports(1)
+        command = program("console", "--name", NAME, "--port", str(port), *options)
+        with subprocess.Popen(command, env=self.environment, stdout=subprocess.PIPE, text=True) as console:
+            try:
+                assert console.stdout is not None and f":{port}" in console.stdout.readline()
+                yield f"http://127.0.0.1:{port}"
+            finally:
+                console.terminate()
 
     def settings(self, extra: Mapping[str, Any] | None = None) -> dict[str, Any]:
         return {"bootstrap.servers": self.bootstrap, "log_level": 0, **(extra or {})}

@@ -26,7 +26,7 @@ TWO_DOWN = attrs.evolve(
 async def test_live_view_counts_partitions_as_the_cluster_view_does(snapshot: Snapshot, under: int, offline: int) -> None:
     send, receive = trio.open_memory_channel[str](0)
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(_send_node_states, lambda: snapshot, send)
+        nursery.start_soon(_send_node_states, lambda: snapshot, lambda: 7, send)
         health = json.loads(await receive.receive())["health"]
         nursery.cancel_scope.cancel()
-    assert health == {"under": under, "offline": offline, "internal": {"under": 0, "offline": 0}}
+    assert health == {"under": under, "offline": offline, "internal": {"under": 0, "offline": 0}, "lag": 7}

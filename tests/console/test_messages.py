@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import json
 import re
-import subprocess
 from pathlib import Path
 from typing import Any
 
 import pytest
 from confluent_kafka import Producer
 
-from raftkafka.base.program import program
 from raftkafka.console.records.formats import SHOWN_CHARACTERS
-from tests.console.browser import MARKUP, NAME, NEEDS_BROWSER, TIMEOUT_S, Running, click, expect, row_of
-from tests.ports import unused_ports
+from tests.console.browser import MARKUP, NEEDS_BROWSER, TIMEOUT_S, Running, click, expect, row_of
 
 pytestmark = NEEDS_BROWSER
 
@@ -118,17 +115,11 @@ def test_records_with_a_schema_are_decoded_only_with_a_registry(page: Any, clust
         cluster.produce("typed", data)
         page.goto("/#/topics/typed/messages")
         expect(page.locator("td.of-value")).to_have_text(f"schema id 1hex{data.hex(' ')}")
-        (port,) = unused_ports(1)
-        command = program("console", "--name", NAME, "--port", str(port), "--schema-registry", url, "--read-only")
-        with subprocess.Popen(command, env=cluster.environment, stdout=subprocess.PIPE, text=True) as console:
-            try:
-                assert console.stdout is not None and f":{port}" in console.stdout.readline()
-                page.goto(f"http://127.0.0.1:{port}/#/topics/typed/messages")
-                page.get_by_label("Contains text").fill(str(2**63 - 1))
-                click(page, "Search")
-                decoded = json.dumps({"id": 2**63 - 1, "note": MARKUP})
-                expect(page.locator("td.of-value")).to_have_text(f"Avro schema id 1{decoded}")
-                assert {"value": data.hex(), "valueSchemaId": 1, "valueDecoded": decoded}.items() <= downloaded(page)[0].items()
-                expect(page.get_by_role("button", name=re.compile("Produce|Delete|Add"))).to_have_count(0)
-            finally:
-                console.terminate()
+        with cluster.console("--schema-registry", url, "--read-only") as address:
+            page.goto(f"{address}/#/topics/typed/messages")
+            page.get_by_label("Contains text").fill(str(2**63 - 1))
+            click(page, "Search")
+            decoded = json.dumps({"id": 2**63 - 1, "note": MARKUP})
+            expect(page.locator("td.of-value")).to_have_text(f"Avro schema id 1{decoded}")
+            assert {"value": data.hex(), "valueSchemaId": 1, "valueDecoded": decoded}.items() <= downloaded(page)[0].items()
+            expect(page.get_by_role("button", name=re.compile("Produce|Delete|Add"))).to_have_count(0)

@@ -33,6 +33,16 @@ export function partitions() {
   return lists().visible;
 }
 
+/** Returns the number of partitions that a node leads and serves, or null if no node has listed the partitions. */
+export function ledBy(id) {
+  return hasMetadata() ? partitions().filter((each) => each.leader === id && each.state !== "offline").length : null;
+}
+
+/** Returns whether the list of topics is known. If not, it is empty although the cluster may have topics. */
+export function hasMetadata() {
+  return live.nodes?.hasMetadata ?? false;
+}
+
 export function topicExists(topic) {
   return Object.hasOwn(live.topics || {}, topic);
 }
@@ -54,6 +64,7 @@ export function health() {
   const say = (level, [sentence, ...details]) => ({ level, word: t(`health.${level}`), sentence, details });
   const away = nodeSentences(nodes);
   if (nodes.every((node) => ["down", "paused", "silent", "starting"].includes(node.state))) return say("bad", [t("health.nobody"), ...away]);
+  if (!hasMetadata()) return say("bad", [t("health.noMetadata"), ...away]);
   const counts = countStates(partitions());
   const internal = countStates(lists().all.filter((each) => isInternal(each.topic)));
   const failures = [

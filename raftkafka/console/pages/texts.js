@@ -64,6 +64,11 @@ export function known(value, format = number) {
   return value == null ? "–" : format(value);
 }
 
+/** Formats a sum that may lack some of its parts. It is then a lower bound, and a lower bound of 0 says nothing. */
+export function atLeast(value, isIncomplete, format = number) {
+  return isIncomplete ? known(value || null, (each) => `≥ ${format(each)}`) : known(value, format);
+}
+
 /** Formats a timestamp as a local date and time. A producer may send any number, so one that is no date is shown as it is. */
 export function dateTime(ms) {
   const at = new Date(ms);

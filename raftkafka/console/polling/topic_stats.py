@@ -4,12 +4,14 @@ End offsets change quickly and are requested in every round. Start offsets and s
 
 Invariants
 - One request to each broker covers all its partitions, and a slow round is followed by a longer pause.
-- A partition without a response is omitted, not counted as 0. A rate uses only the partitions that responded in both rounds.
+- A number that is not known is None, and a topic says how many partitions and replicas its sums lack. A rate uses only the partitions that
+  responded in both rounds.
 """
 
 from __future__ import annotations
 
 import contextlib
+import itertools
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -35,6 +37,7 @@ MAX_PAUSE_S = 5.0
 _PAUSE_FACTOR = 50
 _RETRY_S = 0.5
 _ALL_EVERY = 5
+_MAX_RATE_INTERVAL_S = 3 * MAX_PAUSE_S
 _DISK_TIMEOUT_S = 3.0
 _OFFSETS_TIMEOUT_S = 2.0
 
@@ -108,44 +111,53 @@ class TopicStats:
         while True:
             try:
                 async with self._target.client() as cluster:
-                    turn = 0
-                    while True:
-                        began = trio.current_time()
-                        partitions = self._known()
-                        await self._measure(cluster, partitions, with_all=turn % _ALL_EVERY == 0)
-                        turn += 1
-                        least_s = INTERVAL_S if partitions else _RETRY_S
-                        await trio.sleep(max(least_s, min(MAX_PAUSE_S, _PAUSE_FACTOR * (trio.current_time() - began))))
+                    await self._poll(cluster)
             except (RequestFailed, PeerError):
                 await trio.sleep(_RETRY_S)
 
-    async def _measure(self, cluster: ClusterClient, partitions: Sequence[PartitionView], *, with_all: bool) -> None:
+    async def _poll(self, cluster: ClusterClient) -> None:
+        """Polls until a leader does not respond. A new client then chooses its brokers again."""
+        for turn in itertools.count():
+            began = trio.current_time()
+            partitions = self._known()
+            ends = await self._measure(cluster, partitions, with_all=turn % _ALL_EVERY == 0)
+            least_s = INTERVAL_S if partitions else _RETRY_S
+            await trio.sleep(max(least_s, min(MAX_PAUSE_S, _PAUSE_FACTOR * (trio.current_time() - began))))
+            if any(each.leader_id >= 0 and each.id not in ends for each in partitions):
+                return
+
+    async def _measure(self, cluster: ClusterClient, partitions: Sequence[PartitionView], *, with_all: bool) -> Offsets:
         ends = await _offsets_from_leaders(cluster, partitions, LATEST)
         now = time.time()
         if with_all or not ends.keys() <= self._starts.keys():
             self._starts = await _offsets_from_leaders(cluster, partitions, EARLIEST)
-            self._sizes = await disk_sizes(cluster, sorted({node_id for each in partitions for node_id in each.isr}))
+            self._sizes = await disk_sizes(cluster, sorted({node_id for each in partitions for node_id in each.replicas}))
         self._note_rates(now, ends)
-        topics: dict[str, dict[str, float]] = {
-            name: {"records": 0, "bytes": 0, "rate": self._rates.get(name, 0)} for name in dict.fromkeys(each.topic for each in partitions)
-        }
-        for partition, end in ends.items():
-            topics[partition.topic]["records"] += end - self._starts.get(partition, end)
+        by_topic: dict[str, list[PartitionView]] = {}
         for each in partitions:
-            if each.id not in ends:
-                topics[each.topic]["unavailable"] = topics[each.topic].get("unavailable", 0) + 1
-        for (partition, _), size_bytes in self._sizes.items():
-            if partition.topic in topics:
-                topics[partition.topic]["bytes"] += size_bytes
-        self._live_state.put("volumes", topics)
+            by_topic.setdefault(each.topic, []).append(each)
+        self._live_state.put("volumes", {name: self._volume(name, its, ends) for name, its in by_topic.items()})
         self._live_state.put("rates", list(self._history))
+        return ends
+
+    def _volume(self, topic: str, partitions: Sequence[PartitionView], ends: Offsets) -> dict[str, float | None]:
+        counts = [max(0, ends[each.id] - self._starts[each.id]) for each in partitions if each.id in ends and each.id in self._starts]
+        replicas = [(each.id, node_id) for each in partitions for node_id in each.replicas]
+        sizes = [self._sizes[each] for each in replicas if each in self._sizes]
+        missing = {"unavailable": len(partitions) - len(counts), "unmeasuredReplicas": len(replicas) - len(sizes)}
+        return {
+            "records": sum(counts) if counts else None,
+            "bytes": sum(sizes) if sizes else None,
+            "rate": self._rates.get(topic),
+            **{name: count for name, count in missing.items() if count},
+        }
 
     def _note_rates(self, now: float, ends: Offsets) -> None:
         at, before = self._before
         self._before = now, ends
-        if not before or now <= at or now - at > 10 * INTERVAL_S:
-            return
         self._rates = {}
+        if not ends.keys() & before.keys() or not 0 < now - at <= _MAX_RATE_INTERVAL_S:
+            return
         for partition in ends.keys() & before.keys():
             rate = max(0, ends[partition] - before[partition]) / (now - at)
             self._rates[partition.topic] = self._rates.get(partition.topic, 0.0) + rate

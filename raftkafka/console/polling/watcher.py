@@ -86,6 +86,8 @@ class Snapshot:
     partitions: tuple[PartitionView, ...]
     min_isr: Mapping[str, int] = attrs.field(factory=dict)
     """The `min.insync.replicas` of each topic whose configs the console may read."""
+    has_metadata: bool = True
+    """Whether any node has listed the partitions. If not, an empty `partitions` does not mean that there are none."""
 
     @property
     def is_fully_replicated(self) -> bool:
@@ -103,6 +105,7 @@ class Watcher:
         self._views: dict[int, ClusterView | None] = {}
         self.partitions: tuple[PartitionView, ...] = ()
         """The partitions as last reported by the most up-to-date node."""
+        self._has_metadata = False
         self._min_isr: Mapping[str, int] = {}
         self._accepting: set[int] = set()
         self._seen_stopped: set[int] = set()
@@ -127,7 +130,7 @@ class Watcher:
                 nursery.start_soon(self._build_snapshots, nursery)
                 nursery.start_soon(self._discover)
         finally:
-            self.snapshot, self.partitions = None, ()
+            self.snapshot, self.partitions, self._has_metadata = None, (), False
             self._views.clear()
             self._accepting.clear()
             self._seen_stopped.clear()
@@ -168,6 +171,7 @@ class Watcher:
             quorum=view.quorum,
             partitions=self.partitions,
             min_isr=self._min_isr,
+            has_metadata=self._has_metadata,
         )
 
     def _nodes(self) -> list[NodeSnapshot]:
@@ -242,7 +246,7 @@ class Watcher:
             began = trio.current_time()
             with_partitions = self._is_most_up_to_date(node_id)
             view = await known.view(with_partitions=with_partitions)
-            if with_partitions and view.partitions is not self.partitions:
+            if with_partitions and (view.partitions is not self.partitions or not self._has_metadata):
                 await self._adopt(view.partitions, connection)
             self._views[node_id] = view
             self._fresh.set()
@@ -251,7 +255,7 @@ class Watcher:
     async def _adopt(self, partitions: tuple[PartitionView, ...], connection: BrokerConnection) -> None:
         """Replaces the partitions together with their `min.insync.replicas`, so that no snapshot has one without the other."""
         self._min_isr = await _min_isr_of(connection, sorted({each.topic for each in partitions}))
-        self.partitions = partitions
+        self.partitions, self._has_metadata = partitions, True
 
 
 class CachedNodeView:

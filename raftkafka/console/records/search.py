@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Mapping
 
 import attrs
 import trio
 
 from raftkafka.base.ids import TopicPartition
-from raftkafka.client.cluster import ClusterClient
+from raftkafka.client.cluster import BACKOFF_S, ClusterClient
+from raftkafka.client.connection import RequestFailed
 from raftkafka.client.fetching import FetchedRecords, Outcome, read
 from raftkafka.console.handlers import BadRequest
 from raftkafka.console.polling.topic_stats import Offsets
@@ -48,6 +50,10 @@ def _decoded_text(found: FoundRecord, data: bytes | None) -> str | None:
     return found.decoded[data].text if data is not None and data in found.decoded else None
 
 
+def _leaders_of(topic: MetadataResponseTopic) -> dict[TopicPartition, int]:
+    return {TopicPartition(topic.name or "", each.partition_index): each.leader_id for each in topic.partitions}
+
+
 class Search:
     """One search for matching records in a topic."""
 
@@ -62,7 +68,7 @@ class Search:
         """The position in every partition after a forward search."""
         self._cluster = cluster
         self._topic = topic
-        self._leaders = {TopicPartition(topic.name or "", each.partition_index): each.leader_id for each in topic.partitions}
+        self._leaders = _leaders_of(topic)
         self._wanted = wanted
         self._limit = limit
         self._registry = registry
@@ -114,17 +120,31 @@ class Search:
         self.left = left
 
     async def _read(self, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, FetchedRecords]:
+        """Fetches from at least one of the partitions, and follows their leaders when they change."""
+        deadline = trio.current_time() + SEARCH_S
+        while True:
+            found = await self._read_once(wanted)
+            if len(found) < len(wanted):
+                self._leaders |= _leaders_of((await self._cluster.metadata([self._topic.name or ""])).topics[0])
+            if found:
+                return found
+            if trio.current_time() >= deadline:
+                raise BadRequest(f"The leader of {next(iter(wanted))} is not available. Try again in a moment.")
+            await trio.sleep(BACKOFF_S)
+
+    async def _read_once(self, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, FetchedRecords]:
         found: dict[TopicPartition, FetchedRecords] = {}
         for leader_id in {self._leaders[each] for each in wanted} - {-1}:
             offsets = {each: offset for each, offset in wanted.items() if self._leaders[each] == leader_id}
-            # Only a read_committed fetch lists the aborted transactions, and only the other kind reads past the last stable offset.
-            stable = await read(self._cluster, leader_id, self._topic.topic_id, offsets, committed=True)
-            unstable = {each: offsets[each] for each, fetched in stable.items() if offsets[each] >= fetched.last_stable_offset}
-            found |= stable
-            if unstable and not self._wanted.committed_only:
-                found |= await read(self._cluster, leader_id, self._topic.topic_id, unstable)
-        if not found:
-            raise BadRequest("No partition leader of this topic is available. Try again in a moment.")
+            with contextlib.suppress(RequestFailed):
+                # Only a read_committed fetch lists the aborted transactions, and only the other kind reads past the last stable offset.
+                stable = await read(self._cluster, leader_id, self._topic.topic_id, offsets, committed=True)
+                unstable = {each: offsets[each] for each, fetched in stable.items() if offsets[each] >= fetched.last_stable_offset}
+                if self._wanted.committed_only:
+                    unstable = {}
+                found |= {each: fetched for each, fetched in stable.items() if each not in unstable}
+                if unstable:
+                    found |= await read(self._cluster, leader_id, self._topic.topic_id, unstable)
         return found
 
     async def _records(self, partition: TopicPartition, fetched: FetchedRecords, *, end: int) -> list[FoundRecord]:

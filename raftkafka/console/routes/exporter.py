@@ -1,6 +1,6 @@
 """The console's `GET /metrics`: topic and consumer group metrics with the names of kafka_exporter, plus consumer lag in seconds.
 
-Every scrape queries the cluster. Nothing is collected between scrapes.
+Every scrape queries the cluster. Nothing is collected between scrapes. A value that cannot be measured has no sample.
 
 Sources: the README of kafka_exporter for names and labels; `kafka_consumergroup_group_lag_seconds` is the name that kafka-lag-exporter
 uses.
@@ -8,6 +8,7 @@ uses.
 
 from __future__ import annotations
 
+import itertools
 import time
 
 from starlette.requests import Request
@@ -17,11 +18,12 @@ from starlette.routing import Route
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.console.console import Console
+from raftkafka.console.coordinators import list_groups
 from raftkafka.console.handlers import json_handler
+from raftkafka.console.polling.lag import lag_of, oldest_unread
 from raftkafka.console.polling.topic_stats import Offsets, log_offsets
-from raftkafka.console.routes.groups import oldest_unread
 from raftkafka.protocol.messages.metadata import MetadataResponse
-from raftkafka.tools.consumer_groups.groups import committed_offsets, described_group, listed_groups
+from raftkafka.tools.consumer_groups.groups import committed_offsets, described_group
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
@@ -42,11 +44,11 @@ async def scrape(cluster: ClusterClient) -> str:
     metadata = await cluster.metadata()
     partitions = [TopicPartition(topic.name or "", each.partition_index) for topic in metadata.topics for each in topic.partitions]
     ends = await log_offsets(cluster, partitions, LATEST)
-    starts = await log_offsets(cluster, partitions, EARLIEST)
+    starts = await log_offsets(cluster, list(ends), EARLIEST)
     page = Page()
     _add_topics(page, metadata, starts, ends)
-    for group in await listed_groups(cluster):
-        await _add_group(page, cluster, group.group_id, ends)
+    for group in (await list_groups(cluster)).consumer:
+        await _add_group(page, cluster, group.group_id, starts, ends)
     return page.text()
 
 
@@ -86,27 +88,29 @@ def _add_topics(page: Page, metadata: MetadataResponse, starts: Offsets, ends: O
             page.add("topic_partition_under_replicated_partition", int(len(each.isr_nodes) < len(each.replica_nodes)), **place)
 
 
-async def _add_group(page: Page, cluster: ClusterClient, group_id: str, ends: Offsets) -> None:
+async def _add_group(page: Page, cluster: ClusterClient, group_id: str, starts: Offsets, ends: Offsets) -> None:
     group = await described_group(cluster, group_id)
     if group is None:
         return  # the group was deleted after it was listed
     page.add("consumergroup_members", len(group.members), consumergroup=group_id)
-    committed = {partition: each.offset for partition, each in (await committed_offsets(cluster, group_id)).items() if partition in ends}
-    waiting = await oldest_unread(cluster, {each: offset for each, offset in committed.items() if offset < ends[each]})
+    committed = {partition: each.offset for partition, each in (await committed_offsets(cluster, group_id)).items()}
+    lags = {partition: lag_of(offset, ends.get(partition)) for partition, offset in committed.items()}
+    waiting = await oldest_unread(cluster, {each: max(committed[each], starts.get(each, 0)) for each, lag in lags.items() if lag})
     now_ms = time.time() * 1000
-    sums: dict[str, tuple[int, int]] = {}
-    for partition, offset in sorted(committed.items()):
-        lag = max(0, ends[partition] - offset)
-        late_s = max(0.0, now_ms - waiting.get(partition, now_ms)) / 1000
-        place = {"topic": partition.topic, "partition": partition.partition}
-        page.add("consumergroup_current_offset", offset, consumergroup=group_id, **place)
-        page.add("consumergroup_lag", lag, consumergroup=group_id, **place)
-        page.add("consumergroup_group_lag_seconds", round(late_s, 3), group=group_id, **place)
-        read, left = sums.get(partition.topic, (0, 0))
-        sums[partition.topic] = read + offset, left + lag
-    for topic, (read, left) in sums.items():
-        page.add("consumergroup_current_offset_sum", read, consumergroup=group_id, topic=topic)
-        page.add("consumergroup_lag_sum", left, consumergroup=group_id, topic=topic)
+    for topic, of_topic in itertools.groupby(sorted(committed), key=lambda each: each.topic):
+        partitions = list(of_topic)
+        for partition in partitions:
+            place = {"topic": topic, "partition": partition.partition}
+            page.add("consumergroup_current_offset", committed[partition], consumergroup=group_id, **place)
+            if (lag := lags[partition]) is not None:
+                page.add("consumergroup_lag", lag, consumergroup=group_id, **place)
+            if lag == 0 or partition in waiting:
+                since_ms = waiting.get(partition)
+                late_s = 0.0 if since_ms is None else max(0.0, now_ms - since_ms) / 1000
+                page.add("consumergroup_group_lag_seconds", round(late_s, 3), group=group_id, **place)
+        page.add("consumergroup_current_offset_sum", sum(committed[each] for each in partitions), consumergroup=group_id, topic=topic)
+        if all(each in ends for each in partitions):
+            page.add("consumergroup_lag_sum", sum(lags[each] or 0 for each in partitions), consumergroup=group_id, topic=topic)
 
 
 def _escaped(text: str) -> str:

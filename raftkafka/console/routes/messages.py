@@ -13,6 +13,7 @@ from starlette.routing import Route
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.console.client import ConsoleClient
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import BadRequest, integer_field, string_field
 from raftkafka.console.polling.topic_stats import Offsets, log_offsets
@@ -94,7 +95,7 @@ async def download(cluster: ClusterClient, request: Request, console: Console) -
     async def lines() -> AsyncIterator[bytes]:
         left = first
         while left:
-            async with console.target.client() as own_client:
+            async with console.target.client(preferred=console.watcher.responsive_addresses) as own_client:
                 search = Search(own_client, await _topic(own_client, name), scope.wanted, limit=_DOWNLOAD_STEP, registry=console.registry)
                 await search.forward(left, scope.ends)
             if search.left == left:
@@ -106,7 +107,7 @@ async def download(cluster: ClusterClient, request: Request, console: Console) -
     return StreamingResponse(lines(), 200, headers, "application/jsonl")
 
 
-async def produce(cluster: ClusterClient, body: dict[str, Any], client_file: str) -> dict[str, Any]:
+async def produce(cluster: ConsoleClient, body: dict[str, Any], client_file: str) -> dict[str, Any]:
     """Produces one record with `key` and `value` (either may be null) and `headers` (a list of pairs).
 
     If no partition is given, the key selects it as in the Java producer. `client_file` has the credentials (see `Target.client_file`).
@@ -117,10 +118,7 @@ async def produce(cluster: ClusterClient, body: dict[str, Any], client_file: str
     if not isinstance(headers, list) or not all(isinstance(each, list) and len(each) == 2 for each in headers):
         raise BadRequest("`headers` must be a list of [name, value] pairs.")
     partition = ANY_PARTITION if body.get("partition") in (None, "") else integer_field(body, "partition")
-    settings = {
-        **(read_properties(client_file) if client_file else {}),
-        "bootstrap.servers": ",".join(f"{each.host}:{each.port}" for each in await cluster.brokers()),
-    }
+    settings = {**(read_properties(client_file) if client_file else {}), "bootstrap.servers": cluster.address}
     pairs: list[tuple[str, str | bytes | None]] = [(str(name), str(value)) for name, value in headers]
     return await trio.to_thread.run_sync(_write, settings, topic, partition, _optional(body, "key"), _optional(body, "value"), pairs)
 
@@ -186,7 +184,8 @@ async def _first(cluster: ClusterClient, params: Mapping[str, str], scope: Scope
             return scope.ends
         case "after":
             after = _offsets(params.get("after") or "")
-            return {each: max(after[each.partition], start) for each, start in scope.starts.items() if each.partition in after}
+            # A page that polls for new records has no position in a partition that was unavailable until now.
+            return {each: max(after.get(each.partition, scope.ends[each]), start) for each, start in scope.starts.items()}
         case "offset":
             offset = _number(params.get("at") or "")
             return {each: max(start, offset) for each, start in scope.starts.items()}

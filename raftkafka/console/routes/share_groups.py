@@ -5,26 +5,15 @@ from __future__ import annotations
 from typing import Any
 
 from raftkafka.client.cluster import ClusterClient
+from raftkafka.console.polling.lag import SHARE
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.tools.share_groups.describing import group_offsets
-from raftkafka.tools.share_groups.groups import described_group, share_groups
-
-PROTOCOL = "share"
+from raftkafka.tools.share_groups.groups import described_group
 
 
 def supports_share_groups(cluster: ClusterClient) -> bool:
     """Returns whether the brokers support share groups."""
     return cluster.supports(ApiKey.DESCRIBE_SHARE_GROUP_OFFSETS)
-
-
-async def share_lags(cluster: ClusterClient) -> dict[str, Any]:
-    """Returns `{group: {state, protocol, lag: {topic: records}}}` for all share groups."""
-    found = {}
-    for group in await share_groups(cluster):
-        offsets = await group_offsets(cluster, group.group_id)
-        lag = {topic.topic_name: sum(max(0, each.lag) for each in topic.partitions) for topic in offsets.topics}
-        found[group.group_id] = {"state": group.group_state, "protocol": PROTOCOL, "lag": lag}
-    return found
 
 
 async def describe_share_group(cluster: ClusterClient, group_id: str) -> dict[str, Any]:
@@ -37,7 +26,7 @@ async def describe_share_group(cluster: ClusterClient, group_id: str) -> dict[st
     }
     return {
         "state": group.group_state,
-        "protocol": PROTOCOL,
+        "protocol": SHARE,
         "epoch": group.group_epoch,
         "assignor": group.assignor_name,
         "members": [

@@ -61,7 +61,7 @@ async def _trace_events(console: Console) -> AsyncIterator[str]:
     async with console.open_pages.track(), trio.open_nursery() as nursery:
         for node_id in node_ids:
             nursery.start_soon(_follow, console.target, node_id, send.clone())
-        nursery.start_soon(_send_node_states, lambda: console.watcher.snapshot, send)
+        nursery.start_soon(_send_node_states, lambda: console.watcher.snapshot, lambda: console.lag.total, send)
         async for line in receive:
             yield f"data: {line}\n\n"
 
@@ -86,8 +86,10 @@ async def _follow(target: Target, node_id: int, send: trio.MemorySendChannel[str
         await trio.sleep(RECONNECT_S)
 
 
-async def _send_node_states(snapshot: Callable[[], Snapshot | None], send: trio.MemorySendChannel[str]) -> None:
-    """Sends the process state and the network faults of all nodes, and the counts of unhealthy partitions, from each new snapshot."""
+async def _send_node_states(
+    snapshot: Callable[[], Snapshot | None], lag: Callable[[], int | None], send: trio.MemorySendChannel[str]
+) -> None:
+    """Sends the process state and the network faults of all nodes, and the numbers that the other views show, from each new snapshot."""
     payload: dict[str, Any] = {}
     while True:
         now = snapshot()
@@ -101,7 +103,7 @@ async def _send_node_states(snapshot: Callable[[], Snapshot | None], send: trio.
                 for node in now.nodes
             }
             own, internal = ([each for each in now.partitions if each.topic.startswith("__") is wanted] for wanted in (False, True))
-            health = {**_health(now, own), "internal": _health(now, internal)}
+            health = {**_health(now, own), "internal": _health(now, internal), "lag": lag()}
             current = {"now": now.at_ms * 1000, "machines": machines, "health": health}
             if current != payload:
                 payload = current
@@ -109,8 +111,10 @@ async def _send_node_states(snapshot: Callable[[], Snapshot | None], send: trio.
         await trio.sleep(NODE_STATE_INTERVAL_S)
 
 
-def _health(snapshot: Snapshot, partitions: Sequence[PartitionView]) -> dict[str, int]:
+def _health(snapshot: Snapshot, partitions: Sequence[PartitionView]) -> dict[str, int | None]:
     """Counts as the Cluster view does. An offline partition is not also under-replicated."""
+    if not snapshot.has_metadata:
+        return {"under": None, "offline": None}
     serving, has_quorum = serving_nodes(snapshot), snapshot.quorum.leader_id >= 0
     states = [partition_state(each, min_isr=None, serving=serving, has_quorum=has_quorum) for each in partitions]
     return {"under": states.count(PartitionState.UNDER_REPLICATED), "offline": states.count(PartitionState.OFFLINE)}

@@ -7,11 +7,11 @@ partition and has not committed an offset beyond that record.
 
 from __future__ import annotations
 
+import contextlib
 import time
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-import trio
 from starlette.requests import Request
 from starlette.routing import Route
 
@@ -19,17 +19,20 @@ from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.client.connection import RequestFailed
 from raftkafka.console.console import Console
+from raftkafka.console.coordinators import ask_coordinators, list_groups
 from raftkafka.console.polling.topic_stats import Offsets, is_internal, log_offsets
 from raftkafka.protocol.messages.describe_producers import ProducerState
 from raftkafka.protocol.messages.describe_transactions import DescribeTransactionsRequest, TransactionState
-from raftkafka.tools.consumer_groups.groups import committed_offsets, described_group, listed_groups
+from raftkafka.protocol.messages.list_transactions import ListTransactionsRequest
+from raftkafka.tools.consumer_groups.groups import committed_offsets, described_group
 from raftkafka.tools.consumer_groups.log_offsets import LATEST
-from raftkafka.tools.transactions.queries import list_by_coordinator, producers_of
+from raftkafka.tools.java.errors import JavaError
+from raftkafka.tools.transactions.queries import producers_of
+from raftkafka.transaction.coordinator import TRANSACTIONS_TOPIC
 
 MAX_ROWS = 500
 """The most producers, and the most transactional ids without an open transaction, that a response lists."""
 _OPEN_STATES = frozenset({"Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"})
-_TIMEOUT_S = 10.0
 
 Producers = Mapping[TopicPartition, Sequence[ProducerState]]
 Readers = Mapping[TopicPartition, Mapping[str, int | None]]
@@ -44,21 +47,17 @@ def routes(console: Console) -> list[Route]:
 async def show(cluster: ClusterClient, _: Request) -> dict[str, Any]:
     """Returns the `open` transactions, oldest first, the `idle` transactional ids, and the `producers`, most recently active first.
 
-    Producer ids are strings, because JavaScript would round a large one.
+    `incomplete` says that a leader or a coordinator did not respond. Producer ids are strings, because JavaScript would round a large one.
     """
-    with trio.move_on_after(_TIMEOUT_S):  # the queries retry for as long as a coordinator is loading
-        return await _describe(cluster)
-    raise RequestFailed("The coordinators did not respond in time.", definite=True)
-
-
-async def _describe(cluster: ClusterClient) -> dict[str, Any]:
     partitions = {
         TopicPartition(topic.name or "", each.partition_index): each.leader_id
         for topic in (await cluster.metadata()).topics
         for each in topic.partitions
     }
-    producers = await producers_of(cluster, [each for each, leader in partitions.items() if leader >= 0 and not is_internal(each.topic)])
-    listings = await list_by_coordinator(cluster)
+    visible = {each: leader for each, leader in partitions.items() if not is_internal(each.topic)}
+    producers = await _producers(cluster, visible)
+    responses, has_all_ids = await ask_coordinators(cluster, ListTransactionsRequest(), TRANSACTIONS_TOPIC)
+    listings = {broker_id: response.transaction_states for broker_id, response in responses.items()}
     open_states: list[TransactionState] = []
     for broker_id, its_listings in listings.items():
         if ids := [each.transactional_id for each in its_listings if each.transaction_state in _OPEN_STATES]:
@@ -66,7 +65,7 @@ async def _describe(cluster: ClusterClient) -> dict[str, Any]:
             open_states += [each for each in response.transaction_states if each.transaction_state in _OPEN_STATES]
     blocked = [partition for partition, states in producers.items() if any(each.current_txn_start_offset >= 0 for each in states)]
     ends = await log_offsets(cluster, blocked, LATEST)
-    readers = await _readers(cluster, blocked) if blocked else {}
+    readers, has_all_groups = await _readers(cluster, blocked) if blocked else ({}, True)
     listed = sorted((each for its in listings.values() for each in its), key=lambda each: each.transactional_id)
     idle = [each for each in listed if each.transaction_state not in _OPEN_STATES]
     rows = _producer_rows(producers, {each.producer_id: each.transactional_id for each in listed})
@@ -80,7 +79,17 @@ async def _describe(cluster: ClusterClient) -> dict[str, Any]:
         "producers": rows[:MAX_ROWS],
         "producerCount": len(rows),
         "offline": sum(leader < 0 for leader in partitions.values()),
+        "incomplete": not (has_all_ids and has_all_groups and len(producers) == len(visible)),
     }
+
+
+async def _producers(cluster: ClusterClient, leaders: Mapping[TopicPartition, int]) -> Producers:
+    """Returns the producers of the partitions whose leaders respond."""
+    found: dict[TopicPartition, list[ProducerState]] = {}
+    for leader_id in sorted(set(leaders.values()) - {-1}):
+        with contextlib.suppress(RequestFailed, JavaError):
+            found |= await producers_of(cluster, [each for each, leader in leaders.items() if leader == leader_id], leader_id)
+    return found
 
 
 def _open(state: TransactionState, producers: Producers, ends: Offsets, readers: Readers) -> dict[str, Any]:
@@ -127,12 +136,14 @@ def _producer_rows(producers: Producers, transactional_ids: Mapping[int, str]) -
     return sorted(rows, key=lambda row: (row["first"] is None, -row["time"]))
 
 
-async def _readers(cluster: ClusterClient, partitions: Sequence[TopicPartition]) -> Readers:
+async def _readers(cluster: ClusterClient, partitions: Sequence[TopicPartition]) -> tuple[Readers, bool]:
+    """Returns the readers of the partitions, and whether all groups could be checked."""
     found: dict[TopicPartition, dict[str, int | None]] = {each: {} for each in partitions}
-    for listed in await listed_groups(cluster):
+    groups = await list_groups(cluster)
+    for listed in groups.consumer:
         group = await described_group(cluster, listed.group_id)
         committed = await committed_offsets(cluster, listed.group_id)
         assigned = {each for member in (group.members if group is not None else ()) for each in member.assignment}
         for partition in found.keys() & (assigned | committed.keys()):
             found[partition][listed.group_id] = committed[partition].offset if partition in committed else None
-    return found
+    return found, groups.is_complete

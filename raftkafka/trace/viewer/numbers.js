@@ -37,7 +37,7 @@ function numbersAt(at) {
   model.counts ??= collectCounts(model);
   const { failed, commits, shrinks } = model.counts;
   const before = (times) => lowerBound(times.length, (place) => times[place], at + 1);
-  const found = { under: 0, offline: 0, internal: { under: 0, offline: 0 }, shrinks: before(shrinks), failed: before(failed), lag: 0 };
+  const found = { under: 0, offline: 0, internal: { under: 0, offline: 0 }, shrinks: before(shrinks), failed: before(failed), lag: model.isSampled ? null : 0 };
   for (const subject of model.subjects) {
     if (subject === "quorum") continue;
     const replicas = [...model.replicas.get(subject).keys()].filter((who) => model.stateAt(subject, who, at) && !model.isRemoved(subject, who, at));
@@ -69,7 +69,7 @@ function showNumbers(at) {
     }));
   }
   NUMBERS.forEach((name, index) => {
-    element(`number-${name}`).textContent = String(found[name]);
+    element(`number-${name}`).textContent = String(found[name] ?? "–");
     box.children[index].lastChild.textContent = found.internal[name] ? t("number.internal", { count: found.internal[name] }) : "";
     box.children[index].className = found[name] && (name === "under" || name === "offline") ? "bad" : found[name] ? "" : "zero";
   });

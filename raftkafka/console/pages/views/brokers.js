@@ -2,7 +2,7 @@
 
 import { command, tool } from "../commands.js";
 import { h, show } from "../dom.js";
-import { isInternal, partitions } from "../health.js";
+import { hasMetadata, isInternal, ledBy, partitions } from "../health.js";
 import { card, chip, empty, failureText, figure, loading, partitionLink, polled, table, tabs, tag } from "../parts.js";
 import { follow, live } from "../server.js";
 import { settings } from "../settings.js";
@@ -32,8 +32,8 @@ function openAll(root) {
     [t("groups.state"), stateTag],
     [t("node.address"), (node) => h("span", { class: "mono nowrap" }, node.address), "double"],
     [t("brokers.rack"), (node) => known(described(node)?.rack, String)],
-    [t("brokers.leaders"), (node) => number(partitions().filter((each) => each.leader === node.id).length), "number"],
-    [t("reassign.replicas"), (node) => number(partitions().filter((each) => each.replicas.includes(node.id)).length), "number"],
+    [t("brokers.leaders"), (node) => known(ledBy(node.id)), "number"],
+    [t("reassign.replicas"), (node) => known(hasMetadata() ? partitions().filter((each) => each.replicas.includes(node.id)).length : null), "number"],
     [t("brokers.directories"), (node) => known(described(node), directoriesOf), "number"],
     [t("topics.size"), (node) => known(described(node), (each) => bytes(sizeOf(each.directories.flatMap((directory) => directory.replicas).filter((replica) => !isInternal(replica.topic))))), "number"],
   ];

@@ -3,10 +3,11 @@
 import { command, tool } from "../commands.js";
 import { confirmAction } from "../dialogs.js";
 import { h, show } from "../dom.js";
+import { lagOf, lagView, topicsOf } from "../lag.js";
 import { resetOffsets } from "../offset_reset.js";
-import { action, actions, card, contains, dataView, empty, filterField, groupLink, partitionLink, polled, table, tag, topicLink } from "../parts.js";
+import { action, actions, card, contains, dataView, empty, failureText, filterField, groupLink, partitionLink, polled, table, tag, topicLink } from "../parts.js";
 import { follow, live, post } from "../server.js";
-import { duration, known, number, t } from "../texts.js";
+import { duration, known, t } from "../texts.js";
 
 const POLL_INTERVAL_MS = 1500;
 
@@ -18,26 +19,23 @@ function stateTag(state) {
   return tag(state, state === "Stable" ? "good" : state === "Empty" ? "" : "warn");
 }
 
-function lagOf(lag) {
-  return h("span", { class: lag ? "warn" : null }, known(lag));
-}
-
 function openAll(root) {
   let text = "";
   const columns = [
     [t("groups.group"), (each) => groupLink(each.name), "full name"],
     [t("groups.state"), (each) => stateTag(each.state)],
     [t("groups.protocol"), (each) => each.protocol],
-    [t("groups.lag"), (each) => lagOf(Object.keys(each.lag).length ? Object.values(each.lag).reduce((sum, lag) => sum + lag) : null), "number"],
-    [t("topics.name"), (each) => Object.keys(each.lag).map((topic) => h("span", { class: "reader" }, topicLink(topic))), "full"],
+    [t("groups.lag"), (each) => lagView(lagOf(each)), "number"],
+    [t("topics.name"), (each) => topicsOf(each).map((topic) => h("span", { class: "reader" }, topicLink(topic))), "full"],
   ];
   const list = (groups) => {
     const all = Object.entries(groups).sort().map(([name, group]) => ({ name, ...group }));
     const shown = all.filter((each) => contains(each.name, text));
-    return shown.length ? table(columns, shown, (each) => each.name) : empty(all.length ? t("shell.noMatch") : t("groups.none"));
+    const nothing = all.length ? empty(t("shell.noMatch")) : !live.groupsIncomplete && empty(t("groups.none"));
+    return [h("div", null, live.groupsIncomplete && failureText(t("groups.incomplete"))), shown.length ? table(columns, shown, (each) => each.name) : nothing];
   };
   const draw = () => show(root, card(t("groups.name"), filterField(text, (value) => { text = value; draw(); }), dataView(live.groups, live.groupsFailure, list)));
-  return follow(["groups", "groupsFailure"], draw);
+  return follow(["groups", "groupsFailure", "groupsIncomplete"], draw);
 }
 
 function openOne(root, name) {
@@ -68,7 +66,7 @@ function partitions(group, reset) {
     [t("topics.partition"), (each) => partitionLink(each.topic, each.partition), "full"],
     [t("groups.committed"), (each) => known(each.committed), "number"],
     [t("topics.end"), (each) => known(each.end), "number"],
-    [t("groups.lag"), (each) => lagOf(each.lag), "number"],
+    [t("groups.lag"), (each) => lagView({ value: each.lag }), "number"],
     [t("groups.late"), (each) => (each.since > 0 ? duration(Date.now() - each.since) : each.lag === 0 ? duration(0) : known(null)), "number"],
     [t("groups.member"), (each) => h("span", { class: "quiet" }, each.member || t("groups.nobody")), "name"],
     !isShared(group) && actions((each) => action(t("groups.resetOne"), () => reset(each), "quiet")),

@@ -5,10 +5,10 @@ import { command } from "../commands.js";
 import { h, show } from "../dom.js";
 import { faultButtons, hasNetworkFault } from "../fault_bar.js";
 import { faultCommand, injectFault } from "../faults.js";
-import { PARTITION_LEVELS, countStates, health, isInternal, nodeColour, partitions } from "../health.js";
+import { PARTITION_LEVELS, countStates, hasMetadata, health, isInternal, ledBy, nodeColour, partitions } from "../health.js";
 import { action, attempt, card, chip, empty, figure, loading, partitionLink, replicaChips } from "../parts.js";
 import { follow, live, post } from "../server.js";
-import { bytes, clock, known, listed, number, rounded, t } from "../texts.js";
+import { atLeast, bytes, clock, known, listed, number, rounded, t } from "../texts.js";
 
 const MAP_LIMIT = 60;
 
@@ -35,12 +35,11 @@ function node(each) {
   const { quorum } = live.nodes;
   const leads = quorum.leader === each.id;
   const isVoter = leads || each.id in quorum.ends;
-  const led = partitions().filter((partition) => partition.leader === each.id && partition.state !== "offline").length;
   return h(
     "article",
     { key: each.id, class: `node ${each.state}`, style: { "--node": nodeColour(each.id) } },
     h("header", null, h("a", { href: `#/brokers/${each.id}` }, h("b", null, t("node.title", { id: each.id }))), h("span", { class: each.state === "up" ? "good" : "bad" }, t(`node.${each.state}`))),
-    h("dl", null, isVoter && [h("dt", null, t("node.quorum")), h("dd", null, leads ? t("node.quorumLeader", { epoch: quorum.epoch }) : each.answers ? t("node.quorumFollower") : "–")], h("dt", null, t("node.address")), h("dd", { class: "mono" }, each.address), h("dt", null, t("node.leads")), h("dd", null, t("count.partitions", { count: led }))),
+    h("dl", null, isVoter && [h("dt", null, t("node.quorum")), h("dd", null, leads ? t("node.quorumLeader", { epoch: quorum.epoch }) : each.answers ? t("node.quorumFollower") : "–")], h("dt", null, t("node.address")), h("dd", { class: "mono" }, each.address), h("dt", null, t("node.leads")), h("dd", null, known(ledBy(each.id), (count) => t("count.partitions", { count })))),
     h("p", { class: "warn" }, each.cut.length > 0 && `${t("node.cutFrom", { nodes: listed(each.cut) })} `, each.late.length > 0 && t("node.lateTo", { nodes: listed(each.late) })),
     h("footer", null, faultButtons(each)),
   );
@@ -58,6 +57,7 @@ function unhealthyFirst() {
 
 function map() {
   const all = unhealthyFirst();
+  if (!hasMetadata()) return card(t("overview.partitions"), null, empty(t("health.noMetadata")));
   if (!all.length) return card(t("overview.partitions"), null, empty(t("overview.noTopics"), " ", h("a", { href: "#/topics" }, t("topics.create"))));
   const shown = all.slice(0, MAP_LIMIT);
   const counts = countStates(all);
@@ -120,13 +120,14 @@ function load() {
 
 function traffic() {
   const volumes = Object.entries(live.volumes || {}).filter(([name]) => !isInternal(name)).map(([, volume]) => volume);
-  const total = (name) => (live.volumes && volumes.length === new Set(partitions().map((each) => each.topic)).size ? volumes.reduce((sum, each) => sum + (each[name] ?? 0), 0) : null);
+  const isKnown = hasMetadata() && live.volumes && volumes.length === new Set(partitions().map((each) => each.topic)).size;
+  const total = (name, missing, format) => atLeast(isKnown ? volumes.reduce((sum, each) => sum + each[name], 0) : null, volumes.some((each) => each[name] === null || each[missing]), format);
   const points = live.rates || [];
   return h(
     "section",
     { class: "card" },
     h("h2", null, t("overview.traffic")),
-    h("dl", { class: "figures" }, figure(t("overview.rate"), known(points.at(-1)?.[1], rounded)), figure(t("overview.records"), `${total("unavailable") ? "≥ " : ""}${known(total("records"))}`), figure(t("overview.size"), known(total("bytes"), bytes))),
+    h("dl", { class: "figures" }, figure(t("overview.rate"), total("rate", "unavailable", rounded)), figure(t("overview.records"), total("records", "unavailable")), figure(t("overview.size"), total("bytes", "unmeasuredReplicas", bytes))),
     h("div", { class: "chart", foreign: true, drawn: (box) => chart(box, points) }),
     latencies(),
   );

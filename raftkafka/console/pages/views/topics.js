@@ -2,12 +2,13 @@
 
 import { command, tool } from "../commands.js";
 import { afterFrame, h, show } from "../dom.js";
-import { PARTITION_LEVELS, isInternal, partitionsOf, topicExists } from "../health.js";
+import { PARTITION_LEVELS, hasMetadata, isInternal, partitionsOf, topicExists } from "../health.js";
+import { lagOf, topicsOf } from "../lag.js";
 import { messages } from "../messages.js";
 import { action, actions, card, contains, empty, failureText, filterField, groupLink, loading, polled, replicaChips, table, tabs, tag, topicLink } from "../parts.js";
 import { follow, live } from "../server.js";
 import { settings } from "../settings.js";
-import { bytes, known, listed, number, rounded, t } from "../texts.js";
+import { atLeast, bytes, known, listed, number, rounded, t } from "../texts.js";
 import { addPartitions, cancelReassignment, createTopic, deleteRecords, deleteTopic, moveLeader, reassign } from "../topic_dialogs.js";
 
 const FIRST_ROWS = 40; // Enough to fill the screen. The remaining rows are added after the first paint.
@@ -30,9 +31,9 @@ function openAll(root) {
       filterField(text, (value) => { text = value; draw(); }),
       action(t("topics.create"), createTopic, "primary"),
     ];
-    show(root, card(t("topics.name"), controls, !live.topics ? loading() : shown.length ? [topicTable(shown.slice(0, rows)), h("p", { class: "hint" }, t("topics.counted"))] : empty(all.length ? t("shell.noMatch") : t("overview.noTopics"))));
+    show(root, card(t("topics.name"), controls, !live.topics ? loading() : shown.length ? [topicTable(shown.slice(0, rows)), h("p", { class: "hint" }, t("topics.counted"), live.groupsIncomplete && ` ${t("groups.incomplete")}`)] : empty(all.length ? t("shell.noMatch") : hasMetadata() ? t("overview.noTopics") : t("health.noMetadata"))));
   };
-  const end = follow(["topics", "volumes", "groups"], draw);
+  const end = follow(["nodes", "topics", "volumes", "groups", "groupsFailure", "groupsIncomplete"], draw);
   afterFrame(() => {
     rows = Infinity;
     if (root.isConnected) draw();
@@ -47,10 +48,9 @@ function topicTable(names) {
       [t("topics.topic"), ({ name, all }) => [topicLink(name), stateTags(all)], "full name"],
       [t("topics.partitions"), ({ all }) => number(all.length), "number"],
       [t("reassign.replicas"), ({ all }) => number(Math.max(...all.map((each) => each.replicas.length))), "number"],
-      // The records of a partition without a leader cannot be counted.
-      [t("topics.records"), ({ volume }) => known(volume, (each) => `${each.unavailable ? "≥ " : ""}${number(each.records)}`), "number"],
-      [t("topics.size"), ({ volume }) => known(volume?.bytes, bytes), "number"],
-      [t("topics.rate"), ({ volume }) => known(volume?.rate, rounded), "number"],
+      [t("topics.records"), ({ volume }) => atLeast(volume?.records, volume?.unavailable), "number"],
+      [t("topics.size"), ({ volume }) => atLeast(volume?.bytes, volume?.unmeasuredReplicas, bytes), "number"],
+      [t("topics.rate"), ({ volume }) => atLeast(volume?.rate, volume?.unavailable, rounded), "number"],
       [t("topics.readers"), ({ name }) => readersOf(name), "full"],
     ],
     rows,
@@ -68,15 +68,18 @@ function stateTags(all) {
 
 /** Shows the groups that have committed offsets for a topic, with their lag. */
 function readersOf(topic) {
-  const groups = Object.entries(live.groups || {}).filter(([, group]) => Object.hasOwn(group.lag, topic));
-  return groups.map(([name, { lag }]) => h("span", { key: name, class: "reader" }, groupLink(name), h("span", { class: lag[topic] ? "warn" : "quiet" }, ` ${t("topics.behind", { count: lag[topic] })}`)));
+  const groups = Object.entries(live.groups || {}).filter(([, group]) => topicsOf(group).includes(topic));
+  return groups.map(([name, group]) => {
+    const { value, isIncomplete } = live.groupsFailure ? {} : lagOf(group, [topic]);
+    return h("span", { key: name, class: "reader" }, groupLink(name), h("span", { class: value ? "warn" : "quiet" }, ` ${t("topics.behind", { count: atLeast(value, isIncomplete) })}`));
+  });
 }
 
 function openOne(root, name, tab) {
   const draw = () => {
     const controls = topicExists(name) && [action(t("topics.enlarge"), () => addPartitions(name)), action(t("records.delete"), () => deleteRecords(name, () => content.refresh?.())), action(t("topics.delete"), () => deleteTopic(name))];
     const links = tabs(`#/topics/${encodeURIComponent(name)}`, [["partitions", t("topics.partitions")], ["messages", t("topics.messages")], ["settings", t("topics.settings")]], tab);
-    show(root, card([h("a", { href: "#/topics" }, t("topics.name")), " / ", name], controls, links, !live.topics ? loading() : topicExists(name) ? content.view() : empty(t("topics.gone"))));
+    show(root, card([h("a", { href: "#/topics" }, t("topics.name")), " / ", name], controls, links, !live.topics ? loading() : topicExists(name) ? content.view() : empty(hasMetadata() ? t("topics.gone") : t("health.noMetadata"))));
   };
   const content = TABS[tab](name, draw);
   const end = follow(["nodes", "topics"], draw);

@@ -23,10 +23,10 @@ export function open(root) {
   return source.end;
 }
 
-function openTransactions({ open: all, now, offline }) {
+function openTransactions({ open: all, now, incomplete }) {
   return [
-    offline > 0 && failureText(t("transactions.incomplete")),
-    all.length ? [h("p", { class: "quiet" }, t("transactions.what")), all.map((each) => transaction(each, now))] : empty(t("transactions.none")),
+    incomplete && failureText(t("transactions.incomplete")),
+    all.length ? [h("p", { class: "quiet" }, t("transactions.what")), all.map((each) => transaction(each, now))] : !incomplete && empty(t("transactions.none")),
     command(tool("kafka-transactions", "list")),
   ];
 }
@@ -46,9 +46,9 @@ function transaction(each, now) {
   );
 }
 
-function producers({ producers: all, producerCount }, text) {
+function producers({ producers: all, producerCount, incomplete }, text) {
   const shown = all.filter((each) => contains(`${each.producer} ${each.id ?? ""} ${each.topic}-${each.partition}`, text));
-  if (!shown.length) return empty(all.length ? t("shell.noMatch") : t("transactions.noProducers"));
+  if (!shown.length) return empty(all.length ? t("shell.noMatch") : incomplete ? t("transactions.incomplete") : t("transactions.noProducers"));
   const columns = [
     [t("topics.partition"), (each) => partitionLink(each.topic, each.partition), "full"],
     [t("transactions.producer"), (each) => each.producer, "number"],

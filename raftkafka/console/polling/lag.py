@@ -1,0 +1,129 @@
+"""Measures consumer lag, in records and in time.
+
+Invariants
+- The lag of all groups is polled only while a page is open, and a slow round is followed by a longer pause.
+- A lag that cannot be measured is None, and a sum that lacks a partition is marked as incomplete.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping
+from typing import Any
+
+import trio
+
+from raftkafka.base.errors import PeerError
+from raftkafka.base.ids import TopicPartition
+from raftkafka.client.cluster import ClusterClient
+from raftkafka.client.connection import RequestFailed
+from raftkafka.client.fetching import read
+from raftkafka.console.coordinators import list_groups
+from raftkafka.console.polling.live_state import LiveState
+from raftkafka.console.polling.topic_stats import MAX_PAUSE_S, log_offsets
+from raftkafka.console.target import Target
+from raftkafka.tools.consumer_groups.failure import CommandFailed
+from raftkafka.tools.consumer_groups.groups import committed_offsets
+from raftkafka.tools.consumer_groups.log_offsets import LATEST
+from raftkafka.tools.errors import ToolError
+from raftkafka.tools.share_groups.describing import group_offsets
+
+CLASSIC, CONSUMER, SHARE = "classic", "consumer", "share"
+"""Kafka's names for the group protocols."""
+INTERVAL_S = 2.0
+_PAUSE_FACTOR = 25
+_RETRY_S = 1.0
+_PEEK_BYTES = 16 << 10
+
+
+class LagPoller:
+    """Publishes the state and the per-topic lag of every group as the subject `groups`."""
+
+    def __init__(self, target: Target, live_state: LiveState) -> None:
+        self.total: int | None = None
+        """The lag of all groups together, if all of it is known."""
+        self._target = target
+        self._live_state = live_state
+
+    async def run(self) -> None:
+        """Polls the groups until it is cancelled."""
+        while True:
+            self.total = None
+            try:
+                async with self._target.client() as cluster:
+                    await self._poll(cluster)
+            except (RequestFailed, PeerError, CommandFailed, ToolError) as error:
+                self.total = None
+                self._live_state.put("groupsFailure", str(error).rpartition("Exception: ")[2])
+                await trio.sleep(_RETRY_S)
+
+    async def _poll(self, cluster: ClusterClient) -> None:
+        """Polls until something is missing. A new client then chooses its brokers again."""
+        while True:
+            began = trio.current_time()
+            groups, has_all_groups = await lags(cluster)
+            is_complete = has_all_groups and not any(group["incomplete"] for group in groups.values())
+            self.total = sum(sum(group["lag"].values()) for group in groups.values()) if is_complete else None
+            self._live_state.put("groupsIncomplete", not has_all_groups)
+            self._live_state.put("groups", groups)
+            self._live_state.put("groupsFailure", "")
+            await trio.sleep(max(INTERVAL_S, min(MAX_PAUSE_S, _PAUSE_FACTOR * (trio.current_time() - began))))
+            if not is_complete:
+                return
+
+
+def lag_of(committed: int | None, end: int | None) -> int | None:
+    """Returns the lag of one partition in records. A commit may be newer than the end offset that was requested before it."""
+    return None if committed is None or end is None else max(0, end - committed)
+
+
+async def lags(cluster: ClusterClient) -> tuple[dict[str, Any], bool]:
+    """Returns `{group: {state, protocol, lag: {topic: records}, incomplete: [topic]}}`, and whether that has all groups."""
+    listed = await list_groups(cluster)
+    committed = {group.group_id: await committed_offsets(cluster, group.group_id) for group in listed.consumer}
+    ends = await log_offsets(cluster, sorted({partition for offsets in committed.values() for partition in offsets}), LATEST)
+    found: dict[str, Any] = {}
+    for group in listed.consumer:
+        rows = [(partition.topic, lag_of(each.offset, ends.get(partition))) for partition, each in committed[group.group_id].items()]
+        found[group.group_id] = _summary(group.group_state, group.group_type.lower() or CLASSIC, rows)
+    for group in listed.share:
+        topics = (await group_offsets(cluster, group.group_id)).topics
+        rows = [(topic.topic_name, each.lag if each.lag >= 0 else None) for topic in topics for each in topic.partitions]
+        found[group.group_id] = _summary(group.group_state, SHARE, rows)
+    return found, listed.is_complete
+
+
+def _summary(state: str, protocol: str, rows: list[tuple[str, int | None]]) -> dict[str, Any]:
+    by_topic: dict[str, int] = {}
+    for topic, lag in rows:
+        if lag is not None:
+            by_topic[topic] = by_topic.get(topic, 0) + lag
+    return {"state": state, "protocol": protocol, "lag": by_topic, "incomplete": sorted({topic for topic, lag in rows if lag is None})}
+
+
+async def oldest_unread(cluster: ClusterClient, behind: Mapping[TopicPartition, int]) -> dict[TopicPartition, int | None]:
+    """Returns the timestamp of the first unconsumed record of each partition, given the committed offsets of the partitions that have lag.
+
+    It is None if only transaction markers are left. A partition that cannot be fetched is omitted.
+    """
+    times: dict[TopicPartition, int | None] = {}
+    if not behind:
+        return times
+    metadata = await cluster.metadata(sorted({each.topic for each in behind}))
+    for topic in metadata.topics:
+        by_leader: dict[int, dict[TopicPartition, int]] = {}
+        for each in topic.partitions:
+            partition = TopicPartition(topic.name or "", each.partition_index)
+            if partition in behind and each.leader_id >= 0:
+                by_leader.setdefault(each.leader_id, {})[partition] = behind[partition]
+        for leader_id, wanted in by_leader.items():
+            with contextlib.suppress(RequestFailed):
+                while wanted:  # a fetch returns only one batch that exceeds the size limit, so several fetches may be needed
+                    response = await read(cluster, leader_id, topic.topic_id, wanted, partition_bytes=_PEEK_BYTES)
+                    times |= {partition: fetched.records[0].timestamp for partition, fetched in response.items() if fetched.records}
+                    left = {partition: fetched.next_offset for partition, fetched in response.items() if not fetched.records}
+                    if left == wanted:
+                        times |= dict.fromkeys(left)
+                        break
+                    wanted = left
+    return times

@@ -1,0 +1,165 @@
+"""Starts a new console under each fault, and checks that its routes and pages show what a real client would find."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import json
+import re
+import subprocess
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+import trio
+from starlette.applications import Starlette
+
+from raftkafka.base.program import program
+from raftkafka.cluster.waiting import wait_until
+from raftkafka.console.app import application
+from raftkafka.console.console import Console
+from raftkafka.console.target import Target
+from tests.console.browser import NAME, NEEDS_BROWSER, Running, expect, row_of, running_cluster
+
+pytestmark = [*NEEDS_BROWSER, pytest.mark.long]
+
+GROUPS = ("reader-a", "reader-b", "reader-c")
+FAULTS = {
+    "isolate": ("partition --from 1", "heal"),
+    "drop inbound": ("partition --from 2,3 --to 1 --one-way", "heal"),
+    "pause": ("pause --node 1", "resume --node 1"),
+    "kill": ("kill --node 1", "start --node 1"),
+}
+"""Each fault hits node 1, which a new console asks first."""
+OTHER_ROUTES = ("brokers", "balance", "acls", "users", "quotas", "settings?kind=topic&name=orders", "settings?kind=broker&name=2")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
+    """Each of the three partitions of `orders` has two records, and each group has consumed one of them."""
+    with running_cluster(tmp_path_factory.mktemp("clusters"), "--set", "offsets.topic.num.partitions=3") as running:
+        running.create_topic("orders", partitions=3, replica_assignment=[[1, 2, 3], [2, 3, 1], [3, 1, 2]])
+        running.create_topic("written")
+        for partition in range(3):
+            running.produce("orders", b"old", b"new", partition=partition)
+        for group in GROUPS:
+            running.commit(group, "orders", dict.fromkeys(range(3), 1))
+        yield running
+
+
+@pytest.fixture(autouse=True)
+def home(cluster: Running, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("RAFTKAFKA_HOME", str(cluster.home))
+
+
+async def call(app: Starlette, path: str, body: object = None) -> tuple[int, str]:
+    """Sends a GET, or a POST if there is a body, and returns the status and the text of the response."""
+    path, _, query = path.partition("?")
+    scope = {"type": "http", "method": "GET" if body is None else "POST", "path": path, "query_string": query.encode(), "headers": []}
+    sent: list[Any] = []
+
+    async def receive() -> Any:
+        return {"type": "http.request", "body": json.dumps(body).encode()}
+
+    async def send(message: Any) -> None:
+        sent.append(message)
+
+    await app(scope, receive, send)
+    return sent[0]["status"], b"".join(each["body"] for each in sent[1:]).decode()
+
+
+def cold(path: str, body: object = None, *, bootstrap: str = "") -> str:
+    """Returns the successful response of a console that knows nothing about the cluster yet."""
+    status, text = trio.run(call, application(Console(Target(bootstrap=bootstrap) if bootstrap else Target(name=NAME))), path, body)
+    assert status == 200, f"{path}: {text}"
+    return text
+
+
+def samples(metrics: str, name: str) -> list[str]:
+    return re.findall(rf"(?m)^kafka_{name}{{.*}} (\S+)$", metrics)
+
+
+def leaders(cluster: Running, node_id: int = 2) -> list[tuple[int, int]]:
+    """Returns the leader and the size of the ISR of every partition, according to one node."""
+    metrics = cold("/metrics", bootstrap=cluster.bootstrap.split(",")[node_id - 1])
+    columns = (map(int, samples(metrics, f"topic_partition_{name}")) for name in ("leader", "in_sync_replica"))
+    return list(zip(*columns, strict=True))
+
+
+def wait_until_healthy(cluster: Running) -> None:
+    wait_until(lambda: all(in_sync == 3 for _, in_sync in leaders(cluster)), what="full ISRs")
+
+
+@contextlib.contextmanager
+def injected(cluster: Running, *commands: str) -> Iterator[None]:
+    """Runs the first half of the commands now, and the second half at the end of the block."""
+    wait_until_healthy(cluster)
+    for command in commands[: len(commands) // 2]:
+        cluster.command(*command.split())
+    try:
+        yield
+    finally:
+        for command in commands[len(commands) // 2 :]:
+            cluster.command(*command.split())
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+def test_every_route_works_without_one_node(cluster: Running, fault: str) -> None:
+    with injected(cluster, *FAULTS[fault]):
+        wait_until(lambda: all(leader > 1 and in_sync == 2 for leader, in_sync in leaders(cluster)), what="new leaders")
+        # The only bootstrap server of an external cluster may be the isolated node. A paused one cannot be recognised by its process.
+        bootstrap = cluster.bootstrap.split(",")[0] if FAULTS[fault][1] == "heal" else cluster.bootstrap
+        for get in (cold, functools.partial(cold, bootstrap=bootstrap)):
+            assert samples(get("/metrics"), "consumergroup_lag_sum") == ["3"] * len(GROUPS)
+        assert len(json.loads(cold("/api/messages?topic=orders"))["records"]) == 6
+        assert [each["end"] for each in json.loads(cold("/api/topic?name=orders"))["partitions"].values()] == [2, 2, 2]
+        for group in GROUPS:
+            assert [each["lag"] for each in json.loads(cold(f"/api/group?name={group}"))["partitions"]] == [1, 1, 1]
+        assert json.loads(cold("/api/transactions"))["incomplete"] is False
+        for route in OTHER_ROUTES:
+            cold(f"/api/{route}")
+        cold("/api/messages", {"topic": "written", "value": fault})
+        cold("/api/groups/reset", {"group": GROUPS[0], "to": "to-current", "execute": True})
+        cold("/api/settings", {"kind": "topic", "name": "written", "setting": "retention.ms", "value": "3600000"})
+
+
+def test_leader_that_clients_cannot_reach_makes_only_its_own_numbers_unknown(cluster: Running, page: Any) -> None:
+    wait_until_healthy(cluster)
+    for partition in range(3):
+        for topic in ("orders", "__consumer_offsets"):
+            cold("/api/lead", {"topic": topic, "partition": partition, "node": partition + 1})
+    command = program("cluster", "inject", "--name", NAME, "--time", "600", "isolate-clients n1")
+    with subprocess.Popen(command, env=cluster.environment, stdout=subprocess.DEVNULL) as injector:
+        try:
+            page.goto("/#/groups")
+            expect(page.locator("#view .failure")).to_have_text(re.compile("^Some group coordinators are unavailable"))
+            expect(page.locator("td.number")).to_have_text(["≥ 2", "≥ 2"])
+            metrics = cold("/metrics")
+            assert (samples(metrics, "consumergroup_lag"), samples(metrics, "consumergroup_lag_sum")) == (["1"] * 4, [])
+            page.locator("td a").first.click()
+            expect(page.locator('td[data-label="Lag (records)"]')).to_have_text(["–", "1", "1"])
+            assert json.loads(cold("/api/transactions"))["incomplete"] is True
+        finally:
+            injector.terminate()
+
+
+def test_pages_say_what_is_unknown_when_two_nodes_and_then_all_are_down(cluster: Running, page: Any) -> None:
+    page.goto("about:blank")
+    with injected(cluster, "kill --node 1", "kill --node 2", "start --node 1", "start --node 2"):
+        page.goto("/#/groups")
+        expect(page.locator("#view .failure")).to_have_text(re.compile("^Some group coordinators are unavailable"))
+        expect(page.locator("#view")).not_to_contain_text("There are no consumer groups")
+        page.goto("/#/topics")
+        expect(row_of(page, "orders").locator('[data-label="Size"]')).to_contain_text("≥")
+        expect(row_of(page, "orders").locator('[data-label="Records"]')).to_have_text(re.compile("^(–|≥ [246])$"))
+        expect(row_of(page, "orders").locator('[data-label="Records/s"]')).to_have_text("–")
+        page.goto("/#/brokers")
+        expect(page.locator('td[data-label="Leaders"]')).to_have_text(["0", "0", "0"])
+        assert samples(cold("/metrics"), "topic_partitions")
+
+        cluster.command("kill", "--node", "3")
+        with cluster.console() as address:
+            page.goto(f"{address}/#/topics")
+            expect(page.locator("#view .empty")).to_contain_text("The topics are unknown")
+            page.goto("about:blank")
+        cluster.command("start", "--node", "3")

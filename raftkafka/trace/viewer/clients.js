@@ -36,7 +36,7 @@ function clientsOf(subject) {
 /** Returns the clients of a partition at a time: [{name, isProducer, lines}]. A line is [text, "good" | "bad" | ""]. */
 function clientsAt(subject, at) {
   return clientsOf(subject).flatMap(({ name, isProducer, messages, events }) => {
-    const seen = messages.slice(0, lowerBound(messages.length, (place) => messages[place].known, at + 1));
+    const seen = messages.slice(0, lowerBound(messages.length, (place) => messages[place].known, at + 1)).filter(accountedFor(subject, at));
     if (model.isSampled && !(at - seen.at(-1)?.known < SILENT_US)) return []; // A real client that has been silent for this long has probably exited.
     const first = Math.min(messages[0]?.known ?? Infinity, events[0]?.at ?? Infinity);
     if (!isProducer && first > at + STARTS_SOON_US) return []; // For example, the consumer that reads the log back at the end of a run.

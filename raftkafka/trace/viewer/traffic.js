@@ -14,6 +14,25 @@ function partAbout(text, subject) {
   return part?.slice(subject.length + 1) ?? null;
 }
 
+/** Returns a function that says whether the logs that are drawn at a time account for a message.
+ *
+ * A real node reports each message with its exact time, but its logs only at intervals. A message that names offsets beyond the last
+ * report is shown only from the next report on. Otherwise an acknowledged record would seem to be in no log. */
+function accountedFor(subject, at) {
+  if (!model.isSampled) return () => true;
+  const states = new Map(model.nodes.map((name) => [name, model.stateAt(subject, name, at)]));
+  return (message) => {
+    const state = states.get(states.has(message.from) ? message.from : message.to);
+    if (state && state.time >= message.at) return true;
+    const part = message.kind === "raft" ? message.text : partAbout(message.text, subject) ?? "";
+    const [, last, next] = /(?:^at |^\d+\.\.|\bentry |\bentries \d+\.\.)(\d+)|^from (\d+)/.exec(part) ?? [];
+    const end = last === undefined ? Number(next ?? 0) : Number(last) + 1;
+    const isWithClient = !states.has(message.from) || !states.has(message.to); // A client learns only of committed records.
+    const committed = Math.max(isWithClient ? end : 0, Number(/\bhw (\d+)/.exec(part)?.[1] ?? 0));
+    return end <= (state?.end ?? 0) && committed <= (state?.highWatermark ?? 0);
+  };
+}
+
 /** Returns whether a message is about the log, and is selected by a list of message kinds and names. */
 function isSelected(message, subject, selection) {
   const isNamed = selection.includes(message.name);
@@ -84,9 +103,10 @@ function trafficAt(scene, selection) {
   const { at, subject } = scene;
   const from = at - (model.isSampled ? SAMPLED_SHOWN_US : SHOWN_AFTER_ARRIVAL_US);
   const latest = new Map();
+  const isAccountedFor = accountedFor(subject, at);
   model.eachMessage(from, at, (index) => {
     const message = model.message(index);
-    if (Math.max(message.at, message.arrives) < from || !isSelected(message, subject, selection)) return;
+    if (Math.max(message.at, message.arrives) < from || !isSelected(message, subject, selection) || !isAccountedFor(message)) return;
     const isBetweenNodes = model.nodeIndex.has(message.from) && model.nodeIndex.has(message.to);
     const path = JSON.stringify(isBetweenNodes && hasLanesInBothDirections() ? [message.from, message.to] : [message.from, message.to, isBetweenNodes || message.kind].sort());
     const previous = latest.get(path);

@@ -102,15 +102,17 @@ def test_topic_and_group_commands(page: Any, terminal: Terminal) -> None:
     fill(page, Config="retention.ms", Value="-1")
     terminal.run_dialog()
     click(page, "Create topic")
-    fill(page, Topic="a-b")
+    fill(page, Topic="a-b", Partitions="1")
     submit(page)
     page.goto("/#/topics/a.b")
     expect(page.locator("h2")).to_have_text("Topics / a.b")
-    assert "retention.ms=-1" in terminal.run_shown("kafka-topics")
+    described = terminal.run_shown("kafka-topics")
+    assert "retention.ms=-1" in described and "a-b" not in described
     click(page, "Add partitions")
     fill(page, New="4")
     terminal.run_dialog()
     expect(page.locator(".chips")).to_have_count(4)
+    assert len(page.request.get("/api/topic?name=a-b").json()["partitions"]) == 1
 
     page.goto("/#/topics/a.b/messages")
     for value in ("first", "second"):
@@ -139,7 +141,8 @@ def test_topic_and_group_commands(page: Any, terminal: Terminal) -> None:
     fill(page, Reset_to="shift-by", Value="-1")
     click(page, "Preview")
     expect(dialog_of(page)).to_contain_text("--execute")
-    terminal.run_dialog()
+    assert page.request.post("/api/groups/reset", data={**new_group, "to": "to-earliest"}, headers=token).ok
+    terminal.run_dialog()  # commits what Preview has shown, although the offset that it shifted has changed
     expect(page.locator('td[data-label="Committed offset"]').first).to_have_text("1")
     click(page, "Delete group")
     assert "was successful" in terminal.run_dialog()
@@ -153,6 +156,30 @@ def test_topic_and_group_commands(page: Any, terminal: Terminal) -> None:
     terminal.run_dialog()
     page.goto("/#/topics")
     expect(page.get_by_role("link", name=re.compile("^a.b$"))).to_have_text(["a-b"])
+
+
+def test_command_selects_exactly_its_name_or_is_not_shown(page: Any, terminal: Terminal) -> None:
+    name = "a\tb\r\x1b[2J\u202e'c"
+    quoted, with_nul = page.evaluate(
+        """async (name) => {
+            const { tool } = await import("./commands.js");
+            return [name, "a\\0b"].map((each) => tool("kafka-consumer-groups", ["--group", each]));
+        }""",
+        name,
+    )
+    assert quoted.isascii() and quoted.isprintable() and with_nul is None
+    assert bytes.fromhex(terminal.run(f"printf %s {quoted.partition('--group')[2]} | od -An -tx1")) == name.encode()
+
+    # The tools would read these names as those of the ACL of `orders` and of the default quota.
+    acl = {"principal": "User:a", "type": "TOPIC", "name": " orders", "pattern": "LITERAL", "operation": "READ", "permission": "ALLOW"}
+    page.route("**/api/acls", lambda route: route.fulfill(json={"enabled": True, "acls": [{**acl, "host": "*"}]}))
+    page.route("**/api/quotas", lambda route: route.fulfill(json=[{"entity": {"client-id": ""}, "values": {"producer_byte_rate": 1}}]))
+    for tab in ("acls", "quotas"):
+        page.goto(f"/#/security/{tab}")
+        expect(page.locator(".tabs [aria-current]")).to_have_attribute("href", f"#/security/{tab}")
+        click(page, "Delete")
+        expect(dialog_of(page)).to_be_visible()
+        expect(dialog_of(page).locator(".command")).to_have_count(0)
 
 
 def test_config_commands(page: Any, terminal: Terminal) -> None:

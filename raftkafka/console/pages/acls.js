@@ -9,7 +9,8 @@ import { t } from "./texts.js";
 
 const CLUSTER_NAME = "kafka-cluster";
 const RESOURCE_OPTIONS = { TOPIC: "--topic", GROUP: "--group", TRANSACTIONAL_ID: "--transactional-id", DELEGATION_TOKEN: "--delegation-token", USER: "--user-principal" };
-const NEW_TYPES = ["TOPIC", "GROUP", "TRANSACTIONAL_ID", "CLUSTER"];
+const PREFIX_TYPES = ["TOPIC", "GROUP", "TRANSACTIONAL_ID"];
+const NEW_TYPES = [...PREFIX_TYPES, "CLUSTER"];
 
 export const acls = {
   path: "api/acls",
@@ -31,6 +32,8 @@ export const acls = {
 };
 
 function aclCommand(mode, { principal, permission, host, type, name, pattern }, operations) {
+  // The tool trims each name, and knows prefixes only for some types, so it would select another ACL.
+  if ([principal, host, name].some((each) => /^[\s\p{Cc}]|[\s\p{Cc}]$/u.test(each)) || (pattern !== "LITERAL" && !PREFIX_TYPES.includes(type))) return null;
   const side = permission.toLowerCase();
   const resource = type === "CLUSTER" ? "--cluster" : [RESOURCE_OPTIONS[type], name];
   // Apache Kafka's tool expects DescribeConfigs, not DESCRIBE_CONFIGS.

@@ -1,6 +1,6 @@
 // The dialog that resets the offsets of a consumer group. Apply commits exactly the offsets that Preview has shown.
 
-import { tool } from "./commands.js";
+import { tool, withInput } from "./commands.js";
 import { openDialog, wholeNumber } from "./dialogs.js";
 import { h } from "./dom.js";
 import { partitionsOf } from "./health.js";
@@ -20,6 +20,10 @@ export function resetOffsets(name, group, done, only) {
   const body = ({ to, value, topic, partitions }) => ({ group: name, to, value, topic, partitions });
   const scope = ({ topic, partitions }) => (!topic ? "--all-topics" : ["--topic", partitions.length === indexesOf(topic).length ? topic : `${topic}:${partitions}`]);
   const lacksPartitions = (values) => values.topic && !values.partitions.length;
+  const resetCommand = (...words) => tool("kafka-consumer-groups", "--reset-offsets", ["--group", name], ...words);
+  const previewCommand = (values) => resetCommand(scope(values), values.to in EXAMPLES ? [`--${values.to}`, values.value] : `--${values.to}`, "--dry-run");
+  // The options of the preview would give other offsets once the logs have grown or time has passed.
+  const applyCommand = () => plan.length > 0 && withInput(plan.map((each) => `${each.topic},${each.partition},${each.to}`), resetCommand(["--from-file", "/dev/stdin"], "--execute"));
   const columns = [
     [t("topics.partition"), (each) => partitionLink(each.topic, each.partition)],
     [t("groups.now"), (each) => known(each.from), "number"],
@@ -43,7 +47,7 @@ export function resetOffsets(name, group, done, only) {
         h("p", { class: "quiet" }, t(plan ? "groups.confirm" : "groups.dryRun")),
       ];
     },
-    equivalent: (values) => !lacksPartitions(values) && tool("kafka-consumer-groups", "--reset-offsets", ["--group", name], scope(values), values.to in EXAMPLES ? [`--${values.to}`, values.value] : `--${values.to}`, plan ? "--execute" : "--dry-run"),
+    equivalent: (values) => (plan ? applyCommand() : !lacksPartitions(values) && previewCommand(values)),
     secondary: {
       button: t("groups.preview"),
       act: async (values) => {

@@ -41,6 +41,7 @@ function valueText(key, value) {
 }
 
 function quotaCommand({ entity, values }) {
+  if (Object.values(entity).includes("")) return null; // The tool reads an empty name as the default entity.
   const names = typesOf(entity).flatMap((type) => [["--entity-type", TOOL_TYPES[type]], entity[type] === null ? "--entity-default" : ["--entity-name", entity[type]]]);
   const added = Object.entries(values).filter(([, value]) => value !== null).map((pair) => pair.join("="));
   const deleted = Object.keys(values).filter((key) => values[key] === null);

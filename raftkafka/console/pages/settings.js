@@ -33,8 +33,9 @@ export function settings(kind, name, draw) {
         h("p", { class: "hint" }, withUnit(setting.name, form.values.value)),
         kind === "broker" && form.select(t("settings.scope"), "target", [[name, t("brokers.title", { id: name })], ["", t("settings.allBrokers")]]),
       ],
-      equivalent: (values) => !setting.sensitive && setConfigCommand(entity(values.target), setting.name, values.value),
-      act: (values) => apply(setting, values.target, values.value),
+      equivalent: (values) => !setting.sensitive && setConfigCommand(entity(values.target), setting.name, values.value.trim()),
+      // kafka-configs trims a value, so the button does too.
+      act: (values) => apply(setting, values.target, setting.sensitive ? values.value : values.value.trim()),
     });
   const reset = (setting) => {
     const target = setting.own ? name : "";

@@ -1,6 +1,6 @@
 // The dialogs that change a topic or one of its partitions.
 
-import { tool, withInput } from "./commands.js";
+import { tool, topicCommand, withInput } from "./commands.js";
 import { openDialog, wholeNumber } from "./dialogs.js";
 import { h } from "./dom.js";
 import { partitionsOf } from "./health.js";
@@ -45,7 +45,7 @@ export function addPartitions(name) {
     values: { partitions: String(partitionsOf(name).length + 1) },
     button: t("topics.enlarge"),
     describe: (form) => [h("p", { class: "quiet" }, t("topics.enlarge.what")), form.input(t("topics.newCount"), "partitions", { ...wholeNumber(), autofocus: true })],
-    equivalent: (values) => tool("kafka-topics", "--alter", ["--topic", name], ["--partitions", values.partitions]),
+    equivalent: (values) => topicCommand("--alter", name, ["--partitions", values.partitions]),
     act: (values) => post("api/topics/enlarge", { name, partitions: values.partitions }),
   });
 }
@@ -58,8 +58,7 @@ export function deleteTopic(name) {
     dangerous: true,
     describe: (form) => [h("p", null, t("topics.delete.what", { name })), form.input(t("topics.repeat"), "repeated", { autofocus: true })],
     isReady: (values) => values.repeated === name,
-    // The tool reads the name as a regular expression, in which a full stop would also match other topics.
-    equivalent: () => tool("kafka-topics", "--delete", ["--topic", name.replaceAll(".", "\\.")]),
+    equivalent: () => topicCommand("--delete", name),
     act: async (values) => {
       await post("api/topics/delete", { name, repeated: values.repeated });
       location.hash = "#/topics";
@@ -85,7 +84,7 @@ export function deleteRecords(name, done) {
     equivalent: (values) => {
       const { partitions, offset } = request(values);
       const entries = partitions.map((index) => `{"topic":"${name}","partition":${index},"offset":${offset.replace(/^0+(?=\d)/, "")}}`);
-      return withInput(`{"version":1,"partitions":[${entries}]}`, tool("kafka-delete-records", ["--offset-json-file", "/dev/stdin"]));
+      return withInput([`{"version":1,"partitions":[${entries}]}`], tool("kafka-delete-records", ["--offset-json-file", "/dev/stdin"]));
     },
     act: async (values) => {
       await post("api/topics/delete-records", request(values));
@@ -97,7 +96,7 @@ export function deleteRecords(name, done) {
 
 function reassignCommand(mode, { topic, index }, replicas) {
   const plan = JSON.stringify({ version: 1, partitions: [{ topic, partition: index, replicas }] });
-  return withInput(plan, tool("kafka-reassign-partitions", ...mode, ["--reassignment-json-file", "/dev/stdin"]));
+  return withInput([plan], tool("kafka-reassign-partitions", ...mode, ["--reassignment-json-file", "/dev/stdin"]));
 }
 
 export function reassign(partition, done) {

@@ -1,6 +1,6 @@
 // The Topics view: the list of topics, and one topic with its partitions, messages and configs.
 
-import { command, tool } from "../commands.js";
+import { command, topicCommand } from "../commands.js";
 import { afterFrame, h, show } from "../dom.js";
 import { PARTITION_LEVELS, hasMetadata, isInternal, partitionsOf, topicExists } from "../health.js";
 import { lagOf, topicsOf } from "../lag.js";
@@ -115,7 +115,7 @@ function partitions(name, draw) {
   const view = () => [
     h("div", null, source.failure && failureText(source.failure)),
     table(columns, partitionsOf(name).map((each) => ({ ...each, ...(source.failure ? {} : source.data?.partitions[each.index]) })), (each) => each.index),
-    command(tool("kafka-topics", "--describe", ["--topic", name])),
+    command(topicCommand("--describe", name)),
   ];
   return { view, end: source.end, refresh: source.refresh };
 }

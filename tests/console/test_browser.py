@@ -112,6 +112,55 @@ def test_long_topic_name_does_not_hide_the_partition_number(page: playwright.Pag
     assert page.evaluate("document.documentElement.scrollWidth") == 400
 
 
+READING_ORDER = """(element) => {
+    const walker = document.createTreeWalker(element, NodeFilter.SHOW_TEXT), letters = [];
+    while (walker.nextNode())
+        for (let index = 0, node = walker.currentNode; index < node.length; index++) {
+            const range = new Range();
+            range.setStart(node, index);
+            range.setEnd(node, index + 1);
+            letters.push([range.getBoundingClientRect().left, node.data[index]]);
+        }
+    return letters.sort((a, b) => a[0] - b[0]).map((each) => each[1]).join("");
+}"""
+"""Returns the characters of an element on one line, from left to right."""
+LINE_COUNT = """(element) => {
+    const range = new Range();
+    range.selectNodeContents(element);
+    return new Set([...range.getClientRects()].map((box) => box.top)).size;
+}"""
+
+
+@pytest.mark.parametrize("group", ["a\u202eb", "c\u2069\u202ed", "\u05e9\u05dc\u05d5\u05dd"])
+def test_group_id_does_not_reorder_the_text_beside_it(page: playwright.Page, cluster: Running, group: str) -> None:
+    topic = f"bidi-{ord(group[0])}"
+    cluster.create_topic(topic)
+    cluster.produce(topic, *[b"x"] * 12)
+    cluster.commit(group, topic, {0: 0})
+    page.goto("/#/topics")
+    assert row_of(page, topic).locator(".reader").evaluate(READING_ORDER).endswith(" lag 12")
+    page.get_by_role("link", name=group).click()
+    click(page, "Delete group")
+    dialog_of(page).evaluate("(dialog) => dialog.style.whiteSpace = 'nowrap'")
+    assert dialog_of(page).locator("p").first.evaluate(READING_ORDER).endswith(" and its committed offsets will be deleted.")
+
+
+def test_many_or_long_names_do_not_squeeze_other_columns(page: playwright.Page, cluster: Running) -> None:
+    topics = ["shipments", "t" * 249]
+    for topic in topics:
+        cluster.create_topic(topic)
+    token = {"x-console-token": page.request.get("/api/session").json()["token"]}
+    for group in ("billing", "g" * 3_000, *(f"order-service-{index}" for index in range(12))):
+        reset = {"group": group, "to": "to-latest", "topic": topics[1], "execute": True}
+        assert page.request.post("/api/groups/reset", data=reset, headers=token).ok
+    for view, name in (("topics", "shipments"), ("groups", "billing")):
+        page.goto(f"/#/{view}")
+        page.locator(f".view.{view}").get_by_role("link", name="order-service-11").wait_for(state="attached")
+        assert page.get_by_role("link", name=name, exact=True).evaluate(LINE_COUNT) == 1
+        assert page.locator(".wide").evaluate("(box) => box.scrollWidth - box.clientWidth") == 0
+        assert page.evaluate("Math.max(...[...document.querySelectorAll('tr')].map((row) => row.offsetHeight))") < 200
+
+
 def test_page_shows_a_loading_state_and_remembers_the_language(page: playwright.Page) -> None:
     page.route("**/api/live", lambda route: None)  # the request stays unanswered
     page.goto("/?lang=en#/topics")

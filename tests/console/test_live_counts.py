@@ -10,7 +10,7 @@ import trio
 
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.console.polling.watcher import Snapshot
-from raftkafka.console.routes.trace import _send_node_states
+from raftkafka.console.routes.trace import _send_node_states, _without_bidi_controls
 from tests.console.test_event_log import HEALTHY, node, partition
 
 ONE_DOWN = attrs.evolve(
@@ -30,3 +30,17 @@ async def test_live_view_counts_partitions_as_the_cluster_view_does(snapshot: Sn
         health = json.loads(await receive.receive())["health"]
         nursery.cancel_scope.cancel()
     assert health == {"under": under, "offline": offline, "internal": {"under": 0, "offline": 0}, "lag": 7}
+
+
+async def test_counts_are_unknown_until_a_node_has_listed_the_partitions() -> None:
+    send, receive = trio.open_memory_channel[str](0)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(_send_node_states, lambda: attrs.evolve(TWO_DOWN, partitions=(), has_metadata=False), lambda: None, send)
+        health = json.loads(await receive.receive())["health"]
+        nursery.cancel_scope.cancel()
+    assert (health["under"], health["offline"], health["lag"]) == (None, None, None)
+
+
+def test_client_id_cannot_reverse_a_line_of_the_trace() -> None:
+    line = json.dumps(["a\\\u202eb joins"], ensure_ascii=False)
+    assert json.loads(_without_bidi_controls(line)) == [r"a\\u202eb joins"]

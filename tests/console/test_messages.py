@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import Producer
 
 from raftkafka.console.records.formats import SHOWN_CHARACTERS
-from tests.console.browser import MARKUP, NEEDS_BROWSER, TIMEOUT_S, Running, click, expect, row_of
+from tests.console.browser import MARKUP, NEEDS_BROWSER, TIMEOUT_S, Running, click, expect, row_of, submit
 
 pytestmark = NEEDS_BROWSER
 
@@ -49,6 +49,20 @@ def test_json_and_binary_data_are_shown_exactly(page: Any, cluster: Running) -> 
         "value": value,
         "headers": [{"key": MARKUP, "value": "ff", "valueEncoding": "hex"}],
     }
+
+
+def test_header_values_are_produced_as_they_were_typed(page: Any, cluster: Running) -> None:
+    headers = {"accept": "text/html, a=b", " padded ": " x "}
+    cluster.create_topic("headed")
+    page.goto("/#/topics/headed/messages")
+    click(page, "Produce")
+    for name, value in headers.items():
+        click(page, "Add header")
+        page.get_by_label("Header name").last.fill(name)
+        page.get_by_label("Header value").last.fill(value)
+    submit(page)
+    expect(page.locator("td.of-value")).to_contain_text("2 headers")
+    assert {each["key"]: each["value"] for each in downloaded(page)[0]["headers"]} == headers
 
 
 def test_paging_and_download_cover_every_record_once(page: Any, cluster: Running) -> None:

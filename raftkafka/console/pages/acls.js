@@ -24,7 +24,7 @@ export const acls = {
       [t("acls.operation"), (each) => each.operation, "double"],
       [t("acls.type"), (each) => each.type, "full"],
       [t("acls.resource"), (each) => [h("span", { class: "mono" }, each.name), each.pattern === "PREFIXED" && tag(t("acls.prefix"))], "name double"],
-      [t("acls.host"), (each) => each.host],
+      [t("acls.host"), (each) => each.host, "name"],
       actions((each) => action(t("shell.delete"), () => remove(each, refresh), "quiet")),
     ];
     return [shown.length ? table(columns, shown, JSON.stringify) : empty(data.acls.length ? t("shell.noMatch") : t("acls.none")), command(tool("kafka-acls", "--list"))];

@@ -93,6 +93,13 @@ function formOf(values, changed) {
       return labelled(name, label, h("select", { onchange: choose }, optionsOf(options, values[name])));
     },
     checkbox: (label, name) => h("label", { key: name, class: "check" }, h("input", { type: "checkbox", checked: values[name], onchange: (event) => set(name, event.target.checked) }), label),
+    /** The value is a list of {name, value}, with one row of two fields for each. `properties` has those of the two fields. */
+    namedValues: (addLabel, name, properties) => {
+      const rows = values[name];
+      const input = (row, part) => h("input", { value: row[part], autocomplete: "off", "aria-label": properties[part].placeholder, oninput: (event) => set(name, rows.map((each) => (each === row ? { ...each, [part]: event.target.value } : each))), ...properties[part] });
+      const remove = (row) => h("button", { type: "button", class: "quiet", "aria-label": t("shell.delete"), onclick: () => set(name, rows.filter((each) => each !== row)) }, "×");
+      return h("div", { key: name }, rows.map((row) => h("div", { class: "named-value" }, input(row, "name"), input(row, "value"), remove(row))), h("button", { type: "button", onclick: () => set(name, [...rows, { name: "", value: "" }]) }, addLabel));
+    },
     /** The value is the list of the selected options, in the order in which they were selected. */
     checkboxes: (label, name, options, text = String) => {
       const toggle = (option) => set(name, values[name].includes(option) ? values[name].filter((each) => each !== option) : [...values[name], option]);

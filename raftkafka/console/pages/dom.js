@@ -1,11 +1,18 @@
 // A minimal virtual DOM. A view describes its elements as values, and `show` updates the page to match.
 //
-// Invariant: external data becomes a text node or an attribute value, never markup.
+// Invariants
+// - External data becomes a text node or an attribute value, never markup.
+// - A text never changes the direction of the text beside it.
+
+import { affectsDirection } from "./bidi.js";
+
+const ALONE = new Set(["bdi", "option", "pre"]); // The text of these elements has no neighbours.
 
 /** Describes an element. Properties that begin with `on` are listeners, `style` is an object, and `key` identifies an element among its siblings.
  * `drawn` is called with the element after each render. Children that are null or false are omitted. */
 export function h(tag, properties, ...children) {
-  return { tag, properties: properties || {}, children: children.flat(Infinity).filter((child) => child != null && child !== false) };
+  const isolate = (child) => (typeof child === "string" && !ALONE.has(tag) && affectsDirection(child) ? h("bdi", { dir: "ltr" }, child) : child);
+  return { tag, properties: properties || {}, children: children.flat(Infinity).filter((child) => child != null && child !== false).map(isolate) };
 }
 
 /** Updates an element's content to match the description. Existing elements are reused, which preserves focus, selection and scroll position. */

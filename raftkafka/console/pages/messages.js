@@ -140,17 +140,17 @@ function consumerCommand({ topic, from, at, partition, isolation }) {
 function write(topic, done) {
   openDialog({
     title: t("messages.write"),
-    values: { key: "", value: "", isTombstone: false, partition: "", headers: "" },
+    values: { key: "", value: "", isTombstone: false, partition: "", headers: [] },
     button: t("messages.write"),
     describe: (form) => [
       form.input(t("messages.column.key"), "key"),
       form.textarea(t("messages.column.value"), "value", { rows: 5, autofocus: true, disabled: form.values.isTombstone }),
       form.checkbox(t("messages.tombstone"), "isTombstone"),
-      form.input(t("messages.headers"), "headers", { placeholder: "trace=1, source=console" }),
+      form.namedValues(t("messages.addHeader"), "headers", { name: { placeholder: t("messages.headerName"), required: true }, value: { placeholder: t("messages.headerValue") } }),
       form.select(t("topics.partition"), "partition", [["", t("messages.byKey")], ...partitionsOf(topic).map(({ index }) => index)]),
     ],
     act: async (values) => {
-      const headers = values.headers.split(",").filter((each) => each.trim()).map((each) => { const [name, ...rest] = each.split("="); return [name.trim(), rest.join("=")]; });
+      const headers = values.headers.map(({ name, value }) => [name, value]);
       const { partition, offset } = await post("api/messages", { topic, key: values.key || null, value: values.isTombstone ? null : values.value, partition: values.partition, headers });
       note(t("messages.written", { partition: number(partition), offset: number(offset) }));
       done();

@@ -15,9 +15,12 @@ export function tabs(place, all, current) {
   return h("nav", { class: "tabs" }, all.map(([name, text]) => h("a", { href: `${place}/${name}`, "aria-current": name === current ? "page" : null }, text)));
 }
 
-/** Returns a table. A column is [heading, cell(row), class]. On a narrow screen each row becomes a block with labelled values. */
+/** Returns a table. A column is [heading, cell(row), class]. On a narrow screen each row becomes a block with labelled values.
+ *
+ * A column with users' text needs the class `name`, which limits the room that it takes from the other columns. */
 export function table(columns, rows, keyOf = () => null) {
   const shown = columns.filter(Boolean);
+  const bounded = (content, kind) => (kind?.split(" ").includes("name") ? h("div", { class: "bounded" }, content) : content);
   return h(
     "div",
     { class: "wide" },
@@ -25,7 +28,7 @@ export function table(columns, rows, keyOf = () => null) {
       "table",
       { class: "grid" },
       h("thead", null, h("tr", null, shown.map(([heading, , kind]) => h("th", { class: kind }, heading)))),
-      h("tbody", null, rows.map((row) => h("tr", { key: keyOf(row) }, shown.map(([heading, cell, kind]) => h("td", { class: kind, "data-label": heading || null }, cell(row)))))),
+      h("tbody", null, rows.map((row) => h("tr", { key: keyOf(row) }, shown.map(([heading, cell, kind]) => h("td", { class: kind, "data-label": heading || null }, bounded(cell(row), kind)))))),
     ),
   );
 }

@@ -1,5 +1,6 @@
 // The Quotas tab of the Security view. An entity maps each of its types to a name, or to null for the default of that type.
 
+import { isolated } from "./bidi.js";
 import { tool } from "./commands.js";
 import { confirmAction, openDialog } from "./dialogs.js";
 import { h } from "./dom.js";
@@ -32,7 +33,7 @@ function typesOf(entity) {
 }
 
 function entityText(entity) {
-  return typesOf(entity).map((type) => `${t(`quotas.entity.${type}`)}: ${entity[type] ?? t("quotas.default")}`).join(", ");
+  return typesOf(entity).map((type) => `${t(`quotas.entity.${type}`)}: ${isolated(entity[type] ?? t("quotas.default"))}`).join(", ");
 }
 
 function valueText(key, value) {

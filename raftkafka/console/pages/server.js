@@ -1,5 +1,7 @@
 // The client of the console's HTTP API, and the live state that the console pushes to the page.
 
+import { isolated } from "./bidi.js";
+
 /** The session data that was loaded at startup: cluster, bootstrap, readOnly, token, and what the commands need. */
 export let session = {};
 
@@ -34,7 +36,7 @@ async function reach(response) {
 
 async function readJson(response) {
   const result = await response.json().catch(() => ({}));
-  if (!response.ok) throw new Error(result.error || `${response.status} ${response.statusText}`);
+  if (!response.ok) throw new Error(isolated(result.error || `${response.status} ${response.statusText}`));
   return result;
 }
 

@@ -1,5 +1,7 @@
 // Translation and formatting. The texts are in base/texts/console.toml, and `fill` comes from the viewer's format.js.
 
+import { isolated } from "./bidi.js";
+
 export const LANGUAGES = { en: "English", ko: "한국어" };
 
 let texts = {};
@@ -26,7 +28,7 @@ export function chooseLanguage(chosen) {
 /** Returns the text for a key, with the values substituted. */
 export function t(key, values = {}) {
   const text = texts[key];
-  return text === undefined ? key : fill(text, values, (value) => (typeof value === "number" ? number(value) : String(value)));
+  return text === undefined ? key : fill(text, values, (value) => (typeof value === "number" ? number(value) : isolated(String(value))));
 }
 
 const formats = new Map(); // Cached: creating a format takes 0.1 ms, and a table has hundreds of numbers.

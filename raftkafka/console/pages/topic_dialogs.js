@@ -28,15 +28,10 @@ export function createTopic() {
 }
 
 function configFields(form) {
-  const { configs } = form.values;
-  const input = (config, part, label, list) => h("input", { value: config[part], list, required: true, placeholder: label, "aria-label": label, oninput: (event) => form.set("configs", configs.map((each) => (each === config ? { ...each, [part]: event.target.value } : each))) });
-  return h(
-    "div",
-    null,
+  return [
     h("datalist", { id: "topic-configs" }, COMMON_CONFIGS.map((name) => h("option", { value: name }))),
-    configs.map((each) => h("div", { class: "config-row" }, input(each, "name", t("settings.config"), "topic-configs"), input(each, "value", t("settings.value")), h("button", { type: "button", class: "quiet", "aria-label": t("shell.delete"), onclick: () => form.set("configs", configs.filter((other) => other !== each)) }, "×"))),
-    h("button", { type: "button", onclick: () => form.set("configs", [...configs, { name: "", value: "" }]) }, t("topics.addConfig")),
-  );
+    form.namedValues(t("topics.addConfig"), "configs", { name: { placeholder: t("settings.config"), list: "topic-configs", required: true }, value: { placeholder: t("settings.value"), required: true } }),
+  ];
 }
 
 export function addPartitions(name) {

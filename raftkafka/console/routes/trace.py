@@ -6,6 +6,7 @@ Only clusters that `make cluster` started can be traced. A node records its trac
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
@@ -27,6 +28,7 @@ from raftkafka.trace.page import empty_page, live_page
 RECONNECT_S = 0.2
 NODE_STATE_INTERVAL_S = 0.1
 _LINE_BYTES = 8 << 20
+_BIDI_CONTROLS = re.compile(r"[\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]")
 _MAX_BUFFERED_LINES = 100
 """The number of trace lines that are buffered for a slow page. When the buffer is full, the console stops reading and the nodes drop more
 events.
@@ -75,7 +77,7 @@ async def _follow(target: Target, node_id: int, send: trio.MemorySendChannel[str
         if b"\n" in piece:
             *lines, received[:] = received.split(b"\n")
             for line in lines:
-                await send.send(line.decode(errors="replace"))
+                await send.send(_without_bidi_controls(line.decode(errors="replace")))
         elif len(received) > _LINE_BYTES:
             raise OSError(f"a line of the trace is longer than {_LINE_BYTES} bytes")
 
@@ -84,6 +86,11 @@ async def _follow(target: Target, node_id: int, send: trio.MemorySendChannel[str
         if address := target.http_address(node_id):
             await read_page(address, f"/film?without={CLIENT_ID}", password=target.password(), receive=receive)
         await trio.sleep(RECONNECT_S)
+
+
+def _without_bidi_controls(line: str) -> str:
+    """Spells out the characters in a JSON line with which a client id or a group id could reverse the rest of a sentence."""
+    return _BIDI_CONTROLS.sub(lambda found: rf"\\u{ord(found[0]):04x}", line)
 
 
 async def _send_node_states(

@@ -31,7 +31,7 @@ function openAll(root) {
     [t("brokers.broker"), (node) => [chip(node.id), " ", h("a", { href: `#/brokers/${node.id}` }, t("brokers.title", { id: node.id })), live.nodes.quorum.leader === node.id && tag(t("brokers.controller"), "accent")], "full"],
     [t("groups.state"), stateTag],
     [t("node.address"), (node) => h("span", { class: "mono nowrap" }, node.address), "double"],
-    [t("brokers.rack"), (node) => known(described(node)?.rack, String)],
+    [t("brokers.rack"), (node) => known(described(node)?.rack, String), "name"],
     [t("brokers.leaders"), (node) => known(ledBy(node.id)), "number"],
     [t("reassign.replicas"), (node) => known(hasMetadata() ? partitions().filter((each) => each.replicas.includes(node.id)).length : null), "number"],
     [t("brokers.directories"), (node) => known(described(node), directoriesOf), "number"],

@@ -26,7 +26,7 @@ function openAll(root) {
     [t("groups.state"), (each) => stateTag(each.state)],
     [t("groups.protocol"), (each) => each.protocol],
     [t("groups.lag"), (each) => lagView(lagOf(each)), "number"],
-    [t("topics.name"), (each) => topicsOf(each).map((topic) => h("span", { class: "reader" }, topicLink(topic))), "full"],
+    [t("topics.name"), (each) => topicsOf(each).map((topic) => h("span", { class: "reader" }, topicLink(topic))), "full name"],
   ];
   const list = (groups) => {
     const all = Object.entries(groups).sort().map(([name, group]) => ({ name, ...group }));

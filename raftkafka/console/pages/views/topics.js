@@ -51,7 +51,7 @@ function topicTable(names) {
       [t("topics.records"), ({ volume }) => atLeast(volume?.records, volume?.unavailable), "number"],
       [t("topics.size"), ({ volume }) => atLeast(volume?.bytes, volume?.unmeasuredReplicas, bytes), "number"],
       [t("topics.rate"), ({ volume }) => atLeast(volume?.rate, volume?.unavailable, rounded), "number"],
-      [t("topics.readers"), ({ name }) => readersOf(name), "full"],
+      [t("topics.readers"), ({ name }) => readersOf(name), "full name"],
     ],
     rows,
     (each) => each.name,

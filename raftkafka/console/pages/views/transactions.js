@@ -36,7 +36,7 @@ function transaction(each, now) {
     [t("topics.partition"), (row) => partitionLink(row.topic, row.partition), "full"],
     [t("transactions.first"), (row) => known(row.first), "number"],
     [t("transactions.held"), (row) => known(row.held), "number"],
-    [t("transactions.groups"), (row) => (row.groups.length ? row.groups.map((name) => h("span", { class: "reader" }, groupLink(name))) : known(null)), "full"],
+    [t("transactions.groups"), (row) => (row.groups.length ? row.groups.map((name) => h("span", { class: "reader" }, groupLink(name))) : known(null)), "full name"],
   ];
   return h(
     "article",

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 PASSWORD_VARIABLE = "RAFTKAFKA_CONSOLE_PASSWORD"
 REGISTRY_VARIABLE = "RAFTKAFKA_SCHEMA_REGISTRY"
+DESCRIPTOR_VARIABLE = "RAFTKAFKA_PROTOBUF_DESCRIPTOR"
 
 
 @click.command("console")
@@ -42,7 +43,16 @@ REGISTRY_VARIABLE = "RAFTKAFKA_SCHEMA_REGISTRY"
     "--schema-registry",
     metavar="URL",
     envvar=REGISTRY_VARIABLE,
-    help=f"Decode Avro, Protobuf and JSON Schema records through this schema registry. Default: ${REGISTRY_VARIABLE}.",
+    help=f"Read and produce Avro, Protobuf and JSON Schema records through this schema registry. Default: ${REGISTRY_VARIABLE}.",
+)
+@click.option(
+    "--protobuf-descriptor",
+    "descriptor_paths",
+    multiple=True,
+    metavar="FILE",
+    type=click.Path(),
+    envvar=DESCRIPTOR_VARIABLE,
+    help=f"Offer the message types of this file, from protoc --descriptor_set_out, as formats. Default: ${DESCRIPTOR_VARIABLE}.",
 )
 @click.option("--listen-fd", type=int, hidden=True, help="An inherited listening socket, which `make cluster` passes.")
 @reports_errors
@@ -55,6 +65,7 @@ def console(
     allowed_hosts: tuple[str, ...],
     read_only: bool,
     schema_registry: str | None,
+    descriptor_paths: tuple[str, ...],
     listen_fd: int | None,
 ) -> None:
     """Serve the web console of a running cluster.
@@ -70,7 +81,7 @@ def console(
     from raftkafka.cluster.console_process import PORTS, address_of, listen_on_first
     from raftkafka.cluster.layout import ClusterError
     from raftkafka.cluster.repair import current_layout
-    from raftkafka.console.records.registry_option import open_registry
+    from raftkafka.console.records.registry_option import open_serdes
     from raftkafka.console.server import Options, run
     from raftkafka.console.target import Target
 
@@ -92,7 +103,7 @@ def console(
         )
     )
     target.own_password = os.environ.get(PASSWORD_VARIABLE) or target.own_password
-    registry = open_registry(schema_registry) if schema_registry else None
+    serdes = open_serdes(schema_registry, descriptor_paths)
     if listen_fd is not None:
         listener = socket.socket(fileno=listen_fd)
     else:
@@ -106,7 +117,7 @@ def console(
     if target.password() == target.own_password and not os.environ.get(PASSWORD_VARIABLE):
         print(f"password {target.own_password}   (with any user name; set {PASSWORD_VARIABLE} to choose one)", flush=True)
     hosts = (*allowed_hosts, *([host] if host not in ("0.0.0.0", "::") else []))
-    run(listener, Options(target=target, read_only=read_only, allowed_hosts=hosts, registry=registry))
+    run(listener, Options(target=target, read_only=read_only, allowed_hosts=hosts, serdes=serdes))
     sys.exit(0)
 
 

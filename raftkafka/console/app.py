@@ -20,6 +20,7 @@ from raftkafka.console.routes import (
     faults,
     groups,
     messages,
+    produce,
     quotas,
     settings,
     topics,
@@ -30,7 +31,23 @@ from raftkafka.console.routes import (
 )
 from raftkafka.trace.page import CATALOGUE_SCRIPT, viewer_file
 
-MODULES = (topics, messages, settings, groups, transactions, brokers, acls, users, quotas, faults, workload, trace, balance, exporter)
+MODULES = (
+    topics,
+    messages,
+    produce,
+    settings,
+    groups,
+    transactions,
+    brokers,
+    acls,
+    users,
+    quotas,
+    faults,
+    workload,
+    trace,
+    balance,
+    exporter,
+)
 """Each of these modules has a function `routes(console)`."""
 
 

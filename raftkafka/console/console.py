@@ -28,7 +28,7 @@ from raftkafka.console.polling.live_state import LiveState
 from raftkafka.console.polling.open_pages import OpenPages
 from raftkafka.console.polling.topic_stats import TopicStats
 from raftkafka.console.polling.watcher import Snapshot, Watcher
-from raftkafka.console.records.schemas import SchemaRegistry
+from raftkafka.console.records.serdes import Serdes
 from raftkafka.console.target import Target
 
 Query = Callable[[ConsoleClient, Request], Awaitable[object]]
@@ -38,9 +38,9 @@ Change = Callable[[ConsoleClient, dict[str, Any]], Awaitable[object]]
 class Console:
     """The console of one cluster: its live state, event log and background tasks."""
 
-    def __init__(self, target: Target, *, read_only: bool = False, token: str = "", registry: SchemaRegistry | None = None) -> None:
+    def __init__(self, target: Target, *, read_only: bool = False, token: str = "", serdes: Serdes | None = None) -> None:
         self.target = target
-        self.registry = registry
+        self.serdes = serdes or Serdes()
         self.live_state = LiveState()
         self.open_pages = OpenPages()
         self.watcher = Watcher(target, self._on_snapshot)
@@ -105,6 +105,8 @@ class Console:
             "readOnly": self._read_only,
             "token": "" if self._read_only else self._token,
             "commandConfig": self.target.client_file(),
+            "hasRegistry": self.serdes.registry is not None,
+            "messageTypes": list(self.serdes.message_types),
             **command_prefixes(),
         }
 

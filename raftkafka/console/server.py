@@ -22,7 +22,7 @@ from hypercorn.trio import serve
 from raftkafka.console.app import application
 from raftkafka.console.console import Console
 from raftkafka.console.guard import LOOPBACK_NAMES, AccessPolicy, Guard
-from raftkafka.console.records.schemas import SchemaRegistry
+from raftkafka.console.records.serdes import Serdes
 from raftkafka.console.target import Target
 
 _CLUSTER_CHECK_S = 3.0
@@ -36,7 +36,7 @@ class Options:
     target: Target
     read_only: bool = False
     allowed_hosts: Sequence[str] = ()
-    registry: SchemaRegistry | None = None
+    serdes: Serdes | None = None
     token: str = attrs.field(factory=lambda: secrets.token_urlsafe(24))
 
 
@@ -46,7 +46,7 @@ def run(listener: socket.socket, options: Options) -> None:
 
 
 async def _serve(listener: socket.socket, options: Options) -> None:
-    console = Console(options.target, read_only=options.read_only, token=options.token, registry=options.registry)
+    console = Console(options.target, read_only=options.read_only, token=options.token, serdes=options.serdes)
     hosts = LOOPBACK_NAMES | {host.lower() for host in options.allowed_hosts}
     app = Guard(
         application(console), AccessPolicy(token=options.token, read_only=options.read_only, hosts=hosts, password=options.target.password)

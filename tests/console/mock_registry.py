@@ -10,7 +10,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
-from confluent_kafka.schema_registry import SchemaRegistryClient
+from confluent_kafka.schema_registry import Schema, SchemaReference, SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
@@ -41,13 +41,18 @@ def mock_registry(requests: list[str] | None = None) -> Iterator[str]:
                     found = next((each for each in schemas if each["id"] == int(number)), None)
                 case ["subjects", subject, "versions", _]:
                     found = next((each for each in schemas if each["subject"] == unquote(subject)), None)
+                case ["subjects"]:
+                    self.respond([each["subject"] for each in schemas])
+                    return
                 case _:
                     found = None
-            if found is not None and found.get("schemaType") == "PROTOBUF" and "format=serialized" not in url.query:
+            if found is not None and found.get("schemaType") == "PROTOBUF" and found["schema"].startswith("syntax"):
+                found = None if "format=serialized" in url.query else found  # like Karapace, it has no usable compiled form
+            elif found is not None and found.get("schemaType") == "PROTOBUF" and "format=serialized" not in url.query:
                 found = {**found, "schema": 'syntax = "proto3";'}  # a real registry returns the source text by default
             self.respond(found)
 
-        def respond(self, found: dict[str, Any] | None) -> None:
+        def respond(self, found: object) -> None:
             body = json.dumps(found or {"error_code": 40403, "message": "Schema not found"}).encode()
             self.send_response(200 if found else 404)
             self.send_header("content-length", str(len(body)))
@@ -63,6 +68,13 @@ def mock_registry(requests: list[str] | None = None) -> Iterator[str]:
             yield f"http://127.0.0.1:{server.server_port}"
         finally:
             server.shutdown()
+
+
+def register(url: str, subject: str, kind: str, text: str, *imports: str) -> bytes:
+    """Registers a schema that refers to the subjects in `imports`, and returns the prefix of its data."""
+    schema = Schema(text, kind, [SchemaReference(name, name, 1) for name in imports])
+    schema_id: int = SchemaRegistryClient({"url": url}).register_schema(subject, schema)
+    return schema_id.to_bytes(5)
 
 
 def avro_order(url: str, order: dict[str, Any], schema: dict[str, Any] = ORDER) -> bytes:

@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import Producer
 
 from raftkafka.console.records.formats import SHOWN_CHARACTERS
-from tests.console.browser import MARKUP, NEEDS_BROWSER, TIMEOUT_S, Running, click, expect, row_of, submit
+from tests.console.browser import MARKUP, NEEDS_BROWSER, TIMEOUT_S, Running, click, dialog_of, expect, row_of, submit
 
 pytestmark = NEEDS_BROWSER
 
@@ -30,11 +30,11 @@ def test_json_and_binary_data_are_shown_exactly(page: Any, cluster: Running) -> 
     key, shown = page.locator("td.of-key pre"), page.locator("td.of-value pre")
     expect(key).to_have_text("00 00 00 00 00 00 00 2a")
     expect(page.locator("td.of-time")).to_contain_text("2023-11-1")
-    page.get_by_label("Format").select_option("json")
+    page.get_by_label("Value format").select_option("json")
     expect(shown).to_contain_text('"id": 1234567890123456789')
     lines = ['"id": 1234567890123456789,', '"price": 1.10,', '"huge": 1e999,', '"id": "a, \\"b\\": {",', '"2": [],', '"1": {}']
     assert shown.text_content() == "{\n  " + "\n  ".join(lines) + "\n}"
-    page.get_by_label("Format").select_option("hex")
+    page.get_by_label("Value format").select_option("hex")
     expect(shown).to_have_text(value.encode().hex(" "))
     click(page, "Show details")
     expect(page.locator(".details")).to_contain_text(f"Header {MARKUP} 1 Bff")
@@ -63,6 +63,38 @@ def test_header_values_are_produced_as_they_were_typed(page: Any, cluster: Runni
     submit(page)
     expect(page.locator("td.of-value")).to_contain_text("2 headers")
     assert {each["key"]: each["value"] for each in downloaded(page)[0]["headers"]} == headers
+
+
+def test_keys_and_values_have_their_own_formats_and_a_record_is_resent_exactly(page: Any, cluster: Running) -> None:
+    timestamp, large = 1_700_000_000_000, b"\xff" * (SHOWN_CHARACTERS + 1)
+    cluster.create_topic("numbers", partitions=2)
+    cluster.produce("numbers", large, key=timestamp.to_bytes(8), partition=1, headers=[("none", None), ("raw", b"\xfe")])
+    page.goto("/#/topics/numbers/messages")
+    expect(page.locator("td.of-key")).to_have_text(f"hex{timestamp.to_bytes(8).hex(' ')}")
+    click(page, "Show details")
+    click(page, "Resend")
+    submit(page)
+    expect(page.locator("td.of-key")).to_have_count(2)
+    first, second = ({**line, "offset": 0, "timestamp": 0} for line in downloaded(page))
+    assert first == second and "keySchemaId" not in first
+
+    click(page, "Produce")
+    for label, text, name in (("Key", "-5", "long"), ("Value", "2147483648", "int")):
+        dialog_of(page).get_by_role("textbox", name=label, exact=True).fill(text)
+        dialog_of(page).get_by_label(f"{label} format").select_option(name)
+    click(dialog_of(page), "Produce")
+    expect(dialog_of(page).locator(".failure")).to_contain_text("Cannot write '2147483648' as Int")
+    dialog_of(page).locator("textarea").fill("7")
+    click(dialog_of(page), "Produce")
+    expect(dialog_of(page)).to_have_count(0)
+    page.get_by_label("Key format").select_option("long")
+    page.get_by_label("Value format").select_option("int")
+    page.reload()
+    expect(page.locator("td.of-key")).to_have_text(["-5", str(timestamp), str(timestamp)])
+    expect(page.locator("td.of-value")).to_have_text(["7", *[re.compile("^not Int")] * 2])
+    page.get_by_label("Exact key").fill("-5")
+    click(page, "Search")
+    assert [(line["keyDecoded"], line["value"]) for line in downloaded(page)] == [("-5", "00000007")]
 
 
 def test_paging_and_download_cover_every_record_once(page: Any, cluster: Running) -> None:
@@ -137,3 +169,13 @@ def test_records_with_a_schema_are_decoded_only_with_a_registry(page: Any, clust
             expect(page.locator("td.of-value")).to_have_text(f"Avro schema id 1{decoded}")
             assert {"value": data.hex(), "valueSchemaId": 1, "valueDecoded": decoded}.items() <= downloaded(page)[0].items()
             expect(page.get_by_role("button", name=re.compile("Produce|Delete|Add"))).to_have_count(0)
+        with cluster.console("--schema-registry", url) as address:
+            page.goto(f"{address}/#/topics/typed/messages")
+            click(page, "Produce")
+            dialog_of(page).locator("textarea").fill('{"id": 2, "note": "typed"}')
+            dialog_of(page).get_by_label("Value format").select_option("schema")
+            expect(dialog_of(page).get_by_label("Subject")).to_contain_text("orders-value")
+            dialog_of(page).get_by_label("Subject").select_option("orders-value")
+            submit(page)
+            expect(page.locator("td.of-value")).to_have_count(2)
+            assert downloaded(page)[1]["value"] == avro_order(url, {"id": 2, "note": "typed"}).hex()

@@ -1,16 +1,16 @@
-// The Messages tab: browses, searches, tails and downloads the records of a topic, and produces single records.
+// The Messages tab: browses, searches, tails and downloads the records of a topic.
 
 import { command, tool } from "./commands.js";
-import { openDialog, optionsOf, wholeNumber } from "./dialogs.js";
+import { optionsOf, wholeNumber } from "./dialogs.js";
 import { h } from "./dom.js";
 import { partitionsOf } from "./health.js";
-import { action, attempt, empty, failureText, loading, note } from "./parts.js";
-import { keyOf, recordTable } from "./record_view.js";
-import { get, post, urlOf } from "./server.js";
-import { listed, number, t } from "./texts.js";
+import { action, attempt, empty, failureText, loading } from "./parts.js";
+import { produce, resend } from "./produce_dialogs.js";
+import { formatOptions, keyOf, recordTable } from "./record_view.js";
+import { get, urlOf } from "./server.js";
+import { listed, t } from "./texts.js";
 
 const STARTS = ["newest", "oldest", "offset", "time", "live"];
-const FORMATS = ["text", "json", "hex"];
 const ISOLATION_LEVELS = ["read_uncommitted", "read_committed"];
 const MAX_LIVE_RECORDS = 500;
 const LIVE_MS = 400;
@@ -18,6 +18,13 @@ const LIVE_MS = 400;
 /** Formats offsets by partition for a request: `0:120,1:98`. */
 function places(offsets) {
   return Object.entries(offsets).map(([partition, offset]) => `${partition}:${offset}`).join(",");
+}
+
+/** Returns the formats that the user chose last for a topic, if the console still offers them. */
+function keptFormats(topic) {
+  const kept = JSON.parse(localStorage.getItem(`formats ${topic}`));
+  const offered = (name) => (formatOptions().some(([each]) => each === name) ? name : "text");
+  return { key: offered(kept?.key), value: offered(kept?.value) };
 }
 
 export function messages(topic, draw) {
@@ -28,7 +35,7 @@ export function messages(topic, draw) {
   let result = null;
   let isBusy = false;
   let failure = "";
-  let format = FORMATS[0];
+  const formats = keptFormats(topic);
   let generation = 0;
 
   const lacksStart = () => (form.from === "offset" || form.from === "time") && !form[form.from];
@@ -36,7 +43,7 @@ export function messages(topic, draw) {
   function search() {
     generation += 1;
     const { from, partition, text, key, isolation } = form;
-    searched = { topic, from, partition, text, key, isolation, at: from === "time" ? new Date(form.time).getTime() : from === "offset" ? form.offset : null };
+    searched = { topic, from, partition, text, key, isolation, keyFormat: formats.key, valueFormat: formats.value, at: from === "time" ? new Date(form.time).getTime() : from === "offset" ? form.offset : null };
     [found, result, isBusy, failure] = [[], null, false, ""];
     expanded.clear();
     if (lacksStart()) draw();
@@ -84,6 +91,17 @@ export function messages(topic, draw) {
   const select = (label, name, options) => h("select", { key: name, "aria-label": label, onchange: (event) => { form[name] = event.target.value; search(); } }, optionsOf(options, form[name]));
   const input = (label, name, properties) => h("input", { key: name, "aria-label": label, placeholder: label, value: form[name], oninput: (event) => (form[name] = event.target.value), ...properties });
 
+  const formatField = (part) => {
+    const choose = (event) => {
+      const isDrawnHere = [formats[part], event.target.value].every((name) => ["text", "json", "hex"].includes(name));
+      formats[part] = event.target.value;
+      localStorage.setItem(`formats ${topic}`, JSON.stringify(formats));
+      (isDrawnHere ? draw : search)();
+    };
+    return h("label", { class: "check" }, h("span", { class: "quiet" }, t(`messages.format.${part}`)), h("select", { onchange: choose }, optionsOf(formatOptions(), formats[part])));
+  };
+  const produced = () => form.from !== "live" && search();
+
   const controls = () =>
     h(
       "form",
@@ -105,7 +123,7 @@ export function messages(topic, draw) {
   };
 
   const records = () => {
-    if (found.length) return recordTable(found, format, expanded, toggle);
+    if (found.length) return recordTable(found, formats, expanded, toggle, (record) => resend(topic, record, produced));
     if (lacksStart()) return empty(t("messages.enterStart"));
     return !failure && (result ? empty(t("messages.none")) : isBusy ? loading() : null);
   };
@@ -117,9 +135,10 @@ export function messages(topic, draw) {
       { class: "bar" },
       h("span", { class: "quiet", role: "status" }, summary()),
       h("span", { class: "spacer" }),
-      h("select", { "aria-label": t("messages.format"), onchange: (event) => { format = event.target.value; draw(); } }, optionsOf(FORMATS.map((each) => [each, t(`messages.as.${each}`)]), format)),
+      formatField("key"),
+      formatField("value"),
       h("button", { disabled: !result, title: t("messages.download.what"), onclick: download }, t("messages.download")),
-      action(t("messages.write"), () => write(topic, () => form.from !== "live" && search())),
+      action(t("messages.write"), () => produce(topic, produced)),
     ),
     h("div", null, failure && failureText(failure), result?.unavailable.length > 0 && failureText(t("messages.unavailable", { partitions: listed(result.unavailable), count: result.unavailable.length }))),
     h("div", null, records()),
@@ -135,25 +154,4 @@ function consumerCommand({ topic, from, at, partition, isolation }) {
   const isSingle = partition !== "all";
   const start = from === "live" ? false : isSingle && from === "offset" && at ? ["--offset", at] : "--from-beginning";
   return tool("kafka-console-consumer", ["--topic", topic], isSingle && ["--partition", partition], start, isolation === "read_committed" && ["--isolation-level", isolation]);
-}
-
-function write(topic, done) {
-  openDialog({
-    title: t("messages.write"),
-    values: { key: "", value: "", isTombstone: false, partition: "", headers: [] },
-    button: t("messages.write"),
-    describe: (form) => [
-      form.input(t("messages.column.key"), "key"),
-      form.textarea(t("messages.column.value"), "value", { rows: 5, autofocus: true, disabled: form.values.isTombstone }),
-      form.checkbox(t("messages.tombstone"), "isTombstone"),
-      form.namedValues(t("messages.addHeader"), "headers", { name: { placeholder: t("messages.headerName"), required: true }, value: { placeholder: t("messages.headerValue") } }),
-      form.select(t("topics.partition"), "partition", [["", t("messages.byKey")], ...partitionsOf(topic).map(({ index }) => index)]),
-    ],
-    act: async (values) => {
-      const headers = values.headers.map(({ name, value }) => [name, value]);
-      const { partition, offset } = await post("api/messages", { topic, key: values.key || null, value: values.isTombstone ? null : values.value, partition: values.partition, headers });
-      note(t("messages.written", { partition: number(partition), offset: number(offset) }));
-      done();
-    },
-  });
 }

@@ -1,1 +1,1 @@
-"""Finds and decodes records for the message browser. Read `search`, `formats` and `schemas`, in this order."""
+"""Finds, decodes and encodes records for the message browser. Read `search`, `formats`, `serdes` and `schemas`, in this order."""

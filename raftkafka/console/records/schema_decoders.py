@@ -1,92 +1,105 @@
-"""Builds Avro, Protobuf and JSON Schema decoders with confluent-kafka's registry client. This module needs the extra `schema-registry`."""
+"""Loads schemas with confluent-kafka's registry client, and builds their codecs. This module needs the extra `schema-registry`."""
 
 from __future__ import annotations
 
 import base64
-import datetime
-import io
 import json
+from collections.abc import Mapping
 from typing import Any
 
-import confluent_kafka.schema_registry.protobuf  # noqa: F401  # registers the well-known types, which a registry does not list as references
-from confluent_kafka.schema_registry import SchemaRegistryClient
-from confluent_kafka.schema_registry.avro import AvroDeserializer
-from confluent_kafka.schema_registry.serde import SchemaId
-from google.protobuf import descriptor_pb2, descriptor_pool, json_format, message_factory
+from confluent_kafka.schema_registry import SchemaRegistryClient, SchemaRegistryError
+from google.protobuf import descriptor_pb2
 
-from raftkafka.console.records.schemas import PREFIX_BYTES, Decoder
+from raftkafka.console.records.avro_codec import avro_codec
+from raftkafka.console.records.protobuf_codec import registered_codec
+from raftkafka.console.records.protobuf_files import Files, compile_texts
+from raftkafka.console.records.schemas import Codec, UnknownSchema
 
 _TIMEOUT_S = 3
-_SERIALIZED = "serialized"
-"""The format in which a registry returns a Protobuf schema as a compiled file descriptor, so that no compiler is needed."""
 
 
-class DecoderLoader:
-    """Requests schemas from one registry."""
+class RegistryReader:
+    """Requests schemas from one registry. Protobuf schemas may import the user's `local_files`."""
 
-    def __init__(self, url: str) -> None:
-        settings = {"url": url, "timeout": _TIMEOUT_S, "max.retries": 0}
+    def __init__(self, url: str, local_files: Files) -> None:
+        settings = {"url": url, "timeout": _TIMEOUT_S, "max.retries": 0, "cache.latest.ttl.sec": 1}
         self._client = SchemaRegistryClient(settings)
         # A client caches a schema by its id, whatever format was requested.
-        self._protobuf_client = SchemaRegistryClient(settings)
-        self._avro = AvroDeserializer(self._client)
+        self._serialized_client = SchemaRegistryClient(settings)
+        self._local_files = local_files
 
-    def load(self, schema_id: int) -> Decoder:
-        """Returns the decoder for a schema id."""
-        match self._client.get_schema(schema_id).schema_type:
+    def subjects(self) -> list[str]:
+        """Returns the names of all subjects."""
+        return sorted(self._client.get_subjects())
+
+    def latest(self, subject: str) -> tuple[int, str]:
+        """Returns the id and the text of the latest schema of a subject."""
+        found: Any = self._client.get_latest_version(subject)
+        return found.schema_id, found.schema.schema_str
+
+    def load(self, schema_id: int) -> Codec:
+        """Returns the codec for a schema id. Raises `UnknownSchema` if the registry has none."""
+        try:
+            schema: Any = self._client.get_schema(schema_id)
+        except SchemaRegistryError as error:
+            if error.http_status_code == 404:
+                raise UnknownSchema(str(error)) from None
+            raise
+        match schema.schema_type:
             case "PROTOBUF":
-                return self._protobuf(schema_id)
+                return self._protobuf(schema_id, schema)
             case "JSON":
-                return Decoder(format="JSON Schema", to_json=_json_payload)
+                return _json_codec(schema.schema_str, _references(self._client, schema))
             case _:
-                return Decoder(format="Avro", to_json=lambda data: json.dumps(self._avro(data), ensure_ascii=False, default=_avro_value))
+                return avro_codec(schema.schema_str, _references(self._client, schema))
 
-    def _protobuf(self, schema_id: int) -> Decoder:
-        pool = descriptor_pool.DescriptorPool()
-        file = self._add_file(pool, f"schema-{schema_id}.proto", self._protobuf_client.get_schema(schema_id, fmt=_SERIALIZED), set())
-
-        def to_json(data: bytes) -> str:
-            prefix = SchemaId("PROTOBUF")
-            payload = prefix.from_bytes(io.BytesIO(data))
-            names, candidates = [file.package] if file.package else [], file.message_type
-            for index in prefix.message_indexes or [0]:
-                names.append(candidates[index].name)
-                candidates = candidates[index].nested_type
-            message = message_factory.GetMessageClass(pool.FindMessageTypeByName(".".join(names))).FromString(payload.read())
-            fields = json_format.MessageToDict(
-                message, always_print_fields_with_no_presence=True, preserving_proto_field_name=True, descriptor_pool=pool
-            )
-            return json.dumps(fields, ensure_ascii=False)
-
-        return Decoder(format="Protobuf", to_json=to_json)
-
-    def _add_file(self, pool: Any, name: str, schema: Any, added: set[str]) -> Any:
-        """Adds a file and the files that it imports to the pool, and returns its descriptor. A well-known file has no `schema`."""
-        added.add(name)
-        if schema is None:
-            file = descriptor_pb2.FileDescriptorProto.FromString(descriptor_pool.Default().FindFileByName(name).serialized_pb)
-        else:
-            file = descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(schema.schema_str, validate=True))
-        file.name = name
-        references = {each.name: each for each in (schema.references or () if schema is not None else ())}
-        for imported in file.dependency:
-            if imported not in added:
-                found = references.get(imported)
-                version = None if found is None else self._protobuf_client.get_version(found.subject, found.version, True, _SERIALIZED)
-                self._add_file(pool, imported, None if version is None else version.schema, added)
-        pool.Add(file)
-        return file
+    def _protobuf(self, schema_id: int, schema: Any) -> Codec:
+        """Prefers the `.proto` text, because Karapace's compiled form is wrong for maps and optional fields, and missing for imports."""
+        name = f"schema-{schema_id}.proto"
+        try:
+            return registered_codec(name, compile_texts({name: schema.schema_str, **_references(self._client, schema)}, self._local_files))
+        except ValueError as reason:  # a registry accepts some texts that the compiler rejects
+            try:
+                compiled: Any = self._serialized_client.get_schema(schema_id, fmt="serialized")
+                files = dict(self._local_files)
+                for each, text in {name: compiled.schema_str, **_references(self._serialized_client, compiled, "serialized")}.items():
+                    files[each] = descriptor_pb2.FileDescriptorProto.FromString(base64.b64decode(text, validate=True))
+                    files[each].name = each
+                return registered_codec(name, files)
+            except Exception:  # the compiler's message is the more useful one
+                raise reason from None
 
 
-def _json_payload(data: bytes) -> str:
-    """Returns the JSON text as it was produced, because parsing and printing it could change its numbers."""
-    text = data[PREFIX_BYTES:].decode()
-    json.loads(text)
-    return text
+def _references(client: Any, schema: Any, form: str | None = None) -> dict[str, str]:
+    """Returns the text of each schema that a schema refers to, directly or not."""
+    found: dict[str, str] = {}
+    pending = list(schema.references or ())
+    while pending:
+        reference = pending.pop()
+        if reference.name not in found:
+            other = client.get_version(reference.subject, reference.version, True, form).schema
+            found[reference.name] = other.schema_str
+            pending += other.references or ()
+    return found
 
 
-def _avro_value(value: object) -> str:
-    """Converts the Avro values that JSON lacks: bytes, dates and times, decimals and UUIDs."""
-    if isinstance(value, bytes):
-        return value.hex()
-    return value.isoformat() if isinstance(value, datetime.date | datetime.time) else str(value)
+def _json_codec(text: str, references: Mapping[str, str]) -> Codec:
+    """The JSON text is kept as it is, because parsing and printing it could change its numbers."""
+
+    def to_json(payload: bytes) -> str:
+        decoded = payload.decode(json.detect_encoding(payload))
+        json.loads(decoded, parse_int=str)
+        return decoded
+
+    def from_json(given: str, _: str) -> bytes:
+        from jsonschema import Draft7Validator, validators
+        from referencing import Registry
+        from referencing.jsonschema import DRAFT7
+
+        known: Any = Registry().with_contents(((name, json.loads(each)) for name, each in references.items()), default_specification=DRAFT7)
+        schema = json.loads(text)
+        for error in validators.validator_for(schema, Draft7Validator)(schema, registry=known).iter_errors(json.loads(given)):
+            raise ValueError(f"{error.json_path}: {error.message}")
+        return given.encode()
+
+    return Codec(format="JSON Schema", to_json=to_json, from_json=from_json)

@@ -15,7 +15,7 @@ from raftkafka.client.fetching import FetchedRecords, Outcome, read
 from raftkafka.console.handlers import BadRequest
 from raftkafka.console.polling.topic_stats import Offsets
 from raftkafka.console.records.formats import FoundRecord
-from raftkafka.console.records.schemas import SchemaRegistry
+from raftkafka.console.records.serdes import TEXT, Serdes
 from raftkafka.protocol.messages.metadata import MetadataResponseTopic
 
 SEARCH_S = 4.0
@@ -31,23 +31,25 @@ class Filter:
     text: str = ""
     committed_only: bool = False
     """Whether to return only the records that a `read_committed` consumer would get."""
+    key_format: str = TEXT
+    value_format: str = TEXT
 
     def matches(self, found: FoundRecord) -> bool:
         """Returns whether a record is selected. Decoded keys and values are searched too."""
         record = found.record
         if self.committed_only and found.outcome is Outcome.ABORTED:
             return False
-        if self.key and record.key != self.key.encode() and _decoded_text(found, record.key) not in (self.key, f'"{self.key}"'):
+        key, value = (None if each is None else each.text for each in (found.key, found.value))
+        if self.key and record.key != self.key.encode() and key not in (self.key, f'"{self.key}"'):
             return False
         if not self.text:
             return True
-        parts = [part for part in (record.key, record.value, *(value for _, value in record.headers)) if part is not None]
-        texts = [*(_decoded_text(found, part) or part.decode(errors="replace") for part in parts), *(name for name, _ in record.headers)]
+        parts = [(key, record.key), (value, record.value), *((None, data) for _, data in record.headers)]
+        texts = [
+            *(text or data.decode(errors="replace") for text, data in parts if data is not None),
+            *(name for name, _ in record.headers),
+        ]
         return any(self.text.casefold() in text.casefold() for text in texts)
-
-
-def _decoded_text(found: FoundRecord, data: bytes | None) -> str | None:
-    return found.decoded[data].text if data is not None and data in found.decoded else None
 
 
 def _leaders_of(topic: MetadataResponseTopic) -> dict[TopicPartition, int]:
@@ -57,9 +59,7 @@ def _leaders_of(topic: MetadataResponseTopic) -> dict[TopicPartition, int]:
 class Search:
     """One search for matching records in a topic."""
 
-    def __init__(
-        self, cluster: ClusterClient, topic: MetadataResponseTopic, wanted: Filter, *, limit: int, registry: SchemaRegistry | None
-    ) -> None:
+    def __init__(self, cluster: ClusterClient, topic: MetadataResponseTopic, wanted: Filter, *, limit: int, serdes: Serdes) -> None:
         self.found: list[FoundRecord] = []
         self.scanned = 0
         self.left: dict[TopicPartition, int] = {}
@@ -71,7 +71,7 @@ class Search:
         self._leaders = _leaders_of(topic)
         self._wanted = wanted
         self._limit = limit
-        self._registry = registry
+        self._serdes = serdes
         self._deadline = trio.current_time() + SEARCH_S
 
     @property
@@ -149,10 +149,16 @@ class Search:
 
     async def _records(self, partition: TopicPartition, fetched: FetchedRecords, *, end: int) -> list[FoundRecord]:
         records = [each for each in fetched.records if each.offset < end]
-        values = (data for each in records for data in (each.key, each.value))
-        decoded = {} if self._registry is None else await self._registry.decode(values)
+        keys = await self._serdes.decode(self._wanted.key_format, (each.key for each in records))
+        values = await self._serdes.decode(self._wanted.value_format, (each.value for each in records))
         return [
-            FoundRecord(partition=partition.partition, record=each, outcome=fetched.outcomes.get(each.offset), decoded=decoded)
+            FoundRecord(
+                partition=partition.partition,
+                record=each,
+                outcome=fetched.outcomes.get(each.offset),
+                key=None if each.key is None else keys.get(each.key),
+                value=None if each.value is None else values.get(each.value),
+            )
             for each in records
         ]
 

@@ -1,4 +1,4 @@
-"""The routes of the message browser: search the records of a topic, download them as JSON Lines, and produce single records."""
+"""The routes of the message browser: search the records of a topic, and download them as JSON Lines."""
 
 from __future__ import annotations
 
@@ -6,28 +6,23 @@ from collections.abc import AsyncIterator, Mapping
 from typing import Any
 
 import attrs
-import trio
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient
-from raftkafka.console.client import ConsoleClient
 from raftkafka.console.console import Console
-from raftkafka.console.handlers import BadRequest, integer_field, string_field
+from raftkafka.console.handlers import BadRequest
 from raftkafka.console.polling.topic_stats import Offsets, log_offsets
 from raftkafka.console.records.formats import as_json_line, for_page
-from raftkafka.console.records.schemas import SchemaRegistry
 from raftkafka.console.records.search import Filter, Search
+from raftkafka.console.records.serdes import TEXT, Serdes
 from raftkafka.protocol.messages.metadata import MetadataResponseTopic
-from raftkafka.tools.command_line.properties_file import read_properties
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST
 from raftkafka.tools.java.errors import raise_for_error
 
 LIMIT = 500
-WRITE_TIMEOUT_MS = 8_000
-ANY_PARTITION = -1
 _DOWNLOAD_STEP = 20_000
 """The most records that a download holds in memory."""
 _ISOLATION_LEVELS = ("read_uncommitted", "read_committed")
@@ -47,24 +42,23 @@ class Scope:
 def routes(console: Console) -> list[Route]:
     """Returns the routes of this module."""
     return [
-        console.get("/api/messages", lambda cluster, request: browse(cluster, request, console.registry)),
+        console.get("/api/messages", lambda cluster, request: browse(cluster, request, console.serdes)),
         console.get("/api/messages/download", lambda cluster, request: download(cluster, request, console)),
-        console.post("/api/messages", lambda cluster, body: produce(cluster, body, console.target.client_file())),
     ]
 
 
-async def browse(cluster: ClusterClient, request: Request, registry: SchemaRegistry | None) -> dict[str, Any]:
+async def browse(cluster: ClusterClient, request: Request, serdes: Serdes) -> dict[str, Any]:
     """Returns the records that match a search.
 
     `from` is `newest`, `oldest`, `end`, `offset` or `time` (the last two with `at`), or `after` (with `after`, the offsets from an earlier
-    response). `isolation` is `read_uncommitted` or `read_committed`.
+    response). `isolation` is `read_uncommitted` or `read_committed`. `keyFormat` and `valueFormat` name formats of `Serdes`.
 
     The response has `records`, the number `scanned`, and `next`, the offset at which to continue in each partition that has more records.
     `reached` has the position in every partition, for a page that polls for new records. It is empty for `newest`.
     """
     params = request.query_params
-    scope = await _scope(cluster, params)
-    search = Search(cluster, scope.topic, scope.wanted, limit=max(1, min(LIMIT, _number(params.get("limit") or "100"))), registry=registry)
+    scope = await _scope(cluster, params, serdes)
+    search = Search(cluster, scope.topic, scope.wanted, limit=max(1, min(LIMIT, _number(params.get("limit") or "100"))), serdes=serdes)
     if (params.get("from") or "newest") == "newest":
         before = _offsets(params.get("before") or "")
         # A continued search names the partitions that have more records.
@@ -86,7 +80,7 @@ async def download(cluster: ClusterClient, request: Request, console: Console) -
 
     A failure after the first line aborts the connection, so that the browser does not keep an incomplete file.
     """
-    scope = await _scope(cluster, request.query_params)
+    scope = await _scope(cluster, request.query_params, console.serdes)
     if scope.unavailable:
         raise BadRequest(f"The download would be incomplete, because partition {scope.unavailable[0]} is unavailable.")
     first = await _first(cluster, request.query_params, scope)
@@ -96,7 +90,7 @@ async def download(cluster: ClusterClient, request: Request, console: Console) -
         left = first
         while left:
             async with console.target.client(preferred=console.watcher.responsive_addresses) as own_client:
-                search = Search(own_client, await _topic(own_client, name), scope.wanted, limit=_DOWNLOAD_STEP, registry=console.registry)
+                search = Search(own_client, await _topic(own_client, name), scope.wanted, limit=_DOWNLOAD_STEP, serdes=console.serdes)
                 await search.forward(left, scope.ends)
             if search.left == left:
                 raise BadRequest(f"The download of {name} stopped, because its records cannot be fetched.")
@@ -107,52 +101,7 @@ async def download(cluster: ClusterClient, request: Request, console: Console) -
     return StreamingResponse(lines(), 200, headers, "application/jsonl")
 
 
-async def produce(cluster: ConsoleClient, body: dict[str, Any], client_file: str) -> dict[str, Any]:
-    """Produces one record with `key` and `value` (either may be null) and `headers` (a list of pairs).
-
-    If no partition is given, the key selects it as in the Java producer. `client_file` has the credentials (see `Target.client_file`).
-    """
-    topic = string_field(body, "topic")
-    raise_for_error((await cluster.metadata([topic])).topics[0].error_code)
-    headers = body.get("headers") or []
-    if not isinstance(headers, list) or not all(isinstance(each, list) and len(each) == 2 for each in headers):
-        raise BadRequest("`headers` must be a list of [name, value] pairs.")
-    partition = ANY_PARTITION if body.get("partition") in (None, "") else integer_field(body, "partition")
-    settings = {**(read_properties(client_file) if client_file else {}), "bootstrap.servers": cluster.address}
-    pairs: list[tuple[str, str | bytes | None]] = [(str(name), str(value)) for name, value in headers]
-    return await trio.to_thread.run_sync(_write, settings, topic, partition, _optional(body, "key"), _optional(body, "value"), pairs)
-
-
-def _write(
-    settings: Mapping[str, str],
-    topic: str,
-    partition: int,
-    key: bytes | None,
-    value: bytes | None,
-    headers: list[tuple[str, str | bytes | None]],
-) -> dict[str, Any]:
-    from confluent_kafka import KafkaException
-
-    from raftkafka.tools.librdkafka.clients import flush, open_producer
-
-    deliveries: list[dict[str, Any]] = []
-
-    def delivered(error: Any, message: Any) -> None:
-        deliveries.append({"error": error.str()} if error is not None else {"partition": message.partition(), "offset": message.offset()})
-
-    timeouts = {"request.timeout.ms": str(WRITE_TIMEOUT_MS // 2), "delivery.timeout.ms": str(WRITE_TIMEOUT_MS)}
-    producer = open_producer({**settings, "linger.ms": "0", **timeouts})
-    try:
-        producer.produce(topic, value=value, key=key, headers=headers, on_delivery=delivered, partition=partition)
-    except KafkaException as error:
-        raise BadRequest(error.args[0].str()) from None
-    flush(producer)
-    if "error" in deliveries[0]:
-        raise BadRequest(f"Failed to produce the record: {deliveries[0]['error']}.")
-    return deliveries[0]
-
-
-async def _scope(cluster: ClusterClient, params: Mapping[str, str]) -> Scope:
+async def _scope(cluster: ClusterClient, params: Mapping[str, str], serdes: Serdes) -> Scope:
     topic = await _topic(cluster, params.get("topic", ""))
     chosen = params.get("partition") or "all"
     partitions = [each for each in topic.partitions if chosen == "all" or each.partition_index == _number(chosen)]
@@ -161,7 +110,16 @@ async def _scope(cluster: ClusterClient, params: Mapping[str, str]) -> Scope:
     isolation = params.get("isolation") or _ISOLATION_LEVELS[0]
     if isolation not in _ISOLATION_LEVELS:
         raise BadRequest(f"`isolation` must be {' or '.join(_ISOLATION_LEVELS)}, not {isolation[:40]!r}.")
-    wanted = Filter(key=params.get("key") or "", text=params.get("text") or "", committed_only=isolation == "read_committed")
+    key_format, value_format = (params.get(f"{part}Format") or TEXT for part in ("key", "value"))
+    for name in (key_format, value_format):
+        serdes.codec(name)  # a download cannot report an unknown format once it has begun
+    wanted = Filter(
+        key=params.get("key") or "",
+        text=params.get("text") or "",
+        committed_only=isolation == "read_committed",
+        key_format=key_format,
+        value_format=value_format,
+    )
     led = [TopicPartition(topic.name or "", each.partition_index) for each in partitions if each.leader_id >= 0]
     starts = await log_offsets(cluster, led, EARLIEST)
     ends = await log_offsets(cluster, list(starts), LATEST, committed=wanted.committed_only)
@@ -207,7 +165,3 @@ def _number(text: str) -> int:
     if not text.removeprefix("-").isdecimal() or len(text) > 18:
         raise BadRequest(f"{text[:40]!r} is not an integer of at most 18 digits.")
     return int(text)
-
-
-def _optional(body: dict[str, Any], key: str) -> bytes | None:
-    return None if body.get(key) is None else string_field(body, key).encode()

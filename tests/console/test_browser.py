@@ -161,6 +161,20 @@ def test_many_or_long_names_do_not_squeeze_other_columns(page: playwright.Page, 
         assert page.evaluate("Math.max(...[...document.querySelectorAll('tr')].map((row) => row.offsetHeight))") < 200
 
 
+def test_topics_and_groups_are_sorted_by_lag(page: playwright.Page, cluster: Running) -> None:
+    for name, count in (("sorted-a", 9), ("sorted-b", 10), ("sorted-c", 2)):
+        cluster.create_topic(name)
+        cluster.produce(name, *[b"x"] * count)
+        cluster.commit(name, name, {0: 0})
+    cluster.create_topic("sorted-0")
+    for view, heading, unread in (("topics", "Largest lag", ["sorted-0"]), ("groups", "Lag (records)", [])):
+        page.goto(f"/#/{view}")
+        page.locator(f".view.{view}").get_by_label("Filter").fill("sorted-")
+        for order in ("bac", "cab"):
+            page.get_by_role("button", name=heading).click()
+            expect(page.locator("td:first-child a")).to_have_text([*(f"sorted-{each}" for each in order), *unread])
+
+
 def test_page_shows_a_loading_state_and_remembers_the_language(page: playwright.Page) -> None:
     page.route("**/api/live", lambda route: None)  # the request stays unanswered
     page.goto("/?lang=en#/topics")

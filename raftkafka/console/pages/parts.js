@@ -15,11 +15,13 @@ export function tabs(place, all, current) {
   return h("nav", { class: "tabs" }, all.map(([name, text]) => h("a", { href: `${place}/${name}`, "aria-current": name === current ? "page" : null }, text)));
 }
 
-/** Returns a table. A column is [heading, cell(row), class]. On a narrow screen each row becomes a block with labelled values.
+/** Returns a table. A column is [heading, cell(row), class, sortValue(row)]. On a narrow screen each row becomes a block with labelled values.
  *
- * A column with users' text needs the class `name`, which limits the room that it takes from the other columns. */
-export function table(columns, rows, keyOf = () => null) {
+ * A column with users' text needs the class `name`, which limits the room that it takes from the other columns.
+ * With `order` (see sorting.js), the user can sort by the columns that have a value. `limit` applies after sorting. */
+export function table(columns, rows, keyOf = () => null, { order, limit } = {}) {
   const shown = columns.filter(Boolean);
+  const sorted = (order ? order.sorted(shown, rows) : rows).slice(0, limit);
   const bounded = (content, kind) => (kind?.split(" ").includes("name") ? h("div", { class: "bounded" }, content) : content);
   return h(
     "div",
@@ -27,8 +29,8 @@ export function table(columns, rows, keyOf = () => null) {
     h(
       "table",
       { class: "grid" },
-      h("thead", null, h("tr", null, shown.map(([heading, , kind]) => h("th", { class: kind }, heading)))),
-      h("tbody", null, rows.map((row) => h("tr", { key: keyOf(row) }, shown.map(([heading, cell, kind]) => h("td", { class: kind, "data-label": heading || null }, bounded(cell(row), kind)))))),
+      h("thead", null, h("tr", null, shown.map(([heading, , kind, value], index) => (order && value ? order.heading(heading, kind, index) : h("th", { class: kind }, heading))))),
+      h("tbody", null, sorted.map((row) => h("tr", { key: keyOf(row) }, shown.map(([heading, cell, kind]) => h("td", { class: kind, "data-label": heading || null }, bounded(cell(row), kind)))))),
     ),
   );
 }

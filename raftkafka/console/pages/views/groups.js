@@ -7,6 +7,7 @@ import { lagOf, lagView, topicsOf } from "../lag.js";
 import { resetOffsets } from "../offset_reset.js";
 import { action, actions, card, contains, dataView, empty, failureText, filterField, groupLink, partitionLink, polled, table, tag, topicLink } from "../parts.js";
 import { follow, live, post } from "../server.js";
+import { sorting } from "../sorting.js";
 import { duration, known, t } from "../texts.js";
 
 const POLL_INTERVAL_MS = 1500;
@@ -21,24 +22,26 @@ function stateTag(state) {
 
 function openAll(root) {
   let text = "";
+  const order = sorting("groups", () => draw());
   const columns = [
-    [t("groups.group"), (each) => groupLink(each.name), "full name"],
-    [t("groups.state"), (each) => stateTag(each.state)],
-    [t("groups.protocol"), (each) => each.protocol],
-    [t("groups.lag"), (each) => lagView(lagOf(each)), "number"],
+    [t("groups.group"), (each) => groupLink(each.name), "full name", (each) => each.name],
+    [t("groups.state"), (each) => stateTag(each.state), null, (each) => each.state],
+    [t("groups.protocol"), (each) => each.protocol, null, (each) => each.protocol],
+    [t("groups.lag"), (each) => lagView(lagOf(each)), "number", (each) => lagOf(each).value],
     [t("topics.name"), (each) => topicsOf(each).map((topic) => h("span", { class: "reader" }, topicLink(topic))), "full name"],
   ];
   const list = (groups) => {
     const all = Object.entries(groups).sort().map(([name, group]) => ({ name, ...group }));
     const shown = all.filter((each) => contains(each.name, text));
     const nothing = all.length ? empty(t("shell.noMatch")) : !live.groupsIncomplete && empty(t("groups.none"));
-    return [h("div", null, live.groupsIncomplete && failureText(t("groups.incomplete"))), shown.length ? table(columns, shown, (each) => each.name) : nothing];
+    return [h("div", null, live.groupsIncomplete && failureText(t("groups.incomplete"))), shown.length ? table(columns, shown, (each) => each.name, { order }) : nothing];
   };
   const draw = () => show(root, card(t("groups.name"), filterField(text, (value) => { text = value; draw(); }), dataView(live.groups, live.groupsFailure, list)));
   return follow(["groups", "groupsFailure", "groupsIncomplete"], draw);
 }
 
 function openOne(root, name) {
+  const order = sorting("group", () => draw());
   const draw = () => {
     const group = source.data;
     const controls = group && !isShared(group) && [action(t("groups.reset"), () => resetOffsets(name, group, source.refresh)), action(t("groups.delete"), () => remove(name))];
@@ -46,7 +49,7 @@ function openOne(root, name) {
   };
   const details = (group) => [
     h("div", { class: "bar" }, stateTag(group.state), tag(t("groups.protocolOf", group)), group.assignor && tag(group.assignor), group.epoch !== null && tag(t("groups.epoch", group))),
-    group.partitions.length > 0 && partitions(group, (only) => resetOffsets(name, group, source.refresh, only)),
+    group.partitions.length > 0 && partitions(group, order, (only) => resetOffsets(name, group, source.refresh, only)),
     h("h3", null, t("groups.members")),
     members(group),
     command(tool(isShared(group) ? "kafka-share-groups" : "kafka-consumer-groups", "--describe", ["--group", name])),
@@ -61,17 +64,18 @@ function isShared(group) {
   return group.protocol === "share";
 }
 
-function partitions(group, reset) {
+function partitions(group, order, reset) {
+  const lateMs = (each) => (each.since > 0 ? Date.now() - each.since : each.lag === 0 ? 0 : null);
   const columns = [
-    [t("topics.partition"), (each) => partitionLink(each.topic, each.partition), "full"],
-    [t("groups.committed"), (each) => known(each.committed), "number"],
-    [t("topics.end"), (each) => known(each.end), "number"],
-    [t("groups.lag"), (each) => lagView({ value: each.lag }), "number"],
-    [t("groups.late"), (each) => (each.since > 0 ? duration(Date.now() - each.since) : each.lag === 0 ? duration(0) : known(null)), "number"],
+    [t("topics.partition"), (each) => partitionLink(each.topic, each.partition), "full", (each) => `${each.topic} ${each.partition}`],
+    [t("groups.committed"), (each) => known(each.committed), "number", (each) => each.committed],
+    [t("topics.end"), (each) => known(each.end), "number", (each) => each.end],
+    [t("groups.lag"), (each) => lagView({ value: each.lag }), "number", (each) => each.lag],
+    [t("groups.late"), (each) => known(lateMs(each), duration), "number", lateMs],
     [t("groups.member"), (each) => h("span", { class: "quiet" }, each.member || t("groups.nobody")), "name"],
     !isShared(group) && actions((each) => action(t("groups.resetOne"), () => reset(each), "quiet")),
   ];
-  return table(columns, group.partitions, (each) => `${each.topic}-${each.partition}`);
+  return table(columns, group.partitions, (each) => `${each.topic}-${each.partition}`, { order });
 }
 
 function members(group) {

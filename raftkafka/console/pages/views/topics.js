@@ -3,11 +3,12 @@
 import { command, topicCommand } from "../commands.js";
 import { afterFrame, h, show } from "../dom.js";
 import { PARTITION_LEVELS, hasMetadata, isInternal, partitionsOf, topicExists } from "../health.js";
-import { lagOf, topicsOf } from "../lag.js";
+import { lagOf, lagView, topicsOf } from "../lag.js";
 import { messages } from "../messages.js";
 import { action, actions, card, contains, empty, failureText, filterField, groupLink, loading, polled, replicaChips, table, tabs, tag, topicLink } from "../parts.js";
 import { follow, live } from "../server.js";
 import { settings } from "../settings.js";
+import { sorting } from "../sorting.js";
 import { atLeast, bytes, known, listed, number, rounded, t } from "../texts.js";
 import { addPartitions, cancelReassignment, createTopic, deleteRecords, deleteTopic, moveLeader, reassign } from "../topic_dialogs.js";
 
@@ -23,6 +24,7 @@ function openAll(root) {
   let text = "";
   let withInternal = false;
   let rows = FIRST_ROWS;
+  const order = sorting("topics", () => draw());
   const draw = () => {
     const all = Object.keys(live.topics || {}).filter((name) => withInternal || !isInternal(name)).sort();
     const shown = all.filter((name) => contains(name, text));
@@ -31,7 +33,7 @@ function openAll(root) {
       filterField(text, (value) => { text = value; draw(); }),
       action(t("topics.create"), createTopic, "primary"),
     ];
-    show(root, card(t("topics.name"), controls, !live.topics ? loading() : shown.length ? [topicTable(shown.slice(0, rows)), h("p", { class: "hint" }, t("topics.counted"), live.groupsIncomplete && ` ${t("groups.incomplete")}`)] : empty(all.length ? t("shell.noMatch") : hasMetadata() ? t("overview.noTopics") : t("health.noMetadata"))));
+    show(root, card(t("topics.name"), controls, !live.topics ? loading() : shown.length ? [topicTable(shown, { order, limit: rows }), h("p", { class: "hint" }, t("topics.counted"), live.groupsIncomplete && ` ${t("groups.incomplete")}`)] : empty(all.length ? t("shell.noMatch") : hasMetadata() ? t("overview.noTopics") : t("health.noMetadata"))));
   };
   const end = follow(["nodes", "topics", "volumes", "groups", "groupsFailure", "groupsIncomplete"], draw);
   afterFrame(() => {
@@ -41,20 +43,25 @@ function openAll(root) {
   return end;
 }
 
-function topicTable(names) {
-  const rows = names.map((name) => ({ name, all: partitionsOf(name), volume: Object.hasOwn(live.volumes || {}, name) ? live.volumes[name] : null }));
+function topicTable(names, options) {
+  const readers = readersByTopic();
+  const rows = names.map((name) => ({ name, all: partitionsOf(name), volume: Object.hasOwn(live.volumes || {}, name) ? live.volumes[name] : null, readers: readers.get(name) ?? [] }));
+  const replicas = ({ all }) => Math.max(...all.map((each) => each.replicas.length));
+  const maxLag = (row) => ({ value: row.readers[0]?.value, isIncomplete: live.groupsIncomplete || row.readers.some((each) => each.isIncomplete) });
   return table(
     [
-      [t("topics.topic"), ({ name, all }) => [topicLink(name), stateTags(all)], "full name"],
-      [t("topics.partitions"), ({ all }) => number(all.length), "number"],
-      [t("reassign.replicas"), ({ all }) => number(Math.max(...all.map((each) => each.replicas.length))), "number"],
-      [t("topics.records"), ({ volume }) => atLeast(volume?.records, volume?.unavailable), "number"],
-      [t("topics.size"), ({ volume }) => atLeast(volume?.bytes, volume?.unmeasuredReplicas, bytes), "number"],
-      [t("topics.rate"), ({ volume }) => atLeast(volume?.rate, volume?.unavailable, rounded), "number"],
-      [t("topics.readers"), ({ name }) => readersOf(name), "full name"],
+      [t("topics.topic"), ({ name, all }) => [topicLink(name), stateTags(all)], "full name", ({ name }) => name],
+      [t("topics.partitions"), ({ all }) => number(all.length), "number", ({ all }) => all.length],
+      [t("reassign.replicas"), (row) => number(replicas(row)), "number", replicas],
+      [t("topics.records"), ({ volume }) => atLeast(volume?.records, volume?.unavailable), "number", ({ volume }) => volume?.records],
+      [t("topics.size"), ({ volume }) => atLeast(volume?.bytes, volume?.unmeasuredReplicas, bytes), "number", ({ volume }) => volume?.bytes],
+      [t("topics.rate"), ({ volume }) => atLeast(volume?.rate, volume?.unavailable, rounded), "number", ({ volume }) => volume?.rate],
+      [t("topics.maxLag"), (row) => lagView(maxLag(row)), "number", (row) => maxLag(row).value],
+      [t("topics.readers"), (row) => row.readers.map(reader), "full name"],
     ],
     rows,
     (each) => each.name,
+    options,
   );
 }
 
@@ -66,13 +73,21 @@ function stateTags(all) {
   });
 }
 
-/** Shows the groups that have committed offsets for a topic, with their lag. */
-function readersOf(topic) {
-  const groups = Object.entries(live.groups || {}).filter(([, group]) => topicsOf(group).includes(topic));
-  return groups.map(([name, group]) => {
-    const { value, isIncomplete } = live.groupsFailure ? {} : lagOf(group, [topic]);
-    return h("span", { key: name, class: "reader" }, groupLink(name), h("span", { class: value ? "warn" : "quiet" }, ` ${t("topics.behind", { count: atLeast(value, isIncomplete) })}`));
-  });
+/** Returns the groups that have committed offsets for each topic, the one with the largest lag first. */
+function readersByTopic() {
+  const found = new Map();
+  for (const [name, group] of Object.entries(live.groups || {})) {
+    for (const topic of topicsOf(group)) {
+      if (!found.has(topic)) found.set(topic, []);
+      found.get(topic).push({ name, ...(live.groupsFailure ? {} : lagOf(group, [topic])) });
+    }
+  }
+  for (const readers of found.values()) readers.sort((a, b) => (b.value ?? -1) - (a.value ?? -1));
+  return found;
+}
+
+function reader({ name, value, isIncomplete }) {
+  return h("span", { key: name, class: "reader" }, groupLink(name), h("span", { class: value ? "warn" : "quiet" }, ` ${t("topics.behind", { count: atLeast(value, isIncomplete) })}`));
 }
 
 function openOne(root, name, tab) {

@@ -10,7 +10,7 @@ import trio
 
 from raftkafka.cluster.processes import ProcessState
 from raftkafka.console.polling.watcher import Snapshot
-from raftkafka.console.routes.trace import _send_node_states, _without_bidi_controls
+from raftkafka.console.routes.trace import _machine, _send_node_states, _without_bidi_controls
 from tests.console.test_event_log import HEALTHY, node, partition
 
 ONE_DOWN = attrs.evolve(
@@ -39,6 +39,11 @@ async def test_counts_are_unknown_until_a_node_has_listed_the_partitions() -> No
         health = json.loads(await receive.receive())["health"]
         nursery.cancel_scope.cancel()
     assert (health["under"], health["offline"], health["lag"]) == (None, None, None)
+
+
+def test_only_the_isolated_side_of_a_network_partition_is_labelled() -> None:
+    snapshot = node(node(node(HEALTHY, 1, cut=(2, 3), is_responsive=False, fenced=True), 2, cut=(1,)), 3, cut=(1,))
+    assert [_machine(snapshot, each)["text"] for each in snapshot.nodes] == ["cut", "", ""]
 
 
 def test_client_id_cannot_reverse_a_line_of_the_trace() -> None:

@@ -16,11 +16,12 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from raftkafka.cluster.node_files import http_address
+from raftkafka.cluster.node_health import NodeHealth
 from raftkafka.cluster.snapshot import PartitionView
 from raftkafka.console.console import Console, event_stream
-from raftkafka.console.polling.health import PartitionState, partition_state, serving_nodes
+from raftkafka.console.polling.health import PartitionState, node_state, partition_state, serving_nodes
 from raftkafka.console.polling.node_http import read_page
-from raftkafka.console.polling.watcher import Snapshot
+from raftkafka.console.polling.watcher import NodeSnapshot, Snapshot
 from raftkafka.console.target import CLIENT_ID, Target
 from raftkafka.trace.messages import Kind
 from raftkafka.trace.page import empty_page, live_page
@@ -101,14 +102,7 @@ async def _send_node_states(
     while True:
         now = snapshot()
         if now is not None:
-            machines = {
-                f"n{node.node_id}": {
-                    "state": {"running": "up", "paused": "paused"}.get(node.process.value if node.process else "", "down"),
-                    "cut": bool(node.cut or node.late),
-                    "text": " ".join([*(["cut"] if node.cut else []), *(["slow"] if node.late else [])]),
-                }
-                for node in now.nodes
-            }
+            machines = {f"n{node.node_id}": _machine(now, node) for node in now.nodes}
             own, internal = ([each for each in now.partitions if each.topic.startswith("__") is wanted] for wanted in (False, True))
             health = {**_health(now, own), "internal": _health(now, internal), "lag": lag()}
             current = {"now": now.at_ms * 1000, "machines": machines, "health": health}
@@ -116,6 +110,17 @@ async def _send_node_states(
                 payload = current
                 await send.send(json.dumps(current))
         await trio.sleep(NODE_STATE_INTERVAL_S)
+
+
+def _machine(snapshot: Snapshot, node: NodeSnapshot) -> dict[str, object]:
+    """The viewer labels the fault `cut` as "isolated". The other side of a network partition still works, so it does not get that label."""
+    is_isolated = node_state(node, has_quorum=snapshot.quorum.leader_id >= 0) is NodeHealth.ISOLATED
+    faults = [*(["cut"] if is_isolated else []), *(["slow"] if node.late else [])]
+    return {
+        "state": {"running": "up", "paused": "paused"}.get(node.process.value if node.process else "", "down"),
+        "cut": bool(faults),
+        "text": " ".join(faults),
+    }
 
 
 def _health(snapshot: Snapshot, partitions: Sequence[PartitionView]) -> dict[str, int | None]:

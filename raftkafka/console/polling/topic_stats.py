@@ -116,7 +116,7 @@ class TopicStats:
                 await trio.sleep(_RETRY_S)
 
     async def _poll(self, cluster: ClusterClient) -> None:
-        """Polls until a leader does not respond. A new client then chooses its brokers again."""
+        """Polls until a broker does not respond. A new client then chooses its brokers again."""
         for turn in itertools.count():
             began = trio.current_time()
             partitions = self._known()
@@ -124,6 +124,8 @@ class TopicStats:
             least_s = INTERVAL_S if partitions else _RETRY_S
             await trio.sleep(max(least_s, min(MAX_PAUSE_S, _PAUSE_FACTOR * (trio.current_time() - began))))
             if any(each.leader_id >= 0 and each.id not in ends for each in partitions):
+                return
+            if (turn + 1) % _ALL_EVERY == 0 and len(self._sizes) < sum(len(each.replicas) for each in partitions):
                 return
 
     async def _measure(self, cluster: ClusterClient, partitions: Sequence[PartitionView], *, with_all: bool) -> Offsets:

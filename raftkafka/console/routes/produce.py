@@ -93,7 +93,7 @@ async def _send(
         **(read_properties(client_file) if client_file else {}),
         "bootstrap.servers": cluster.address,
     }
-    return await trio.to_thread.run_sync(_write, settings, topic, partition, key, value, list(headers))
+    return await trio.to_thread.run_sync(_write, settings, topic, partition, key, value, headers)
 
 
 def _write(
@@ -102,7 +102,7 @@ def _write(
     partition: int,
     key: bytes | None,
     value: bytes | None,
-    headers: list[tuple[str, str | bytes | None]],
+    headers: Headers,
 ) -> dict[str, Any]:
     from confluent_kafka import KafkaException
 
@@ -116,7 +116,7 @@ def _write(
     timeouts = {"request.timeout.ms": str(WRITE_TIMEOUT_MS // 2), "delivery.timeout.ms": str(WRITE_TIMEOUT_MS)}
     producer = open_producer({**settings, "linger.ms": "0", **timeouts})
     try:
-        producer.produce(topic, value=value, key=key, headers=headers, on_delivery=delivered, partition=partition)
+        producer.produce(topic, value=value, key=key, headers=[*headers], on_delivery=delivered, partition=partition)
     except KafkaException as error:
         raise BadRequest(error.args[0].str()) from None
     flush(producer)

@@ -40,7 +40,7 @@ def offsets_in_frames(kind: str, receiver: int, text: str, states: list[list[obj
         "events": [],
         "faults": [],
     }
-    scripts = "\n".join(map(viewer_file, ("scene.js", "records.js", "traffic.js", "clients.js")))
+    scripts = "\n".join(map(viewer_file, ("facts.js", "scene.js", "records.js", "traffic.js", "clients.js")))
     frames: list[list[int]] = evaluated(scripts + FRAMES, {"trace": trace, "times": times})
     return frames
 

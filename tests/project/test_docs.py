@@ -13,6 +13,7 @@ import click
 import pytest
 
 from raftkafka.cli.commands import commands
+from raftkafka.teaching.labs.projects.catalog import PROJECTS
 from raftkafka.tools.registry import SCRIPTS, TOOLS
 from raftkafka.tools.run import run_tool
 
@@ -86,6 +87,8 @@ def wrong_in(program: str, words: list[str]) -> Iterator[str]:
         if command is None:
             yield f"{line}: there is no such command"
             return
+    elif line in PROJECTS:
+        return
     else:
         yield f"{line}: there is no such tool"
         return

@@ -42,7 +42,7 @@ class PlanAuthors:
         return student.name if is_copy else None
 
     def reviewed(self, submission: Submission, report: Report, language: str) -> Report:
-        """Marks a correct plan with a name that is nobody's. It keeps its score unless another student has used that name too."""
+        """Marks a correct plan with a name that no student has. It keeps its score unless another student has used that name too."""
         name = self._other_names.get(submission)
         if name is None or not report.passed:
             return report

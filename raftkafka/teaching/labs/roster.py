@@ -99,6 +99,6 @@ def _student(names: Sequence[str], ids: Sequence[str]) -> Student:
 
 
 def _without(student: Student, shared: Collection[str]) -> Student:
-    """Removes the values that several students have, because they identify nobody."""
+    """Removes the values that several students have, because they identify no student."""
     others = tuple(each for each in student.other_names if each not in shared)
     return attrs.evolve(student, id="" if student.id in shared else student.id, other_names=others)

@@ -1,4 +1,4 @@
-"""Who handed in a file: the names that Moodle and Canvas give to files, and the spellings of a student's name."""
+"""Identifies the student of a file: the names that Moodle and Canvas give to files, and the spellings of a student's name."""
 
 from __future__ import annotations
 

@@ -141,7 +141,7 @@ def _is_class_folder(entries: Sequence[Entry], labs: Mapping[str, Exercise]) -> 
 
 
 def _origins(entries: Sequence[Entry], *, skip: int) -> list[ExportedName | None]:
-    """Returns the student and the original name of each entry, or None if it is nobody's. The first `skip` parts of a path say nothing."""
+    """Returns the student and the original name of each entry, or None if it has none. The first `skip` parts of a path say nothing."""
     paths = [() if entry.is_hidden else entry.parts[skip:] for entry in entries]
     accounts: dict[str, set[Student]] = defaultdict(set)
     for parts in filter(None, paths):

@@ -15,7 +15,7 @@ function columnWidth(scene) {
   return Math.max(27, digits * 7 + 10);
 }
 
-/** Returns the text of a record's content. Of a partition's record, it has only the given fields. */
+/** Returns the text of a record's content. For a partition's record, the text has only the given fields. */
 function contentText(content, fields = ["value", "sequence"]) {
   if (!content) return "";
   if (content.decisions) return content.decisions.map((each) => t(`entry.${each.kind}`, each)).join("; ");

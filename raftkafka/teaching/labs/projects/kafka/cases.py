@@ -43,7 +43,7 @@ def healthy_partition(run: ProjectRun) -> None:
     kafka.finish()
 
 
-def follower_cut_off(run: ProjectRun) -> None:
+def follower_isolated(run: ProjectRun) -> None:
     kafka = _started(run)
     run.inject("isolate", 3)
     kafka.produce(3)
@@ -122,7 +122,7 @@ def slow_shrink(run: ProjectRun) -> None:
 
 
 def slow_expansion(run: ProjectRun) -> None:
-    """The controller adds n3 to the ISR, and n3 is cut off again before the leader learns that."""
+    """The controller adds n3 to the ISR, and n3 is isolated again before the leader learns that."""
     kafka = _started(run)
     isolation = run.inject("isolate", 3)
     kafka.commit()
@@ -256,7 +256,7 @@ KAFKA_REPLICATION = Project(
             fault_kinds=_NETWORK_FAULTS,
             cases=(
                 Case("healthy-partition", healthy_partition),
-                Case("follower-cut-off", follower_cut_off),
+                Case("follower-isolated", follower_isolated),
                 Case("lost-responses", lost_responses),
                 Case("slow-responses", slow_responses),
             ),

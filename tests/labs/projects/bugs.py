@@ -66,6 +66,7 @@ BUGS = {
     "raft: has no election timer after it steps down": raft(
         1, "no-election", ('        if self.role == "leader":\n            self.reset_election_timer()\n', "")
     ),
+    "raft: counts votes when it is no candidate": raft(1, "leader-without-election", ('self.role != "candidate" or ', "")),
     "raft: follows an old leader": raft(1, "accepted-old-leader", ("if request.term < self.disk.current_term:", "if False:")),
     "raft: ignores the candidate's log": raft(2, "vote-for-stale-log", (" and is_up_to_date", "")),
     "raft: compares only the lengths of the logs": raft(2, "vote-for-stale-log", (UP_TO_DATE, "request.last_log_index >= last")),

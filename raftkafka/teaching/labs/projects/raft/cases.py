@@ -82,6 +82,23 @@ def late_votes(run: ProjectRun) -> None:
     raft.finish()
 
 
+def late_rejection(run: ProjectRun) -> None:
+    """n1 wins with the vote of n2. n3 gets that RequestVote only in a later term, and rejects it."""
+    raft = RaftDriver(run)
+    raft.rule = lambda target, message: HOLD if (target, message.type) == (3, "RequestVote") else DELIVER
+    raft.elect(1)
+    run.wait(200)
+    isolation = run.inject("isolate", 1)
+    raft.rule = lambda target, message: DROP if message.type == "AppendEntries" and 1 in (target, message.sender) else DELIVER
+    raft.elect(2)
+    run.end(isolation)
+    run.release()
+    run.wait(30)
+    raft.rule = _no_entries_for(1)
+    run.wait(100)
+    raft.finish()
+
+
 def late_candidate(run: ProjectRun) -> None:
     """n3 asks for votes in the first term, and its requests arrive only when that term has a leader, and again in a later term."""
     raft = RaftDriver(run)
@@ -290,6 +307,7 @@ RAFT = Project(
                 Case("split-vote", split_vote, 5),
                 Case("duplicated-votes", duplicated_votes, 5),
                 Case("late-votes", late_votes),
+                Case("late-rejection", late_rejection),
                 Case("late-candidate", late_candidate),
             ),
         ),

@@ -81,7 +81,7 @@ def find_submissions(
         if submission is not None:
             found.setdefault(student, []).append(submission)
             continue
-        if student in found or student.id or entry.is_folder or len(entry.parts) > 1:  # A loose file such as README.md is nobody's.
+        if student in found or student.id or entry.is_folder or len(entry.parts) > 1:  # A loose file such as README.md has no student.
             found.setdefault(student, [])
         if not entry.is_folder:
             ignored.append((student if student in found else None, path))

@@ -21,7 +21,7 @@ from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY, WrongAnswer, mis
 from raftkafka.teaching.labs.failure_page import viewer_data
 from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.projects.grader import check_project
-from raftkafka.teaching.labs.report import Report, damage_text, paragraph, problem_lines, trace_lines
+from raftkafka.teaching.labs.report import Report, counts_row, damage_text, paragraph, problem_lines, trace_lines
 from raftkafka.teaching.labs.small_inputs import small_calls
 from raftkafka.teaching.labs.solution import Solution, SolutionError
 
@@ -141,11 +141,7 @@ class _Grading:
             self._on_progress(self._row(part))
 
     def _row(self, part: _Part) -> str:
-        skipped = part.total - part.passed - part.failed
-        counts = say(
-            "labs.counts-skipped" if skipped else "labs.counts", self._language, passed=part.passed, failed=part.failed, skipped=skipped
-        )
-        return f"  {'FAIL' if part.failed else 'ok  '}  {say(f'labs.{part.name}', self._language)}: {counts}"
+        return counts_row(part.name, self._language, passed=part.passed, failed=part.failed, total=part.total)
 
     def _report(self) -> Report:
         language = self._language

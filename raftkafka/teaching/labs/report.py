@@ -66,6 +66,18 @@ def paragraph(text: str, indent: str = "") -> str:
     return "\n".join(textwrap.fill(line, width, **options) for line in text.split("\n"))
 
 
+def result_row(has_passed: bool, text: str) -> str:
+    """Returns a row of the score table."""
+    return f"  {'ok  ' if has_passed else 'FAIL'}  {text}"
+
+
+def counts_row(name: str, language: str, *, passed: int, failed: int, total: int) -> str:
+    """Returns the row for a group of checks, whose title is the text `labs.NAME`."""
+    skipped = total - passed - failed
+    counts = say("labs.counts-skipped" if skipped else "labs.counts", language, passed=passed, failed=failed, skipped=skipped)
+    return result_row(not failed, f"{say(f'labs.{name}', language)}: {counts}")
+
+
 def problem_lines(problem: WrongAnswer | SolutionError, language: str) -> Iterator[str]:
     """Yields the call, its answer and output, and the explanation."""
     if problem.call is not None:

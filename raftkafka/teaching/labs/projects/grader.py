@@ -24,7 +24,7 @@ from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.projects.explanation import explanation_lines, viewer_data
 from raftkafka.teaching.labs.projects.project import Case, Project
 from raftkafka.teaching.labs.projects.run import UNRELIABLE, ProjectRun
-from raftkafka.teaching.labs.report import Report, paragraph
+from raftkafka.teaching.labs.report import Report, counts_row, paragraph, result_row
 from raftkafka.teaching.labs.solution import StudentCode
 
 CASES_SHARE = Fraction(3, 5)
@@ -78,7 +78,7 @@ class _Grading:
         for case in stage.cases:
             has_passed = self._passes(_Trial(number, 1, case))
             passed_cases += has_passed
-            yield _row(has_passed, case.name)
+            yield result_row(has_passed, case.name)
         passed = failed = 0
         while passed + failed < seeds and failed < MAX_FAILED_SEEDS:
             has_passed = self._passes(self._random_trial(number, passed + failed + 1))
@@ -86,9 +86,7 @@ class _Grading:
         share = Fraction(passed_cases, len(stage.cases))
         if seeds:
             share = share * CASES_SHARE + Fraction(passed, seeds) * (1 - CASES_SHARE)
-            skipped = seeds - passed - failed
-            counts = say("labs.counts-skipped" if skipped else "labs.counts", language, passed=passed, failed=failed, skipped=skipped)
-            yield _row(not failed, f"{say('labs.seeds', language)}: {counts}")
+            yield counts_row("seeds", language, passed=passed, failed=failed, total=seeds)
         self.points += stage.points * share
         earned = f"{int(10 * stage.points * share) / 10:g}"
         yield f"        {say('projects.points', language, points=earned, total=stage.points)}"
@@ -195,7 +193,3 @@ class _Evaluator:
 
 def _identity(case: shrink.Case) -> object:
     return case.plan, case.profile.node_count, case.profile.duration_ms, case.profile.workload.batches_per_second
-
-
-def _row(has_passed: bool, text: str) -> str:
-    return f"  {'ok  ' if has_passed else 'FAIL'}  {text}"

@@ -27,6 +27,7 @@ from jepsen_like.application.observations import Observations, Process, Request
 from jepsen_like.application.running.instances import Instance, Instances
 from jepsen_like.application.running.listeners import listener_of
 from jepsen_like.application.running.sessions import expire, sessions_of
+from jepsen_like.application.running.takeover import Takeover
 from raftkafka.cluster.faults.active_fault import ActiveFault
 from raftkafka.cluster.faults.conditions import Conditions, ResponseRule
 from raftkafka.cluster.faults.network_faults import counter_file
@@ -39,10 +40,13 @@ AIM_S = 6.0
 """The longest wait for a request. Automatic commits come every 5 s."""
 REBALANCE_S = 15.0
 WORKING_S = 45.0
+TAKEOVER_S = 30.0
+"""A longer pause would reach the default transaction timeout, which aborts the work of the zombie."""
 MAX_SESSION_S = 10.0
 """A pause lasts longer than a session timeout of up to this length. The run ends a longer session early."""
 _AIMING_POLL_S = 0.01
 _POLL_S = 0.1
+_ZOMBIE = "that resumes after another instance has processed its records"
 _COMMITS = (ApiKey.OFFSET_COMMIT, ApiKey.TXN_OFFSET_COMMIT)
 _HELD_BACK = {
     "fetch": (ApiKey.PRODUCE, *_COMMITS),
@@ -79,14 +83,26 @@ class InstanceFaults:
             self._start_again(fault, instance)
 
     def _pause(self, fault: ActiveFault) -> None:
-        with self._victim(fault, "pause") as instance, self._neighbour(fault, instance) as neighbour, contextlib.ExitStack() as pause:
+        """Pauses again if no other instance took over. Offsets in the victim's open transaction block its successor, for example."""
+        with self._victim(fault, "pause") as instance, self._neighbour(fault, instance) as neighbour:
+            has_lost_partitions = self._pause_once(fault, instance, neighbour)
+            if not has_lost_partitions and fault.spec.requests.at == "fetch" and not fault.cancelled.is_set():
+                self._await_work(fault, instance, since_s=time.time())
+                if instance.process.end is None:
+                    has_lost_partitions = self._pause_once(fault, instance, neighbour)
+            if not has_lost_partitions:
+                fault.record.missed = _ZOMBIE
+        self._await_work(fault, instance, since_s=time.time())
+
+    def _pause_once(self, fault: ActiveFault, instance: Instance, neighbour: Instance) -> bool:
+        with contextlib.ExitStack() as pause:
             # The connections of the held requests close during the pause, so the zombie sends them again when it resumes.
             with self._aimed(fault, instance, neighbour, held_ms=1_000):
                 pause.enter_context(instance.paused())
             neighbour.start()
-            self._lose_partitions(fault, instance.process)
+            has_lost_partitions = self._lose_partitions(fault, instance.process)
             fault.wait()
-        self._await_work(fault, instance, since_s=time.time())
+        return has_lost_partitions
 
     @contextlib.contextmanager
     def _victim(self, fault: ActiveFault, verb: str) -> Iterator[Instance]:
@@ -169,26 +185,21 @@ class InstanceFaults:
 
         self._await(fault, works, WORKING_S, interval_s=_POLL_S)
 
-    def _lose_partitions(self, fault: ActiveFault, process: Process) -> None:
-        """Waits until the paused process is out of its groups, and another instance has worked on its partitions."""
-        paused_s = time.time()
+    def _lose_partitions(self, fault: ActiveFault, process: Process) -> bool:
+        """Waits until the paused process is out of its groups, and others have done its work. Returns false if they have not."""
         with self._captures.now() as seen:
             sessions = sessions_of(seen, process)
-            readers = {each.partition: seen.identity(each.client).instance for each in seen.deliveries[-1_000:]}
-        own = {partition for partition, instance in readers.items() if instance == process.instance}
+            takeover = Takeover(seen, process.instance, time.time())
         if not sessions:
-            return
+            return True
         timeout_s = max(each.timeout_s for each in sessions.values())
         fault.cancelled.wait(timeout_s + 0.5 if timeout_s <= MAX_SESSION_S else 1.0)
         expire(fault.nodes, sessions, [])
-
-        def is_taken_over(seen: Observations) -> bool:
-            recent = takewhile(lambda each: each.at_s > paused_s, reversed(seen.deliveries))
-            times = [each.at_s for each in recent if each.partition in own and seen.identity(each.client).instance != process.instance]
-            return bool(times) and time.time() > times[-1] + 1.5
-
-        if own and len(self._instances.all) > 1:
-            self._await(fault, is_taken_over, REBALANCE_S, interval_s=_POLL_S)
+        if not takeover.partitions or len(self._instances.all) == 1:
+            return True
+        return self._await(fault, takeover.has_begun, REBALANCE_S, interval_s=_POLL_S) and self._await(
+            fault, lambda seen: takeover.is_complete(seen, time.time()), TAKEOVER_S, interval_s=_POLL_S
+        )
 
     def _await(self, fault: ActiveFault, condition: _Condition, limit_s: float, *, interval_s: float) -> bool:
         deadline_s = time.monotonic() + limit_s

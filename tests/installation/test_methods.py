@@ -30,10 +30,11 @@ LOWEST_PYTEST = "pytest==8.0.0"
 IMPORT_EVERYTHING = """
 import importlib, pkgutil, sys, raftkafka, jepsen_like
 assert raftkafka.__file__.startswith(sys.prefix), raftkafka.__file__
+codecs = (".schema_decoders", ".avro_codec", ".protobuf_codec", ".protobuf_files")
 for package in (raftkafka, jepsen_like):
     for module in pkgutil.walk_packages(package.__path__, f"{package.__name__}."):
-        # sim-coverage needs the dev dependencies, and the schema decoders need the extra schema-registry.
-        if not module.name.endswith(("__main__", ".schema_decoders")) and "coverage" not in module.name:
+        # sim-coverage needs the dev dependencies, and the schema codecs need the extra schema-registry.
+        if not module.name.endswith(("__main__", *codecs)) and "coverage" not in module.name:
             importlib.import_module(module.name)
 """
 

@@ -46,6 +46,8 @@ MAX_SESSION_S = 10.0
 """A pause lasts longer than a session timeout of up to this length. The run ends a longer session early."""
 _AIMING_POLL_S = 0.01
 _POLL_S = 0.1
+_HELD_S = 0.8
+"""A request that has had no response for this long is held back."""
 _ZOMBIE = "that resumes after another instance has processed its records"
 _COMMITS = (ApiKey.OFFSET_COMMIT, ApiKey.TXN_OFFSET_COMMIT)
 _HELD_BACK = {
@@ -143,6 +145,7 @@ class InstanceFaults:
             produces = any(each.connection.instance == number for each in seen.sends[-200:])
             limit_s = _commit_interval_s(seen, number) if moment == "commit" and produces else AIM_S
         delays_commit = moment == "commit" and not produces
+        began_s = time.time()
         _hold_back(fault, number, _COMMITS if delays_commit else _HELD_BACK[moment], {"late_ms": held_ms, "lost": not delays_commit})
         since_s = time.time()
         if moment == "rebalance":
@@ -150,7 +153,7 @@ class InstanceFaults:
             self._instances.release(neighbour.process)
             instance.start()
             limit_s = WORKING_S if neighbour is instance else REBALANCE_S
-        has_come = self._await(fault, _moment(moment, number, since_s, produces=produces), limit_s, interval_s=_AIMING_POLL_S)
+        has_come = self._await(fault, _moment(moment, number, began_s, since_s, produces=produces), limit_s, interval_s=_AIMING_POLL_S)
         yield
         fault.hold(Conditions())
         record = fault.record
@@ -219,10 +222,16 @@ def _hold_back(fault: ActiveFault, instance: int, keys: Sequence[ApiKey], effect
     fault.hold(Conditions(rules=rules))
 
 
-def _moment(moment: str, instance: int, since_s: float, *, produces: bool) -> _Condition:
+def _moment(moment: str, instance: int, began_s: float, since_s: float, *, produces: bool) -> _Condition:
+    """The brokers began to hold back requests one after another, between `began_s` and `since_s`."""
+
+    def is_due(request: Request) -> bool:
+        """A client that waits for an earlier held request sends no further one."""
+        return request.at_s > since_s or (request.responded_s is None and time.time() > since_s + _HELD_S)
+
     def requests(seen: Observations, *keys: ApiKey) -> list[Request]:
-        recent = takewhile(lambda each: each.at_s > since_s, reversed(seen.requests))
-        return [each for each in recent if each.connection.instance == instance and each.api_key in keys]
+        recent = takewhile(lambda each: each.at_s > began_s, reversed(seen.requests))
+        return [each for each in recent if each.connection.instance == instance and each.api_key in keys and is_due(each)]
 
     def has_committed_without_output(seen: Observations) -> bool:
         held = requests(seen, ApiKey.PRODUCE)

@@ -1,0 +1,21 @@
+"""Tests when a fault of an instance recognizes the moment at which it is aimed."""
+
+from __future__ import annotations
+
+import pytest
+
+from jepsen_like.application.running.instance_faults import _moment
+from raftkafka.protocol.api_keys import ApiKey
+from tests.application.build import Run
+
+
+@pytest.mark.parametrize("moment", ["commit", "output"])
+@pytest.mark.parametrize(
+    ("at_s", "has_response", "has_come"), [(19, False, False), (20.5, True, False), (20.5, False, True), (22, False, True)]
+)
+def test_commit_counts_from_when_the_first_broker_holds_it_back(moment: str, at_s: float, has_response: bool, has_come: bool) -> None:
+    run = Run()
+    run.request(at_s, ApiKey.OFFSET_COMMIT)
+    if not has_response:
+        run.seen.requests[-1].responded_s = None
+    assert _moment(moment, 1, 20, 21, produces=False)(run.seen) is has_come

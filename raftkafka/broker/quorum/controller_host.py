@@ -184,7 +184,7 @@ class ControllerHost:
                 ReplicaState(
                     replica_id=replica.node_id,
                     replica_directory_id=replica.directory_id or bytes(16),
-                    log_end_offset=replica.log_end_offset,
+                    log_end_offset=replica.log_end_offset if replica.last_fetch_ms >= 0 else -1,  # unknown to a new leader
                     last_fetch_timestamp=wall(replica.last_fetch_ms),
                     last_caught_up_timestamp=wall(replica.last_caught_up_ms),
                 )

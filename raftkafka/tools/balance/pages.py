@@ -133,12 +133,7 @@ def _brokers(response: BalanceClusterResponse) -> Section:
 def _broker_row(broker: BalanceClusterBroker, response: BalanceClusterResponse, mean: float) -> tuple[Cell, ...]:
     heat = broker.load / mean if mean else 0.0
     widest = max(2 * mean, *(each.load for each in response.brokers), 1)
-    return (
-        str(broker.broker_id),
-        broker.rack or "-",
-        phrase(f"balance.state.{broker.state}"),
-        str(broker.leaders),
-        str(broker.replicas),
+    load = (
         rate(broker.bytes_in),
         rate(broker.bytes_out),
         str(broker.requests),
@@ -146,6 +141,15 @@ def _broker_row(broker: BalanceClusterBroker, response: BalanceClusterResponse, 
         f"{100 * heat:.0f} %" if mean else "-",
         Bar(filled=broker.load / widest, mean=mean / widest, heat=heat),
         rate(broker.load_after),
+    )
+    is_unknown = broker.state == "fenced"  # It does not report its load.
+    return (
+        str(broker.broker_id),
+        broker.rack or "-",
+        phrase(f"balance.state.{broker.state}"),
+        str(broker.leaders),
+        str(broker.replicas),
+        *("-" if is_unknown and isinstance(cell, str) else cell for cell in load),
     )
 
 

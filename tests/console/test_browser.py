@@ -124,6 +124,13 @@ READING_ORDER = """(element) => {
     return letters.sort((a, b) => a[0] - b[0]).map((each) => each[1]).join("");
 }"""
 """Returns the characters of an element on one line, from left to right."""
+OVERFLOW_WITH_LARGE_NUMBERS = """(box) => {
+    const copy = box.parentNode.appendChild(box.cloneNode(true));
+    for (const cell of copy.querySelectorAll("td.number")) cell.textContent = "≥ 9,999,999";
+    const overflow = copy.scrollWidth - copy.clientWidth;
+    copy.remove();
+    return overflow;
+}"""
 LINE_COUNT = """(element) => {
     const range = new Range();
     range.selectNodeContents(element);
@@ -157,8 +164,9 @@ def test_many_or_long_names_do_not_squeeze_other_columns(page: playwright.Page, 
         page.goto(f"/#/{view}")
         page.locator(f".view.{view}").get_by_role("link", name="order-service-11").wait_for(state="attached")
         assert page.get_by_role("link", name=name, exact=True).evaluate(LINE_COUNT) == 1
-        assert page.locator(".wide").evaluate("(box) => box.scrollWidth - box.clientWidth") == 0
+        assert page.locator(".wide").evaluate(OVERFLOW_WITH_LARGE_NUMBERS) == 0
         assert page.evaluate("Math.max(...[...document.querySelectorAll('tr')].map((row) => row.offsetHeight))") < 200
+        assert page.evaluate("Math.max(...[...document.querySelectorAll('.reader')].map((name) => name.offsetHeight))") < 30
 
 
 def test_topics_and_groups_are_sorted_by_lag(page: playwright.Page, cluster: Running) -> None:

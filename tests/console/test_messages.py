@@ -83,7 +83,7 @@ def test_keys_and_values_have_their_own_formats_and_a_record_is_resent_exactly(p
         dialog_of(page).get_by_role("textbox", name=label, exact=True).fill(text)
         dialog_of(page).get_by_label(f"{label} format").select_option(name)
     click(dialog_of(page), "Produce")
-    expect(dialog_of(page).locator(".failure")).to_contain_text("Cannot write '2147483648' as Int")
+    expect(dialog_of(page).locator(".failure")).to_contain_text("Cannot write '2147483648' as Int: enter a whole number from -2147483648")
     dialog_of(page).locator("textarea").fill("7")
     click(dialog_of(page), "Produce")
     expect(dialog_of(page)).to_have_count(0)

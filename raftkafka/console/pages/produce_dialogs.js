@@ -2,7 +2,7 @@
 
 import { openDialog } from "./dialogs.js";
 import { h } from "./dom.js";
-import { partitionsOf } from "./health.js";
+import { isInternal, partitionsOf } from "./health.js";
 import { failureText, note } from "./parts.js";
 import { formatOptions } from "./record_view.js";
 import { get, live, post, session } from "./server.js";
@@ -82,7 +82,7 @@ export function resend(topic, { partition, offset }, done) {
     button: t("messages.resend"),
     describe: (form) => [
       h("p", null, t("messages.resend.what", { partition: `${topic}-${partition}`, offset })),
-      form.select(t("topics.topic"), "topic", Object.keys(live.topics).sort(), (chosen) => (form.values.partition = chosen === topic ? partition : "")),
+      form.select(t("topics.topic"), "topic", Object.keys(live.topics).filter((each) => each === topic || !isInternal(each)).sort(), (chosen) => (form.values.partition = chosen === topic ? partition : "")),
       partitionField(form, form.values.topic),
     ],
     act: (values) => send("api/messages/resend", { topic, partition, offset, toTopic: values.topic, toPartition: values.partition }, done),

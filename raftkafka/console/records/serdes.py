@@ -25,7 +25,14 @@ def _number_codec(name: str, layout: str) -> Codec:
             raise ValueError(f"it has {len(data)} bytes instead of {packing.size}")
         return json.dumps(packing.unpack(data)[0])
 
-    return Codec(format=name, to_json=to_json, from_json=lambda text, _: packing.pack(float(text) if layout == ">d" else int(text)))
+    def from_json(text: str, _: str) -> bytes:
+        limit = 1 << 8 * packing.size - 1
+        try:
+            return packing.pack(float(text) if layout == ">d" else int(text))
+        except (ValueError, struct.error):
+            raise ValueError("enter a number" if layout == ">d" else f"enter a whole number from {-limit} to {limit - 1}") from None
+
+    return Codec(format=name, to_json=to_json, from_json=from_json)
 
 
 _NUMBERS = {"long": _number_codec("Long", ">q"), "int": _number_codec("Int", ">i"), "double": _number_codec("Double", ">d")}

@@ -9,7 +9,8 @@ from starlette.requests import Request
 from starlette.routing import Route
 
 from raftkafka.base.texts import ENGLISH, translate
-from raftkafka.client.cluster import ClusterClient
+from raftkafka.client.cluster import ClusterClient, Unreachable
+from raftkafka.client.connection import RequestFailed
 from raftkafka.console.console import Console
 from raftkafka.tools.balance.pages import Bar, Section, balance_page, metadata_page
 from raftkafka.tools.balance.queries import BalanceUnsupported, count_leaders, request_balance
@@ -39,6 +40,8 @@ async def _sections(cluster: ClusterClient, language: str, *, execute: bool) -> 
         sections = balance_page(response, executed=execute, partitions_shown=PARTITIONS_SHOWN, hint="")  # The page has a button instead.
     except BalanceUnsupported:  # Apache Kafka has no balancer API
         sections = metadata_page(await count_leaders(cluster))
+    except RequestFailed as error:
+        raise Unreachable(f"No active controller has responded. {error}") from None
     return [_section_as_json(section, language) for section in sections]
 
 

@@ -8,7 +8,8 @@ from starlette.requests import Request
 from starlette.routing import Route
 
 from raftkafka.base.ids import TopicPartition
-from raftkafka.client.cluster import ClusterClient
+from raftkafka.client.cluster import ClusterClient, Unreachable
+from raftkafka.client.connection import RequestFailed
 from raftkafka.console.console import Console
 from raftkafka.console.handlers import BadRequest, integer_field, integers_field, string_field
 from raftkafka.console.polling.lag import CLASSIC, CONSUMER, lag_of, oldest_unread
@@ -43,6 +44,8 @@ async def show(cluster: ClusterClient, request: Request) -> dict[str, Any]:
         if supports_share_groups(cluster):
             return await describe_share_group(cluster, name)
         raise
+    except RequestFailed as error:
+        raise Unreachable(f"The coordinator of this group is unavailable. {error}") from None
     committed = {partition: each.offset for partition, each in (await committed_offsets(cluster, name)).items()}
     owners = {partition: member.member_id for member in group.members for partition in member.assignment}
     partitions = sorted({*committed, *owners})

@@ -22,7 +22,7 @@ TWO_DOWN = attrs.evolve(
 """Without a controller the metadata cannot change, so it still names the old leaders."""
 
 
-@pytest.mark.parametrize(("snapshot", "under", "offline"), [(HEALTHY, 0, 0), (ONE_DOWN, 2, 0), (TWO_DOWN, 0, 2)])
+@pytest.mark.parametrize(("snapshot", "under", "offline"), [(HEALTHY, 0, 0), (ONE_DOWN, 2, 0), (TWO_DOWN, 2, 2)])
 async def test_live_view_counts_partitions_as_the_cluster_view_does(snapshot: Snapshot, under: int, offline: int) -> None:
     send, receive = trio.open_memory_channel[str](0)
     async with trio.open_nursery() as nursery:

@@ -27,11 +27,56 @@ GROUPS = ("reader-a", "reader-b", "reader-c")
 FAULTS = {
     "isolate": ("partition --from 1", "heal"),
     "drop inbound": ("partition --from 2,3 --to 1 --one-way", "heal"),
+    "drop outbound": ("partition --from 1 --to 2,3 --one-way", "heal"),
+    "delay": ("partition --from 1 --delay 100", "heal"),
+    "stop": ("stop --node 1", "start --node 1"),
     "pause": ("pause --node 1", "resume --node 1"),
     "kill": ("kill --node 1", "start --node 1"),
 }
 """Each fault hits node 1, which a new console asks first."""
-OTHER_ROUTES = ("brokers", "balance", "acls", "users", "quotas", "settings?kind=topic&name=orders", "settings?kind=broker&name=2")
+PAGES = {
+    "overview": "orders",
+    "topics": "orders",
+    "topics/orders": "Move leader",
+    "topics/orders/messages": "new",
+    "topics/orders/settings": "retention.ms",
+    "groups": GROUPS[2],
+    f"groups/{GROUPS[0]}": "orders",
+    "transactions": "transaction",
+    "brokers": "127.0.0.1",
+    "balance": "brokers active",
+    "security/acls": "ACL",
+    "security/users": "user",
+    "security/quotas": "quota",
+}
+"""Each page, with a text that it shows."""
+USED_BY_PAGES = {"/api/session", "/api/live", "/film/", "/film/empty", "/api/film", "/{path:path}"}
+WITHOUT_BROKERS = {"/api/subjects", "/api/schema", "/api/faults", "/api/fault-kinds", "/api/load"}
+NEED_AN_AUTHORIZER = {"/api/acls/add", "/api/acls/delete"}
+ACL = {"type": "TOPIC", "name": "other", "pattern": "LITERAL", "principal": "User:a", "host": "*", "permission": "ALLOW"}
+USER = {"name": "alice", "mechanism": "SCRAM-SHA-256"}
+REQUESTS: list[tuple[str, object]] = [
+    *((f"/api/{each}", None) for each in ("brokers", "balance", "acls", "users", "quotas", "messages/download?topic=orders")),
+    ("/api/settings?kind=topic&name=orders", None),
+    ("/api/settings?kind=broker&name=2", None),
+    ("/api/settings", {"kind": "topic", "name": "written", "setting": "retention.ms", "value": "3600000"}),
+    ("/api/topics/create", {"name": "scratch", "partitions": 1, "replicationFactor": 2}),
+    ("/api/topics/reassign", {"name": "scratch", "partition": 0, "replicas": [2, 3]}),
+    ("/api/topics/enlarge", {"name": "scratch", "partitions": 2}),
+    ("/api/topics/delete", {"name": "scratch", "repeated": "scratch"}),
+    ("/api/messages", {"topic": "written", "value": "x"}),
+    ("/api/messages/resend", {"topic": "orders", "partition": 0, "offset": 0, "toTopic": "written"}),
+    ("/api/topics/delete-records", {"name": "written", "partitions": [0], "offset": -1}),
+    ("/api/lead", {"topic": "written", "partition": 0, "node": 3}),
+    ("/api/groups/reset", {"group": "scratch", "to": "to-earliest", "topic": "orders", "execute": True}),
+    ("/api/groups/delete", {"group": "scratch"}),
+    ("/api/users/set", {**USER, "password": "secret"}),
+    ("/api/users/delete", USER),
+    ("/api/quotas", {"entity": {"client-id": "other"}, "values": {"producer_byte_rate": 1_000_000}}),
+    ("/api/balance", {}),
+]
+"""The requests that must succeed. The test also checks the results of the routes in `READS`."""
+READS = {"/metrics", "/api/messages", "/api/topic", "/api/group", "/api/transactions"}
 
 
 @pytest.fixture(scope="module")
@@ -57,9 +102,10 @@ async def call(app: Starlette, path: str, body: object = None) -> tuple[int, str
     path, _, query = path.partition("?")
     scope = {"type": "http", "method": "GET" if body is None else "POST", "path": path, "query_string": query.encode(), "headers": []}
     sent: list[Any] = []
+    unread = [{"type": "http.request", "body": json.dumps(body).encode()}]
 
     async def receive() -> Any:
-        return {"type": "http.request", "body": json.dumps(body).encode()}
+        return unread.pop() if unread else await trio.sleep_forever()
 
     async def send(message: Any) -> None:
         sent.append(message)
@@ -103,10 +149,31 @@ def injected(cluster: Running, *commands: str) -> Iterator[None]:
             cluster.command(*command.split())
 
 
+def test_no_route_is_left_out() -> None:
+    routes = {route.path for route in application(Console(Target(name=NAME))).routes}
+    assert routes == {path.partition("?")[0] for path, _ in REQUESTS} | READS | USED_BY_PAGES | WITHOUT_BROKERS | NEED_AN_AUTHORIZER
+
+
+def check_pages(cluster: Running, page: Any) -> None:
+    """A console forgets its state when no page is open, so each page is the first one."""
+    with cluster.console() as address:
+        for path, text in PAGES.items():
+            page.goto(f"{address}/#/{path}")
+            expect(page.locator("#view")).to_contain_text(text)
+            expect(page.locator("#view .loading")).to_have_count(0)
+            assert page.locator("#view .failure").all_inner_texts() == [], path
+            page.goto("about:blank")
+        page.goto(f"{address}/#/replication")
+        expect(page.frame_locator("iframe").locator("body")).to_contain_text("orders")
+        page.goto("about:blank")
+
+
 @pytest.mark.parametrize("fault", FAULTS)
-def test_every_route_works_without_one_node(cluster: Running, fault: str) -> None:
+def test_every_route_and_page_works_under_a_fault_of_one_node(cluster: Running, page: Any, fault: str) -> None:
+    page.goto("about:blank")
     with injected(cluster, *FAULTS[fault]):
-        wait_until(lambda: all(leader > 1 and in_sync == 2 for leader, in_sync in leaders(cluster)), what="new leaders")
+        if fault != "delay":
+            wait_until(lambda: all(leader > 1 and in_sync == 2 for leader, in_sync in leaders(cluster)), what="new leaders")
         # The only bootstrap server of an external cluster may be the isolated node. A paused one cannot be recognised by its process.
         bootstrap = cluster.bootstrap.split(",")[0] if FAULTS[fault][1] == "heal" else cluster.bootstrap
         for get in (cold, functools.partial(cold, bootstrap=bootstrap)):
@@ -116,11 +183,25 @@ def test_every_route_works_without_one_node(cluster: Running, fault: str) -> Non
         for group in GROUPS:
             assert [each["lag"] for each in json.loads(cold(f"/api/group?name={group}"))["partitions"]] == [1, 1, 1]
         assert json.loads(cold("/api/transactions"))["incomplete"] is False
-        for route in OTHER_ROUTES:
-            cold(f"/api/{route}")
-        cold("/api/messages", {"topic": "written", "value": fault})
-        cold("/api/groups/reset", {"group": GROUPS[0], "to": "to-current", "execute": True})
-        cold("/api/settings", {"kind": "topic", "name": "written", "setting": "retention.ms", "value": "3600000"})
+        check_pages(cluster, page)
+        for path, body in REQUESTS:
+            cold(path, body)
+        for path in NEED_AN_AUTHORIZER:
+            console = application(Console(Target(name=NAME)))
+            assert "No Authorizer" in trio.run(call, console, path, {**ACL, "operation": "READ", "operations": ["READ"]})[1]
+
+
+def test_numbers_of_an_isolated_quorum_leader_are_unknown_on_every_page(cluster: Running, page: Any) -> None:
+    wait_until_healthy(cluster)
+    page.goto("/#/brokers")
+    leader = page.locator("tr:has(.tag.accent) .chip").inner_text()
+    with injected(cluster, f"partition --from {leader}", "heal"):
+        expect(page.locator('td[data-label="Size"]').nth(int(leader) - 1)).to_have_text("–")
+        page.goto("/#/topics")
+        expect(row_of(page, "orders").locator('[data-label="Size"]')).to_contain_text("≥")
+        page.goto("/#/balance")
+        expect(page.locator(".legend > span").nth(int(leader) - 1)).to_have_text(f"{leader} –")
+        expect(row_of(page, "fenced").locator('[data-label="Load"]')).to_have_text("-")
 
 
 def test_leader_that_clients_cannot_reach_makes_only_its_own_numbers_unknown(cluster: Running, page: Any) -> None:
@@ -155,7 +236,16 @@ def test_pages_say_what_is_unknown_when_two_nodes_and_then_all_are_down(cluster:
         expect(row_of(page, "orders").locator('[data-label="Records/s"]')).to_have_text("–")
         page.goto("/#/brokers")
         expect(page.locator('td[data-label="Leaders"]')).to_have_text(["0", "0", "0"])
-        assert samples(cold("/metrics"), "topic_partitions")
+        page.goto("/#/overview")
+        expect(page.locator(".counts .offline")).to_have_text("4")
+        expect(page.locator(".map .chip.lead")).to_have_count(0)
+        metrics = cold("/metrics")
+        under_replicated = re.findall(r'under_replicated_partition{topic="[^_].* 1\n', metrics)
+        expect(page.locator(".counts .short")).to_have_text(str(len(under_replicated)))
+        ends = [each["end"] for each in json.loads(cold("/api/topic?name=orders"))["partitions"].values() if each["end"] is not None]
+        assert list(map(str, ends)) == re.findall(r'partition_current_offset{topic="orders".* (\d+)', metrics)
+        page.goto("/#/balance")
+        expect(page.locator("#view .failure")).to_contain_text("controller")
 
         cluster.command("kill", "--node", "3")
         with cluster.console() as address:

@@ -51,10 +51,10 @@ export function partitionsOf(topic) {
   return topicExists(topic) ? live.topics[topic].map(([leader, epoch, replicas, isr, awaited, minIsr, state], index) => ({ topic, index, leader, epoch, replicas, isr, awaited, minIsr, state })) : [];
 }
 
-/** Counts partitions by state. As in Kafka's metric, `short` (under-replicated) includes those at and under their minimum ISR. */
+/** Counts partitions by state. As in kafka-topics and /metrics, `short` (under-replicated) includes those in a worse state. */
 export function countStates(all) {
   const count = (state) => all.filter((each) => each.state === state).length;
-  return { offline: count("offline"), underMin: count("underMin"), atMin: count("atMin"), short: count("short") + count("atMin") + count("underMin") };
+  return { offline: count("offline"), underMin: count("underMin"), atMin: count("atMin"), short: all.filter((each) => each.isr.length < each.replicas.length).length };
 }
 
 /** Returns the cluster's health as {level: good|warn|bad|unknown, word, sentence, details}. */

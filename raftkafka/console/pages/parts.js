@@ -91,9 +91,9 @@ export function chip(id, how = "lead", title = "") {
   return h("span", { class: `chip ${how}`, style: { "--node": nodeColour(id) }, title: title || t("node.title", { id }) }, id);
 }
 
-/** Shows the replicas of a partition as chips. */
-export function replicaChips({ leader, replicas, isr }) {
-  const how = (id) => (id === leader ? "lead" : isr.includes(id) ? "insync" : "out");
+/** Shows the replicas of a partition as chips. The metadata of an offline partition may still name a leader that is down. */
+export function replicaChips({ leader, replicas, isr, state }) {
+  const how = (id) => (id === leader && state !== "offline" ? "lead" : isr.includes(id) ? "insync" : "out");
   return h("span", { class: "chips" }, replicas.map((id) => chip(id, how(id), t(`legend.${how(id)}`))));
 }
 

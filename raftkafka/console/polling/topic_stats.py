@@ -133,7 +133,7 @@ class TopicStats:
         now = time.time()
         if with_all or not ends.keys() <= self._starts.keys():
             self._starts = await _offsets_from_leaders(cluster, partitions, EARLIEST)
-            self._sizes = await disk_sizes(cluster, sorted({node_id for each in partitions for node_id in each.replicas}))
+            self._sizes = await disk_sizes(cluster, [broker.node_id for broker in (await cluster.metadata([])).brokers])
         self._note_rates(now, ends)
         by_topic: dict[str, list[PartitionView]] = {}
         for each in partitions:

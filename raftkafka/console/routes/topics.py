@@ -47,7 +47,7 @@ async def partitions_of(cluster: ClusterClient, topic: str) -> dict[str, Any]:
     partitions = [TopicPartition(topic, each.partition_index) for each in metadata.topics[0].partitions]
     led = [TopicPartition(topic, each.partition_index) for each in metadata.topics[0].partitions if each.leader_id >= 0]
     starts = await log_offsets(cluster, led, EARLIEST)
-    ends = await log_offsets(cluster, led, LATEST)
+    ends = await log_offsets(cluster, list(starts), LATEST)
     sizes = await disk_sizes(cluster, [broker.node_id for broker in metadata.brokers])
     moving: dict[TopicPartition, Reassignment] = {}
     with trio.move_on_after(_REASSIGNMENTS_TIMEOUT_S), contextlib.suppress(ToolError):  # only an active controller lists them

@@ -124,12 +124,12 @@ def _machine(snapshot: Snapshot, node: NodeSnapshot) -> dict[str, object]:
 
 
 def _health(snapshot: Snapshot, partitions: Sequence[PartitionView]) -> dict[str, int | None]:
-    """Counts as the Cluster view does. An offline partition is not also under-replicated."""
+    """Counts as the Cluster view does. An offline partition may also be under-replicated."""
     if not snapshot.has_metadata:
         return {"under": None, "offline": None}
     serving, has_quorum = serving_nodes(snapshot), snapshot.quorum.leader_id >= 0
     states = [partition_state(each, min_isr=None, serving=serving, has_quorum=has_quorum) for each in partitions]
-    return {"under": states.count(PartitionState.UNDER_REPLICATED), "offline": states.count(PartitionState.OFFLINE)}
+    return {"under": sum(len(each.isr) < len(each.replicas) for each in partitions), "offline": states.count(PartitionState.OFFLINE)}
 
 
 def _event(payload: dict[str, Any]) -> str:

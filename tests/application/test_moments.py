@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from jepsen_like.application.running.instance_faults import _moment
+from jepsen_like.application.running.instance_faults import _has_fetched_after_commit, _moment
 from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import Run
 
@@ -19,3 +19,14 @@ def test_commit_counts_from_when_the_first_broker_holds_it_back(moment: str, at_
     if not has_response:
         run.seen.requests[-1].responded_s = None
     assert _moment(moment, 1, 20, 21, produces=False)(run.seen) is has_come
+
+
+def test_graceful_stop_waits_for_records_after_a_new_commit() -> None:
+    run = Run()
+    assert _has_fetched_after_commit(run.seen, 1, 20)
+    run.commit(19, 1)
+    run.fetch(20.5, 1, 2)
+    run.commit(21, 2)
+    assert not _has_fetched_after_commit(run.seen, 1, 20)
+    run.fetch(21.1, 2, 3)
+    assert _has_fetched_after_commit(run.seen, 1, 20)

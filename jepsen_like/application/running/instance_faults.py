@@ -7,7 +7,7 @@ would, and the signal follows when that request arrives:
     output        its commits are held back, so that the output is written but not committed
     commit        its output is held back until it commits anyway; without output to Kafka, the commit's response is delayed
     transaction   the end of its transaction is held back
-    rebalance     an instance restarts, and the new assignment is held back
+    rebalance     an instance restarts with uncommitted records, and the new assignment is held back
 
 Invariant: a fault is over only when its instance works again, or has had `WORKING_S` to do so.
 """
@@ -15,6 +15,7 @@ Invariant: a fault is over only when its instance works again, or has had `WORKI
 from __future__ import annotations
 
 import contextlib
+import math
 import threading
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -144,6 +145,8 @@ class InstanceFaults:
         with self._captures.now() as seen:
             produces = any(each.connection.instance == number for each in seen.sends[-200:])
             limit_s = _commit_interval_s(seen, number) if moment == "commit" and produces else AIM_S
+        if moment == "rebalance":
+            self._await_uncommitted_records(fault, neighbour)
         delays_commit = moment == "commit" and not produces
         began_s = time.time()
         _hold_back(fault, number, _COMMITS if delays_commit else _HELD_BACK[moment], {"late_ms": held_ms, "lost": not delays_commit})
@@ -165,6 +168,11 @@ class InstanceFaults:
             record.text = record.text.replace(MOMENTS[moment], record.deviation)
         if moment == "rebalance":
             record.text += f", after a graceful restart of instance {neighbour.number}"
+
+    def _await_uncommitted_records(self, fault: ActiveFault, instance: Instance) -> None:
+        """A shutdown with nothing to commit cannot show that the last commit fails."""
+        since_s = time.time()
+        self._await(fault, lambda seen: _has_fetched_after_commit(seen, instance.number, since_s), AIM_S, interval_s=_AIMING_POLL_S)
 
     def _start_again(self, fault: ActiveFault, *instances: Instance) -> None:
         try:
@@ -256,6 +264,14 @@ def _moment(moment: str, instance: int, began_s: float, since_s: float, *, produ
             return has_rejoined
         case _:
             return lambda seen: bool(requests(seen, *_HELD_BACK[moment]))
+
+
+def _has_fetched_after_commit(seen: Observations, instance: int, since_s: float) -> bool:
+    """Whether the instance has fetched since a new commit, so that its next automatic commit is far away. It is true without commits."""
+    commits = [each.at_s for each in seen.commits[-60:] if seen.identity(each.client).instance == instance]
+    first_s = next((at_s for at_s in commits if at_s > since_s), math.inf)
+    recent = takewhile(lambda each: each.at_s > first_s, reversed(seen.deliveries))
+    return not seen.commits or any(seen.identity(each.client).instance == instance for each in recent)
 
 
 def _has_moved(seen: Observations, instance: int, since_s: float) -> bool:

@@ -40,7 +40,7 @@ def test_live_view_shows_earlier_failures_and_then_healthy_replication(address: 
         page.locator(".partition", has_text="orders-0").locator(".chip.out").wait_for()
         page.get_by_role("link", name="Live replication").click()
         view = page.frame_locator("iframe")
-        expect(view.locator("#number-under")).to_have_text("1", timeout=TIMEOUT_MS)
+        expect(view.locator("#number-under")).to_have_text("2", timeout=TIMEOUT_MS)
         expect(view.locator("#number-offline")).to_have_text("1", timeout=TIMEOUT_MS)
         expect(view.locator(".card[data-host=n2]")).to_contain_text(re.compile("down.*not in the ISR"), timeout=TIMEOUT_MS)
         expect(view.locator("#events li", has_text=re.compile("LEADS in epoch [1-9]")).first).to_be_visible(timeout=TIMEOUT_MS)

@@ -145,14 +145,12 @@ class InstanceFaults:
         with self._captures.now() as seen:
             produces = any(each.connection.instance == number for each in seen.sends[-200:])
             limit_s = _commit_interval_s(seen, number) if moment == "commit" and produces else AIM_S
-        if moment == "rebalance":
-            self._await_uncommitted_records(fault, neighbour)
         delays_commit = moment == "commit" and not produces
         began_s = time.time()
         _hold_back(fault, number, _COMMITS if delays_commit else _HELD_BACK[moment], {"late_ms": held_ms, "lost": not delays_commit})
         since_s = time.time()
         if moment == "rebalance":
-            neighbour.stop()
+            self._stop_with_uncommitted_records(fault, neighbour)
             self._instances.release(neighbour.process)
             instance.start()
             limit_s = WORKING_S if neighbour is instance else REBALANCE_S
@@ -169,10 +167,14 @@ class InstanceFaults:
         if moment == "rebalance":
             record.text += f", after a graceful restart of instance {neighbour.number}"
 
-    def _await_uncommitted_records(self, fault: ActiveFault, instance: Instance) -> None:
+    def _stop_with_uncommitted_records(self, fault: ActiveFault, instance: Instance) -> None:
         """A shutdown with nothing to commit cannot show that the last commit fails."""
-        since_s = time.time()
-        self._await(fault, lambda seen: _has_fetched_after_commit(seen, instance.number, since_s), AIM_S, interval_s=_AIMING_POLL_S)
+
+        def await_records() -> None:
+            since_s = time.time()
+            self._await(fault, lambda seen: _has_fetched_after_commit(seen, instance.number, since_s), AIM_S, interval_s=_AIMING_POLL_S)
+
+        instance.stop(await_moment=await_records)
 
     def _start_again(self, fault: ActiveFault, *instances: Instance) -> None:
         try:

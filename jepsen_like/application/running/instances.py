@@ -58,11 +58,15 @@ class Instance:
             self._command.send_signal(signal.SIGKILL)
             self._command.kill()
 
-    def stop(self) -> None:
-        """Sends SIGTERM, and SIGKILL if that is not enough."""
-        if self.is_running():
+    def stop(self, *, await_moment: Callable[[], None] | None = None) -> None:
+        """Sends SIGTERM, and SIGKILL if that is not enough. The first signal follows `await_moment` without a search for processes."""
+        if not self.is_running():
+            return
+        if await_moment is not None:
+            await_moment()
+        if self._command.exit_code is None or self.is_running():  # The second test is slow.
             at_s = time.time()
-            has_exited = self._command.stop(grace_s=GRACE_S)
+            has_exited = self._command.stop(grace_s=GRACE_S, is_aimed=await_moment is not None)
             self._ended(End.STOPPED, at_s, self._command.exit_code if has_exited else None)
 
     @contextlib.contextmanager

@@ -94,10 +94,10 @@ class Command:
         output = f" Its last output was: {self.last_output()}" if self.last_output() else ""
         return None if exit_code == 0 else f"{how}.{output}"
 
-    def stop(self, *, grace_s: float) -> bool:
+    def stop(self, *, grace_s: float, is_aimed: bool = False) -> bool:
         """Sends SIGTERM, and SIGKILL after `grace_s`. Returns whether SIGTERM was enough."""
         try:
-            self.send_signal(signal.SIGTERM)
+            self.send_signal(signal.SIGTERM, is_aimed=is_aimed)
             return self.wait(grace_s)
         finally:
             self.kill()
@@ -116,13 +116,21 @@ class Command:
             lines = log.read(_TAIL_BYTES).decode(errors="replace").strip().splitlines()
         return lines[-1].strip()[:_LINE_LENGTH] if lines else ""
 
-    def send_signal(self, number: signal.Signals) -> None:
-        """Signals all processes. An aimed SIGKILL or SIGSTOP must not wait for the search, so it first goes to the process group."""
+    def send_signal(self, number: signal.Signals, *, is_aimed: bool = False) -> None:
+        """Signals all processes. The search for them can take a second on a busy machine, and an aimed signal must not wait for it.
+
+        SIGKILL and SIGSTOP first go to the process group. A process must get other signals only once, so they go to the known processes.
+        """
         if number in (signal.SIGKILL, signal.SIGSTOP) and self.exit_code is None:
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(self._shell.pid, number)
+        signalled = set(self._members) if is_aimed else set()
+        self._signal_each(signalled, number)
         self._scan()
-        for each in sorted(self._members, key=lambda each: each.pid != self._shell.pid):  # The shell must not start its next command.
+        self._signal_each(self._members - signalled, number)
+
+    def _signal_each(self, processes: set[psutil.Process], number: signal.Signals) -> None:
+        for each in sorted(processes, key=lambda each: each.pid != self._shell.pid):  # The shell must not start its next command.
             with contextlib.suppress(psutil.Error):
                 each.send_signal(number)
 

@@ -232,9 +232,10 @@ layers: $(VENV)/.dev
 	@output=$$($(VENV)/bin/lint-imports 2>&1) || { echo "$$output"; exit 1; }
 
 # The fast tests are split into two halves of similar duration, which run in parallel on two cores.
-FAST := HYPOTHESIS_PROFILE=fast $(PY) -m pytest -m 'not (slow or cluster or $(REST))'
+# Without cached bytecode, pytest would compile all test modules again in each run.
+FAST := PYTHONDONTWRITEBYTECODE= HYPOTHESIS_PROFILE=fast $(PY) -m pytest -m 'not (slow or cluster or $(REST))'
 
-HALF := tests/protocol tests/project tests/broker tests/controller tests/raft tests/replication
+HALF := tests/protocol tests/project tests/broker tests/raft tests/replication
 
 fast-tests: $(VENV)/.dev
 	@$(FAST) $(HALF)

@@ -86,6 +86,7 @@ def test_graceful_shutdown_completes_despite_a_disk_failure() -> None:
     assert manager.shut_down
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("room_bytes", range(0, 8_000, 400))
 def test_acknowledged_topics_survive_a_full_disk(room_bytes: int) -> None:
     """The node exits at any failed write, including the metadata log and its snapshots. It does not treat that as one request's error."""

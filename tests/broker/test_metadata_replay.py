@@ -68,6 +68,7 @@ def test_snapshot_is_written_and_read_in_steps() -> None:
     assert max(*steps_us, *more) <= STEP_US
 
 
+@pytest.mark.slow
 def test_replica_roles_are_applied_in_steps() -> None:
     """The replicas are first hosted without a leader, because the broker is fenced. They then become leaders again."""
     node = OneNode()

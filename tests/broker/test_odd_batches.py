@@ -38,6 +38,7 @@ def test_malformed_batches_are_rejected(configs: dict[str, str]) -> None:
     assert produce(node, "events", build_batch([Record(0, TIME, b"key", b"good")])).base_offset == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("configs", [{}, {"compression_type": "gzip"}])
 def test_unusual_batches_are_stored_and_found_by_timestamp(configs: dict[str, str]) -> None:
     for number, (what, batch) in enumerate(odd_batches(TIME).items()):

@@ -575,6 +575,7 @@ def test_paused_node_can_be_resumed_or_stopped(running: ClusterLayout) -> None:
     assert process_state(node) is ProcessState.STOPPED
 
 
+@pytest.mark.slow
 def test_down_keeps_data_and_clean_deletes_it(running: ClusterLayout) -> None:
     commands.down(name="dev")
     assert all(process_state(node) is ProcessState.STOPPED for node in running.nodes)

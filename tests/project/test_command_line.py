@@ -49,6 +49,7 @@ def test_wrong_broker_arguments_are_usage_errors(arguments: list[str]) -> None:
         parse_arguments(arguments)
 
 
+@pytest.mark.slow
 def test_usage_error_exits_2_and_missing_file_exits_1() -> None:
     assert raftkafka("broker").returncode == 2
     missing = raftkafka("broker", "/no/such/file")
@@ -56,6 +57,7 @@ def test_usage_error_exits_2_and_missing_file_exits_1() -> None:
     assert "there is no such file" in missing.stderr
 
 
+@pytest.mark.slow
 def test_cluster_command_serves_two_purposes() -> None:
     """`raftkafka cluster` has the subcommands of kafka-cluster as well as those that manage a development cluster."""
     tool = raftkafka("cluster", "cluster-id")
@@ -134,6 +136,7 @@ def test_benchmark_cleans_up_on_sigterm(monkeypatch: pytest.MonkeyPatch) -> None
     assert cleaned_up
 
 
+@pytest.mark.slow
 def test_directory_of_the_html_output_is_created(tmp_path: Path) -> None:
     script = tmp_path / "short.plan"
     script.write_text("seed 2\nprofile default\nset duration_ms 100\n")

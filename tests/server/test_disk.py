@@ -24,6 +24,7 @@ def disk(tmp_path: Path) -> PosixDisk:
     return PosixDisk(str(tmp_path))
 
 
+@pytest.mark.slow
 def test_files_behave_like_bytearrays_when_descriptors_are_few(tmp_path: Path) -> None:
     rng = random.Random(3)
     disk = PosixDisk(str(tmp_path), max_open_files=3)

@@ -79,6 +79,7 @@ async def test_writer_task_sends_large_response(tmp_path: Path) -> None:
         assert await client.receive() == b"e after"
 
 
+@pytest.mark.slow
 async def test_reading_pauses_while_too_many_bytes_are_unsent(tmp_path: Path) -> None:
     async with running_server(tmp_path, pause_above_bytes=1_000_000) as server:
         client = await server.connect()

@@ -84,6 +84,7 @@ async def test_frames_of_any_size_arrive_whole_and_in_order(tmp_path: Path, keys
         assert [await client.receive() for _ in many] == many
 
 
+@pytest.mark.slow
 async def test_slow_reader_gets_all_bytes_and_blocks_no_other_client(tmp_path: Path, keys: dict[str, str]) -> None:
     async with running_server(tmp_path, tls=tls(keys)) as server:
         slow, other = await connect_tls(server, tmp_path=tmp_path), await connect_tls(server, tmp_path=tmp_path)

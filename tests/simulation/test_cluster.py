@@ -31,6 +31,7 @@ def test_cluster_without_faults_makes_progress_and_loses_nothing() -> None:
     assert result.acknowledged > 100
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.slow), pytest.param(2, marks=pytest.mark.slow)])
 def test_cluster_with_faults_loses_no_acknowledged_records(seed: int) -> None:
     result = run_seed(seed, profile=SHORT)

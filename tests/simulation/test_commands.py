@@ -117,6 +117,7 @@ def test_missing_plan_file_is_rejected() -> None:
 # One seed
 
 
+@pytest.mark.slow
 def test_passing_seed_exits_with_0_and_prints_its_digest() -> None:
     result = call("sim", "--plan", short_plan())
     assert result.exit_code == 0

@@ -150,6 +150,7 @@ def add_a_group_that_is_not_in_the_log(small: SmallWorld) -> None:
                 table.state.groups["nobody"] = None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("damage", "expected"),
     [
@@ -174,6 +175,7 @@ def test_corrupted_node_state_is_detected(damage: Callable[[SmallWorld], None], 
     assert any(caught.value.invariant.startswith(each) for each in expected.split("|")), caught.value
 
 
+@pytest.mark.slow
 def test_unmodified_cluster_violates_nothing() -> None:
     small = SmallWorld()
     small.world.run_for(300)
@@ -183,6 +185,7 @@ def test_unmodified_cluster_violates_nothing() -> None:
     assert all(each.committed for each in small.invariants.memory.partitions.values() if each.true_high_watermark)
 
 
+@pytest.mark.slow
 def test_checkers_do_not_change_the_run() -> None:
     digests = []
     for with_checkers in (True, False):

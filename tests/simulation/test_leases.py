@@ -31,6 +31,7 @@ def is_fenced(image, name):
     return image.brokers[int(name[1:])].fenced
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_responses_buffered_during_a_pause_do_not_renew_the_session(seed):
     world, name = idle_cluster(seed)
@@ -49,6 +50,7 @@ def test_responses_buffered_during_a_pause_do_not_renew_the_session(seed):
     assert has_session(world, name), "the session returns after the broker has caught up"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("node_count", [3, 5])
 @pytest.mark.parametrize("seed", range(4))
 def test_paused_controller_is_fenced_after_one_session_and_not_before_its_lease_expires(seed, node_count):

@@ -74,6 +74,7 @@ def test_equal_runs_give_equal_pages() -> None:
     assert page_of(*record_run(), command="make sim SEED=3") == page()
 
 
+@pytest.mark.slow
 def test_a_page_needs_no_network() -> None:
     program = page().replace(json.dumps(content()), "")
     assert not re.search(r"https?:|//[a-z]+\.|src=|href=|url\(|import\s|fetch\(|XMLHttpRequest", program)
@@ -121,6 +122,7 @@ def test_a_page_opens_after_the_fault() -> None:
 # The trace
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "output",
     [

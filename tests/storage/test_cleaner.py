@@ -323,6 +323,7 @@ def test_a_full_disk_leaves_the_log_as_it_was() -> None:
     assert len(world.records()) == 4
 
 
+@pytest.mark.slow
 def test_cleaner_works_in_small_steps() -> None:
     world = filled(rounds=150, keys=10)
     world.log.roll()

@@ -114,6 +114,7 @@ def test_random_layouts_and_mutations(data: st.DataObject) -> None:
     agree(bytes(damaged), len(records))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [20, pytest.param(70, marks=pytest.mark.slow)])
 def test_every_byte_in_a_run_of_equal_records_is_checked(count: int) -> None:
     """A corrupt length that no column check covers would be stored."""

@@ -60,6 +60,7 @@ def test_killed_replica_rolls_its_segments_at_the_same_offsets_despite_jitter() 
     assert len(segment_bases(steady)) > 5, "without jitter, there would be five segments"
 
 
+@pytest.mark.slow
 def test_jitter_varies_by_segment_and_is_equal_on_replicas() -> None:
     config = attrs.evolve(ROLLING, segment_jitter_ms=1_000)
     worlds = [LogWorld(config), LogWorld(config)]

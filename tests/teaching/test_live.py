@@ -31,6 +31,7 @@ def test_live_part_runs_on_real_brokers(lesson: Lesson, tmp_path: Path, monkeypa
     assert all(fill(text, values) for text in lesson.live_closing.values())
 
 
+@pytest.mark.slow
 def test_failing_command_raises_an_error_with_its_output() -> None:
     with pytest.raises(LessonError, match="No such command"):
         live.run_commands(["dance"], lambda text: None, port=1)

@@ -19,6 +19,7 @@ def messages_of(script: str, *, random_faults: bool = False) -> list[Any]:
     return [json.loads(each) for each in sent]
 
 
+@pytest.mark.slow
 def test_trace_is_streamed_in_pieces_with_late_arrivals() -> None:
     begun, *pieces, end = messages_of("seed 3\nprofile lesson\nset duration_ms 800\n200 ms +300 kill n2\n")
     assert (begun["kind"], end["kind"], end["verdict"]) == ("begin", "end", "good")

@@ -135,6 +135,7 @@ def test_unwritable_stdout_gives_a_short_error() -> None:
     assert (done.returncode, done.stderr) == (1, "The output cannot be written: no space left on device\n")
 
 
+@pytest.mark.slow
 def test_closed_pipe_is_not_an_error() -> None:
     command = f"{sys.executable} -m raftkafka.cli.main features --help | head -1"
     done = subprocess.run(["bash", "-o", "pipefail", "-c", command], capture_output=True, text=True)

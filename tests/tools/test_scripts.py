@@ -81,6 +81,7 @@ def test_a_checkout_may_be_moved(tmp_path: Path) -> None:
     assert done.stdout == f"{new}/raftkafka/__init__.py\n", done
 
 
+@pytest.mark.slow
 def test_a_tool_starts_fast(scripts: Path) -> None:
     """A tool imports only what it needs, so most of its startup time is the interpreter's."""
     code = (
@@ -90,6 +91,7 @@ def test_a_tool_starts_fast(scripts: Path) -> None:
     assert not {"click", "rich", "confluent_kafka", "asyncio", "raftkafka.broker.node", "raftkafka.server"} & set(loaded)
 
 
+@pytest.mark.slow
 def test_help_of_the_program_names_the_tools() -> None:
     done = subprocess.run([sys.executable, "-m", "raftkafka.cli.main", "--help"], capture_output=True, text=True)
     assert all(f"\n  {subcommand} " in done.stdout for subcommand in SCRIPTS.values())

@@ -183,6 +183,7 @@ def test_deleting_a_group_deletes_its_partition_state(world: ShareWorld) -> None
     assert not world.call(world.coordinator.list_groups, ListGroupsRequest(), 5).value.groups
 
 
+@pytest.mark.slow
 def test_large_group_is_assigned_in_short_steps() -> None:
     world = ShareWorld(topics=Topics({OFFSETS_TOPIC: 1, "orders": 1_000}))
     members = [Member(world, f"m{number:03}") for number in range(200)]

@@ -48,7 +48,7 @@ def client_sections(
             "records sent with acks=0": sum(each.header.record_count for each in sends[client] if not each.acks),
             "retries recognized by the broker": sum(each.is_acknowledged and each.offset is None for each in sends[client]),
             "offsets fetched": sum(each.end_offset - each.start_offset for each in deliveries[client]),
-            "commits": sum(each.has_response and not each.error for each in commits[client]),
+            "commits": sum(each.is_accepted for each in commits[client]),
             "records acquired": share.acquired if share else 0,
             "records acquired again": share.redelivered if share else 0,
         }

@@ -173,6 +173,10 @@ class Commit:
     error: int = 0
     has_response: bool = True
 
+    @property
+    def is_accepted(self) -> bool:
+        return self.has_response and not self.error
+
 
 class MemberAction(enum.Enum):
     """What a group member did. A member that lost its membership joins again, whereas a rebalance only changes its generation."""

@@ -30,7 +30,7 @@ def is_steady(seen: Observations, instances: int, *, needs_commits: bool) -> boo
     A deployed group has committed offsets. Without them, the first crash would make a consumer use auto.offset.reset.
     """
     uncommitted = {each.partition for each in seen.lookups if each.group} & {each.partition for each in seen.deliveries}
-    if needs_commits and uncommitted - {each.partition for each in seen.commits if each.has_response and not each.error}:
+    if needs_commits and uncommitted - {each.partition for each in seen.commits if each.is_accepted}:
         return False
     users = {each.client for each in seen.requests if each.api_key in DATA_KEYS} | {each.client for each in seen.member_events}
     joins = (each for each in seen.requests if each.api_key == ApiKey.JOIN_GROUP)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import takewhile
 
-from jepsen_like.application.observations import Commit, Delivery, Observations, Partition
+from jepsen_like.application.observations import Delivery, Observations, Partition
 
 WORK_S = 1.5
 """The least time that a successor gets for the records that it has fetched."""
@@ -19,7 +19,7 @@ class Takeover:
         self._paused_s = paused_s
         latest = {each.partition: each for each in seen.deliveries[-_RECENT:]}
         fetched = {partition: each.end_offset for partition, each in latest.items() if seen.identity(each.client).instance == instance}
-        committed = {each.partition: each.offset for each in seen.commits[-_RECENT:] if _is_accepted(each)}
+        committed = {each.partition: each.offset for each in seen.commits[-_RECENT:] if each.is_accepted}
         self.partitions = frozenset(fetched)
         # Without commits, the brokers cannot see the progress of an application.
         self._unfinished = {partition for partition, end in fetched.items() if committed and committed.get(partition, 0) < end}
@@ -34,7 +34,7 @@ class Takeover:
         advanced = {
             each.partition
             for each in recent
-            if _is_accepted(each) and each.partition in first and each.offset > first[each.partition].start_offset
+            if each.is_accepted and each.partition in first and each.offset > first[each.partition].start_offset
         }
         return self._unfinished <= advanced and any(now_s > each.at_s + WORK_S for each in first.values())
 
@@ -42,7 +42,3 @@ class Takeover:
         recent = takewhile(lambda each: each.at_s > self._paused_s, reversed(seen.deliveries))
         others = (each for each in recent if seen.identity(each.client).instance != self._instance)
         return {each.partition: each for each in others if each.partition in self.partitions}
-
-
-def _is_accepted(commit: Commit) -> bool:
-    return commit.has_response and not commit.error

@@ -18,6 +18,7 @@ from raftkafka.base.program import program
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.console.app import application
 from raftkafka.console.console import Console
+from raftkafka.console.polling.watcher import Snapshot, Watcher
 from raftkafka.console.target import Target
 from tests.console.browser import NAME, NEEDS_BROWSER, Running, expect, row_of, running_cluster
 
@@ -202,6 +203,32 @@ def test_numbers_of_an_isolated_quorum_leader_are_unknown_on_every_page(cluster:
         page.goto("/#/balance")
         expect(page.locator(".legend > span").nth(int(leader) - 1)).to_have_text(f"{leader} –")
         expect(row_of(page, "fenced").locator('[data-label="Load"]')).to_have_text("-")
+
+
+def test_isolated_node_does_not_seem_to_rejoin_the_isr_when_the_quorum_is_lost(cluster: Running) -> None:
+    snapshots: list[Snapshot] = []
+
+    def is_in_sync(snapshot: Snapshot) -> bool:
+        return any(1 in each.isr for each in snapshot.partitions)
+
+    def lose_the_quorum() -> None:
+        wait_until(lambda: snapshots and snapshots[-1].has_metadata and not is_in_sync(snapshots[-1]), what="ISRs without node 1")
+        snapshots.clear()
+        cluster.command("kill", "--node", "2")
+        wait_until(lambda: sum(each.quorum.leader_id < 0 for each in snapshots) > 25, what="several polls without a quorum")
+
+    async def watch() -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(Watcher(Target(name=NAME), snapshots.append).run)
+            await trio.to_thread.run_sync(lose_the_quorum)
+            nursery.cancel_scope.cancel()
+
+    try:
+        with injected(cluster, *FAULTS["isolate"]):
+            trio.run(watch)
+    finally:
+        cluster.command("start", "--node", "2")
+    assert not any(map(is_in_sync, snapshots))
 
 
 def test_leader_that_clients_cannot_reach_makes_only_its_own_numbers_unknown(cluster: Running, page: Any) -> None:

@@ -3,6 +3,7 @@
 Invariants
 - A node that hangs delays neither the other nodes nor the snapshot. It is shown as not responding.
 - The first snapshot waits until every node has responded or failed once, so that a healthy node is never shown as failed.
+- Without a quorum, the partitions come only from a node that had the latest metadata. An isolated node still lists itself in every ISR.
 - A slow poll is followed by a longer pause, so that a cluster with many partitions is polled less often.
 - Brokers and partitions are rarely requested while the metadata is unchanged. Snapshots then share them, so `is` detects that nothing
   changed.
@@ -106,6 +107,8 @@ class Watcher:
         self.partitions: tuple[PartitionView, ...] = ()
         """The partitions as last reported by the most up-to-date node."""
         self._has_metadata = False
+        self._metadata_offsets: dict[int, int] = {}
+        """The high watermark of the metadata log when each node last reached the controller."""
         self._min_isr: Mapping[str, int] = {}
         self._accepting: set[int] = set()
         self._seen_stopped: set[int] = set()
@@ -132,6 +135,7 @@ class Watcher:
         finally:
             self.snapshot, self.partitions, self._has_metadata = None, (), False
             self._views.clear()
+            self._metadata_offsets.clear()
             self._accepting.clear()
             self._seen_stopped.clear()
             self._followed.clear()
@@ -233,6 +237,7 @@ class Watcher:
             self._views[node_id] = None
             await trio.sleep(_RETRY_S)
         self._views.pop(node_id, None)
+        self._metadata_offsets.pop(node_id, None)
         self._accepting.discard(node_id)
         self._followed.discard(key)
 
@@ -240,7 +245,10 @@ class Watcher:
         """Polls a node until a request fails."""
         if node_id in self._views and not any(self._views.values()):
             # No node reaches a controller, so the request for the quorum will probably fail. A node still knows its partitions.
-            await self._adopt(parse_partitions(await connection.request(MetadataRequest(topics=None))), connection)
+            partitions = parse_partitions(await connection.request(MetadataRequest(topics=None)))
+            if self._metadata_offsets.get(node_id, -1) == max(self._metadata_offsets.values(), default=-1):
+                self._metadata_offsets.setdefault(node_id, 0)  # If no node has ever reached one, the first to respond stays the source.
+                await self._adopt(partitions, connection)
         known = CachedNodeView(connection)
         while True:
             began = trio.current_time()
@@ -249,6 +257,8 @@ class Watcher:
             if with_partitions and (view.partitions is not self.partitions or not self._has_metadata):
                 await self._adopt(view.partitions, connection)
             self._views[node_id] = view
+            if view.quorum.high_watermark >= 0:
+                self._metadata_offsets[node_id] = view.quorum.high_watermark
             self._fresh.set()
             await trio.sleep(self._pause_s(trio.current_time() - began))
 

@@ -30,6 +30,16 @@ def test_moment_that_a_fault_missed_is_not_tested() -> None:
     assert any("during a rebalance" in each for each in run.verdict().untested)
 
 
+@pytest.mark.parametrize(
+    ("stopped_s", "instance", "end", "is_tested"),
+    [(20.15, 1, End.STOPPED, True), (20.5, 1, End.STOPPED, False), (20.15, 2, End.STOPPED, False), (20.15, 1, End.KILLED, False)],
+)
+def test_shutdown_is_tested_only_with_records_after_the_last_commit(stopped_s: float, instance: int, end: End, is_tested: bool) -> None:
+    run = consuming(fetches_until_s=100)
+    run.seen.processes.append(Process(instance=instance, at_s=0, until_s=stopped_s, end=end, exit_code=0))
+    assert any("graceful shutdown" in each for each in run.verdict().untested) is not is_tested
+
+
 def test_application_without_records_is_unknown() -> None:
     silent, idle = Run(), Run()
     silent.request(20, ApiKey.METADATA)

@@ -5,14 +5,15 @@ A fault has tested a client if it affected the client, and the client moved reco
 
 from __future__ import annotations
 
+import math
 import statistics
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import attrs
 
 from jepsen_like.application.findings import AFTER_RECOVERY_S, counted
-from jepsen_like.application.observations import NORMAL_CODES, FaultSpan, Observations, Request, grouped
+from jepsen_like.application.observations import NORMAL_CODES, Commit, Delivery, End, FaultSpan, Observations, Process, Request, grouped
 from raftkafka.protocol.api_keys import ApiKey
 
 BEFORE_S = 10.0
@@ -86,6 +87,8 @@ def _untested(seen: Observations, moved: Mapping[str, Sequence[float]], tested: 
         yield "Any fault, because none was injected."
     yield from (f"A fault that was skipped: {each}" for each in seen.skipped_faults)
     yield from (f"A fault of an instance {each.missed}, because that moment did not come in time." for each in seen.faults if each.missed)
+    if seen.commits and not any(_was_stopped_with_uncommitted_records(seen, each) for each in seen.processes):
+        yield "A graceful shutdown with uncommitted records, because no instance had fetched between its last commit and SIGTERM."
     users = {each.client for each in seen.requests if each.api_key in DATA_KEYS} | {each.client for each in seen.member_events}
     yield from (f"Client {client}, which moved no record." for client in sorted(users - moved.keys()))
     covered = {client for clients in tested.values() for client in clients}
@@ -95,6 +98,14 @@ def _untested(seen: Observations, moved: Mapping[str, Sequence[float]], tested: 
     read = {each.partition.topic for each in seen.deliveries}
     for topic in sorted({each.partition.topic for each in seen.positions} - read):
         yield f"Reading topic {topic}, from which no record was fetched."
+
+
+def _was_stopped_with_uncommitted_records(seen: Observations, process: Process) -> bool:
+    def last_s(events: Iterable[Commit | Delivery]) -> float:
+        before = (each for each in events if process.at_s < each.at_s < process.until_s)
+        return max((each.at_s for each in before if seen.identity(each.client).instance == process.instance), default=-math.inf)
+
+    return process.end is End.STOPPED and last_s(seen.deliveries) > last_s(seen.commits)
 
 
 def _spans(moved_s: Sequence[float], fault: FaultSpan) -> bool:

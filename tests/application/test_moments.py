@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from jepsen_like.application.running.instance_faults import _has_fetched_after_commit, _moment
+from jepsen_like.application.observations import Process
+from jepsen_like.application.running.instance_faults import _has_fallen_silent, _has_fetched_after_commit, _moment
 from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import Run
 
@@ -30,3 +31,17 @@ def test_graceful_stop_waits_for_records_after_a_new_commit() -> None:
     assert not _has_fetched_after_commit(run.seen, 1, 20)
     run.fetch(21.1, 2, 3)
     assert _has_fetched_after_commit(run.seen, 1, 20)
+
+
+def test_only_a_process_that_has_worked_and_waits_for_nothing_is_silent() -> None:
+    run = Run()
+    run.fetch(10, 0, 1)
+    run.request(21, ApiKey.HEARTBEAT)
+    resumed, restarted = Process(instance=1, at_s=0), Process(instance=1, at_s=20)
+    assert not _has_fallen_silent(run.seen, resumed, 20, now_s=40)
+    assert _has_fallen_silent(run.seen, resumed, 20, now_s=42)
+    assert not _has_fallen_silent(run.seen, restarted, 20, now_s=42)
+    run.seen.requests[-1].responded_s = None
+    assert not _has_fallen_silent(run.seen, resumed, 20, now_s=42)
+    run.seen.closed_s[run.seen.requests[-1].connection] = 21.5
+    assert _has_fallen_silent(run.seen, resumed, 20, now_s=42)

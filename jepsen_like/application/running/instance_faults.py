@@ -9,7 +9,7 @@ would, and the signal follows when that request arrives:
     transaction   the end of its transaction is held back
     rebalance     an instance restarts with uncommitted records, and the new assignment is held back
 
-Invariant: a fault is over only when its instance works again, or has had `WORKING_S` to do so.
+Invariant: a fault is over only when its instance works again, has fallen silent, or has had `WORKING_S` to do so.
 """
 
 from __future__ import annotations
@@ -41,6 +41,8 @@ AIM_S = 6.0
 """The longest wait for a request. Automatic commits come every 5 s."""
 REBALANCE_S = 15.0
 WORKING_S = 45.0
+SILENT_S = 20.0
+"""A running client sends heartbeats or fetches far more often. This limit only ends a wait, and decides no finding."""
 TAKEOVER_S = 30.0
 """A longer pause would reach the default transaction timeout, which aborts the work of the zombie."""
 MAX_SESSION_S = 10.0
@@ -196,7 +198,10 @@ class InstanceFaults:
             is_idle = bool(events) and events[-1] - events[0] > AIM_S
             return _has_moved(seen, instance.number, since_s + 0.5) or is_idle or instance.process.end is not None or instance.has_failed
 
-        self._await(fault, works, WORKING_S, interval_s=_POLL_S)
+        def is_over(seen: Observations) -> bool:
+            return works(seen) or _has_fallen_silent(seen, instance.process, since_s, time.time())
+
+        self._await(fault, is_over, WORKING_S, interval_s=_POLL_S)
 
     def _lose_partitions(self, fault: ActiveFault, process: Process) -> bool:
         """Waits until the paused process is out of its groups, and others have done its work. Returns false if they have not."""
@@ -281,6 +286,14 @@ def _has_moved(seen: Observations, instance: int, since_s: float) -> bool:
     deliveries = takewhile(lambda each: each.at_s > since_s, reversed(seen.deliveries))
     clients = {each.client for each in sends if not each.has_failed} | {each.client for each in deliveries}
     return any(seen.identity(each).instance == instance for each in clients)
+
+
+def _has_fallen_silent(seen: Observations, process: Process, since_s: float, now_s: float) -> bool:
+    """A process that waits for a response is not silent, and neither is one that is still starting."""
+    recent = takewhile(lambda each: each.at_s > since_s, reversed(seen.requests))
+    own = (each for each in recent if each.connection.instance == process.instance)
+    last_s = max((each.responded_s or seen.closed_s.get(each.connection, now_s) for each in own), default=since_s)
+    return now_s - last_s > SILENT_S and _has_moved(seen, process.instance, process.at_s)
 
 
 def _commit_interval_s(seen: Observations, instance: int) -> float:

@@ -7,7 +7,7 @@ import pytest
 
 from jepsen_like.application.analysis import Criteria, Result
 from jepsen_like.application.checks.progress import GroupLag
-from jepsen_like.application.observations import End, MemberAction, Partition, Process
+from jepsen_like.application.observations import Client, End, MemberAction, Partition, Process
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import Run, working
@@ -157,6 +157,18 @@ def test_producer_that_is_replaced_under_a_new_client_id_has_not_stopped() -> No
     run.send(11, "b", responds=False, stored=False)
     run.send(20, "b", client="app-2")
     assert run.found() == {}
+
+
+@pytest.mark.parametrize(("shares_id", "expected"), [(True, {}), (False, {"stopped-working": 1})])
+def test_producer_whose_transactional_id_has_moved_to_another_instance_has_not_stopped(shares_id: bool, expected: dict[str, int]) -> None:
+    run = Run()
+    run.seen.healed_s = 15
+    run.seen.clients["other"] = Client("app", 2)
+    for at_s, client in ((1, "other"), (9, "app")):
+        run.send(at_s, [str(at_s)], client=client, sequence=0, is_transactional=True)
+    run.send(11, "b", sequence=1, is_transactional=True, error=ErrorCode.INVALID_PRODUCER_EPOCH, stored=False)
+    run.send(20, "c", client="other", sequence=0 if shares_id else -1, is_transactional=shares_id)
+    assert run.found() == expected
 
 
 def test_lag_that_has_not_advanced_since_the_faults_never_passes() -> None:

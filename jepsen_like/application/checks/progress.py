@@ -255,7 +255,7 @@ def _silent_producers(seen: Observations, logs: Logs) -> Iterator[Backlog]:
             for each in own
         ):
             continue
-        if not _runs(seen, client, last.at_s) or last.at_s < seen.faults[0].at_s - 1:
+        if not _runs(seen, client, last.at_s) or last.at_s < seen.faults[0].at_s - 1 or _was_taken_over(seen, last):
             continue
         succeeded_s = max((each.responded_s or each.at_s for each in sends if not each.has_failed), default=None)
         if succeeded_s is None:
@@ -270,6 +270,12 @@ def _silent_producers(seen: Observations, logs: Logs) -> Iterator[Backlog]:
         else:
             continue
         yield Backlog(client=client, since_s=min(succeeded_s, last.at_s), text=text)
+
+
+def _was_taken_over(seen: Observations, last: Send) -> bool:
+    """A transactional id keeps its producer id when it moves to another instance, as it may do together with an input partition."""
+    later = (each for each in seen.sends if each.at_s > last.at_s and not each.has_failed)
+    return last.header.is_transactional and any(each.header.producer_id == last.header.producer_id for each in later)
 
 
 def _stopped_with_its_leader(seen: Observations, logs: Logs, sends: Sequence[Send]) -> bool:

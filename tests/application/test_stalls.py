@@ -32,6 +32,14 @@ def test_stall_is_split_at_the_election_and_at_the_first_request_to_the_new_lead
     assert parts(run) == [(2, 3, 1)]
 
 
+@pytest.mark.parametrize(("instance", "expected"), [(1, (0, 1, 0)), (2, (2, 18, 0))])
+def test_time_in_which_the_run_has_paused_the_client_is_not_a_stall(instance: int, expected: tuple[float, ...]) -> None:
+    run = producing()
+    run.seen.faults.append(FaultSpan(kind="pause-instance", text="pause", at_s=11, until_s=29, instance=instance))
+    run.send(30, "d", created_s=[10])
+    assert parts(run) == [expected]
+
+
 def test_idle_producer_does_not_stall() -> None:
     run = producing()
     run.send(60, "d")

@@ -1,7 +1,8 @@
 """Measures how long each client stalled after each leader change.
 
-A stall begins when the old leader stopped serving, or later if the client had nothing to send until then. It ends with the client's first
-successful request to a new leader, or to any replica that gives a consumer records. Its time is split into three parts:
+A stall begins when the old leader stopped serving. It begins later if the client had nothing to send until then, or if the run had paused
+or killed its instance. It ends with the client's first successful request to a new leader, or to any replica that gives a consumer
+records. Its time is split into three parts:
 
     without a leader    no broker could have served the partition
     to notice           a leader existed, but the client had not sent it a request yet
@@ -185,6 +186,10 @@ def _stall(
     if new.at_s > seen.end_s:
         return
     end_s = max(begin_s, seen.end_s if done_s is None else done_s)
+    own_faults = (each for each in seen.faults if each.instance == seen.identity(client).instance and each.at_s < end_s)
+    begin_s = max([begin_s, *(each.until_s for each in own_faults)])
+    if begin_s > end_s:
+        return
     with_leader_s = to_notice_s = 0.0
     for each in leaderships:
         from_s, until_s = max(begin_s, each.at_s), min(end_s, each.until_s)

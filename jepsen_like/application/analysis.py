@@ -25,6 +25,7 @@ from jepsen_like.application.kinds import Severity
 from jepsen_like.application.logs import Logs, Outcome
 from jepsen_like.application.observations import End, FaultSpan, Observations
 from jepsen_like.application.settings import Guarantee, Output
+from raftkafka.base.errors import RETRIABLE, ErrorCode
 
 LIMITS = (
     "What the application did with a record. Fetched does not mean processed, so only a check of the output finds a commit before "
@@ -37,6 +38,9 @@ LIMITS = (
     "Side effects, such as database writes. Check them with --output-command or --verify.",
 )
 """What a broker cannot know. Every report says so."""
+
+_FINAL_ERROR = "--faults 'inject-error all api=Produce error=UNKNOWN_SERVER_ERROR times=1' --time 12 --allow application-crashed"
+"""Not a default fault, because a correct application may exit or park the record. The short time keeps exits below the restart limit."""
 
 _ALLOWED_BY_GUARANTEE = {
     Guarantee.AT_LEAST_ONCE: (kinds.DUPLICATED.name, kinds.COMMIT_OUTSIDE_TRANSACTION.name),
@@ -266,3 +270,6 @@ def _untested(seen: Observations, logs: Logs, pipeline: Pipeline | None) -> Iter
         yield "A zombie whose partitions another instance has taken over. That needs --instances 2."
     if any(each.header.is_transactional for each in seen.sends) and Outcome.ABORTED not in logs.outcomes.values():
         yield "Records in an aborted transaction."
+    errors = {each.error for each in seen.sends if not each.header.is_transactional}
+    if errors and errors <= {ErrorCode.NONE, *RETRIABLE}:
+        yield f"A Produce error that is not retriable. That needs another run with {_FINAL_ERROR}."

@@ -171,6 +171,14 @@ def test_producer_whose_transactional_id_has_moved_to_another_instance_has_not_s
     assert run.found() == expected
 
 
+@pytest.mark.parametrize(("error", "is_tested"), [(ErrorCode.NOT_ENOUGH_REPLICAS, False), (ErrorCode.UNKNOWN_SERVER_ERROR, True)])
+def test_retriable_errors_do_not_test_the_handling_of_a_failed_send(error: int, is_tested: bool) -> None:
+    run = working()
+    run.send(21, "d", error=error, stored=False)
+    run.send(22, "d")
+    assert any("not retriable" in each for each in run.verdict().untested) is not is_tested
+
+
 def test_lag_that_has_not_advanced_since_the_faults_never_passes() -> None:
     run = consuming(fetches_until_s=17)
     run.seen.healed_s = 80

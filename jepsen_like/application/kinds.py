@@ -57,7 +57,7 @@ COMMITTED_BEFORE_PROCESSING = _lost(
 COMMITTED_BEFORE_ACKNOWLEDGEMENT = _lost(
     "committed-before-acknowledgement",
     "committed although the output was not acknowledged",
-    "The application sent the output, but committed the input without waiting for the acknowledgement. Flush and check for errors first.",
+    "The application sent the output, but committed the input without an acknowledgement. Wait for it, and check for errors.",
     "flush-before-commit",
 )
 OUTPUT_ABORTED = _lost(
@@ -93,7 +93,8 @@ NEVER_COMMITTED = _lost(
 REPROCESSED = _repeated(
     "reprocessed",
     "processed again after a restart or a rebalance",
-    "The output was written, but the offset was not committed. Write both in one transaction, or make the write idempotent by the id.",
+    "The output was written, but a consumer resumed at an earlier offset. Write the output and the offset in one transaction that ends "
+    "before a rebalance, or make the write idempotent by the id.",
     "offsets-in-transaction",
 )
 WRITTEN_BY_ZOMBIE = _repeated(

@@ -88,6 +88,12 @@ def test_finding_can_be_allowed_for_one_client_id_in_all_its_instances() -> None
     assert (finding["client_id"], finding["instance"], finding["allowed"]) == ("mail", 2, True)
 
 
+def test_report_explains_why_a_client_id_does_not_allow_a_finding_of_the_application() -> None:
+    verdict = working().verdict(Ending(verify_failure="It failed."), Criteria(allowed=[("verify-failed", "app")]))
+    assert verdict.exit_code == 1
+    assert "Use --allow verify-failed." in dict(report_of(verdict).details(verdict.findings[0]))["Not allowed"]
+
+
 def test_advice_has_the_settings_of_the_recognized_library_only() -> None:
     run = Run()
     run.seen.traits["app"] = {"library": {"kgo 1.22"}}

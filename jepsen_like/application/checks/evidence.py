@@ -94,7 +94,7 @@ def _untested(seen: Observations, moved: Mapping[str, Sequence[float]], tested: 
     covered = {client for clients in tested.values() for client in clients}
     yield from (f"Client {client} under faults, because none affected its work." for client in sorted(moved.keys() - covered) if tested)
     if idle := sum(not clients for clients in tested.values()):
-        yield f"{counted(idle, 'fault')} that affected no client, or during which no client was working."
+        yield f"{counted(idle, 'fault')} that affected no client, or that no affected client worked through."
     read = {each.partition.topic for each in seen.deliveries}
     for topic in sorted({each.partition.topic for each in seen.positions} - read):
         yield f"Reading topic {topic}, from which no record was fetched."

@@ -43,6 +43,8 @@ class Report:
         settings = settings_for(kind.remedy)
         advice = [("Advice", kind.advice), *((LIBRARIES[each], settings[each]) for each in self.libraries(finding) if settings)]
         allowed = [("Allowed", f"by {finding.allowed_by}")] if finding.allowed_by else []
+        if finding.client is None and not allowed and any(name == kind.name for name, _ in self.verdict.criteria.allowed):
+            allowed = [("Not allowed", f"This finding belongs to the whole application, not to a client id. Use --allow {kind.name}.")]
         return [*causes, ("Example", finding.example), *events, *advice, *allowed]
 
     def libraries(self, finding: Finding) -> Sequence[str]:
@@ -51,9 +53,9 @@ class Report:
         return list(dict.fromkeys(library for each in sections for library in each.libraries)) or _COMMON_LIBRARIES
 
     def fault_lines(self) -> list[tuple[str, str]]:
-        """Returns each fault, and says if it has tested no client."""
+        """Returns each fault, and marks those that no affected client has worked through."""
         return [
-            (f"Fault {number}", self.fault_text(fault) + ("" if clients else "; it tested no client"))
+            (f"Fault {number}", self.fault_text(fault) + ("" if clients else "; not counted as tested"))
             for number, (fault, clients) in enumerate(self.verdict.faults.items(), 1)
         ]
 

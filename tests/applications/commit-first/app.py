@@ -53,7 +53,8 @@ def ship(records):
 committed = True
 while not stopping.is_set():
     try:
-        records = [record for batch in consumer.poll(timeout_ms=200).values() for record in batch]
+        # If a poll times out during a rejoin that new metadata has caused, kafka-python 3.0.13 never completes the rejoin.
+        records = [record for batch in consumer.poll(timeout_ms=3000).values() for record in batch]
     except KafkaError as error:
         print("The poll failed:", repr(error), file=sys.stderr)
         stopping.wait(0.2)

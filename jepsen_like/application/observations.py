@@ -318,6 +318,10 @@ class Observations:
     def identity(self, client: str) -> Client:
         return self.clients.get(client) or Client(client)
 
+    def waited_until_s(self, request: Request, now_s: float) -> float:
+        """Returns when a request got its response or lost its connection, or `now_s` if its client is still waiting."""
+        return request.responded_s or self.closed_s.get(request.connection, now_s)
+
     def process_of(self, client: str, at_s: float) -> Process:
         """Returns the process in which a client ran at a time."""
         instance = self.identity(client).instance

@@ -92,7 +92,7 @@ def backlogs(seen: Observations, logs: Logs) -> list[Backlog]:
 def is_stuck(seen: Observations, backlog: Backlog, now_s: float) -> bool:
     """A rebalance may wait for a lost member until its session expires, and the others cannot work until then."""
     joins = [each for each in seen.requests if each.api_key == ApiKey.JOIN_GROUP and each.client == backlog.client]
-    ends_s = [(each.responded_s or seen.closed_s.get(each.connection, now_s), each.at_s) for each in joins[-1:]]
+    ends_s = [(seen.waited_until_s(each, now_s), each.at_s) for each in joins[-1:]]
     waited_s = [end_s for end_s, at_s in ends_s if end_s - at_s > REGULAR_COMMITS_S and backlog.since_s <= at_s]
     return now_s - max(backlog.since_s, backlog.busy_s, seen.healed_s, *waited_s) >= STUCK_S
 

@@ -292,7 +292,7 @@ def _has_fallen_silent(seen: Observations, process: Process, since_s: float, now
     """A process that waits for a response is not silent, and neither is one that is still starting."""
     recent = takewhile(lambda each: each.at_s > since_s, reversed(seen.requests))
     own = (each for each in recent if each.connection.instance == process.instance)
-    last_s = max((each.responded_s or seen.closed_s.get(each.connection, now_s) for each in own), default=since_s)
+    last_s = max((seen.waited_until_s(each, now_s) for each in own), default=since_s)
     return now_s - last_s > SILENT_S and _has_moved(seen, process.instance, process.at_s)
 
 

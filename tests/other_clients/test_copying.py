@@ -10,6 +10,7 @@ import os
 import re
 import shutil
 import subprocess
+from collections import Counter
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -117,7 +118,8 @@ def test_a_topic_is_copied_exactly_once_while_each_broker_is_killed(command: lis
     def wait_for_copies(count: int) -> None:
         def are_there() -> bool:
             copied.extend(int(message.value()) for message in reader.consume(100, 0.01) if not message.error())
-            return len(set(copied)) >= count
+            assert [number for number, copies in Counter(copied).items() if copies > 1] == [], "these records were copied twice"
+            return len(copied) >= count
 
         wait_until(are_there, what=f"{count} records are copied")
 

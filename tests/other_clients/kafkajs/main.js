@@ -12,7 +12,8 @@ const kafka = new Kafka({
 
 async function copy(producer, { topic, partition, message }, end) {
   const transaction = await producer.transaction();
-  await transaction.send({ topic: "copy", compression: CompressionTypes.GZIP, messages: [{ value: message.value }] });
+  // Without a partition or a key, kafkajs retries in another partition, which duplicates this record and loses a later one.
+  await transaction.send({ topic: "copy", compression: CompressionTypes.GZIP, messages: [{ partition, value: message.value }] });
   const offset = String(Number(message.offset) + 1);
   await transaction.sendOffsets({ consumerGroupId: NAME, topics: [{ topic, partitions: [{ partition, offset }] }] });
   await transaction[end]();

@@ -206,7 +206,7 @@ async def connect(
         raise UnknownHost(host) from None
     except OSError:
         raise RequestFailed(f"cannot connect to {address}", definite=True) from None
-    async with await _encrypted(stream, security, host, address, timeout_s) as wire:
+    async with stream, await _encrypted(stream, security, host, address, timeout_s) as wire:
         connection = BrokerConnection(wire, address=address, client_id=client_id, timeout_s=timeout_s)
         if security.mechanism:
             await connection.authenticate(security)
@@ -224,10 +224,8 @@ async def _encrypted(stream: trio.SocketStream, security: ClientSecurity, host: 
         with trio.fail_after(timeout_s):
             await secured.do_handshake()
     except trio.TooSlowError:
-        await trio.aclose_forcefully(stream)
         raise RequestFailed(f"{address} did not complete the TLS handshake within {timeout_s:g} s", definite=True) from None
     except (trio.BrokenResourceError, OSError) as error:
-        await trio.aclose_forcefully(stream)
         cause = error.__cause__ or error
         reason = cause.verify_message if isinstance(cause, ssl.SSLCertVerificationError) else "check that the listener uses TLS"
         raise AuthenticationFailed(f"the TLS handshake with {address} failed: {reason}") from None

@@ -11,6 +11,7 @@ import trio
 
 from raftkafka.base.errors import ErrorCode, PeerError
 from raftkafka.client.connection import RequestFailed, connect
+from raftkafka.client.security import ClientSecurity
 from raftkafka.protocol.framing import RequestHeader, encode_response, read_request_header
 from raftkafka.protocol.messages.api_versions import ApiVersion, ApiVersionsResponse
 from raftkafka.protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
@@ -120,3 +121,22 @@ async def test_malformed_response_is_a_peer_error(answer: bytes, says: str) -> N
         with pytest.raises(PeerError, match=says):
             async with connect("127.0.0.1", port):
                 pass
+
+
+async def test_cancelled_tls_handshake_closes_the_socket(monkeypatch: pytest.MonkeyPatch) -> None:
+    ours, theirs = map(trio.SocketStream, trio.socket.socketpair())
+
+    async def open_tcp_stream(host: str, port: int) -> trio.SocketStream:
+        return ours
+
+    async def open_connection() -> None:
+        async with connect("127.0.0.1", 1, security=ClientSecurity.of({"security.protocol": "SSL"})):
+            pytest.fail("the peer never responded")
+
+    monkeypatch.setattr(trio, "open_tcp_stream", open_tcp_stream)
+    async with ours, theirs:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(open_connection)
+            await theirs.receive_some()
+            nursery.cancel_scope.cancel()
+        assert ours.socket.fileno() == -1

@@ -72,6 +72,14 @@ OUTPUT_TRUNCATED = _lost(
     "The application relied on a leader that crashed before its followers had the output. Wait for all in-sync replicas.",
     "acks-all",
 )
+OUTPUT_DISCARDED = _lost(
+    "sequence-reused",
+    "because the broker took the output for a retry",
+    "The producer gave a new record the sequence number of an earlier one, whose response it had missed. This is a bug of the client "
+    "library, and Apache Kafka discards such a record too. With kafkajs, give every message a key or a partition, because a retry "
+    "otherwise goes to another partition. With librdkafka, create a new producer after you abort a transaction because of an error.",
+    "",
+)
 PARKED = _lost(
     "other-topic",
     "written only to another topic",
@@ -144,6 +152,9 @@ LOST_WITH_ACKS_ALL = attrs.evolve(
     advice="The producer already uses acks=all, and no client setting prevents this. Give the topic replication.factor=3, "
     "min.insync.replicas=2 and unclean.leader.election.enable=false, and do not force unclean elections.",
     remedy="",
+)
+SEQUENCE_REUSED = attrs.evolve(
+    LOST_WITH_ACKS_1, cause="sequence-reused", summary="acknowledged as a retry, and not stored", advice=OUTPUT_DISCARDED.advice, remedy=""
 )
 LOST_WITH_ACKS_0 = Kind(
     name="unacknowledged-records-lost",

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import enum
 from bisect import bisect_right
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
 from itertools import accumulate
 
 from jepsen_like.application.observations import Commit, Leadership, Marker, Observations, Partition, Send, grouped
@@ -40,9 +41,23 @@ class Logs:
         self.stored = grouped(stored, lambda each: each.partition)
         """The batches of each partition, in order of offset."""
         self._offsets = {partition: Offsets(sends) for partition, sends in self.stored.items()}
+        self._sends = seen.sends
         resumed = {(each.group, each.partition, each.offset) for each in seen.lookups}
         self.commits = [each for each in seen.commits if self._took_effect(each, resumed)]
         """The commits that are known to have taken effect."""
+
+    # These two decode records, which the observations of a run in progress do not keep.
+
+    @cached_property
+    def confirmed(self) -> set[Send]:
+        """The appended batches whose retry the broker recognized and acknowledged."""
+        return {original for each, original in _originals(self._sends) if self._is_retry(each, original)}
+
+    @cached_property
+    def discarded(self) -> dict[Send, Send]:
+        """The new batches that the broker acknowledged as retries, each with the earlier batch whose sequence numbers it reused."""
+        pairs = _originals(self._sends)
+        return {each: original for each, original in pairs if not self._is_retry(each, original) and self._is_committed(each)}
 
     def is_stored(self, send: Send) -> bool:
         return self.outcomes[send] is Outcome.STORED
@@ -83,6 +98,18 @@ class Logs:
         marker = self.marker_of(send)
         return Outcome.UNDECIDED if marker is None else Outcome.STORED if marker.is_commit else Outcome.ABORTED
 
+    def _is_retry(self, send: Send, original: Send) -> bool:
+        """A retry may have new timestamps. After an abort, equal records with new timestamps belong to a new transaction."""
+        if send.header.crc == original.header.crc:
+            return True
+        marker = self.marker_of(original)
+        return (marker is None or send.at_s < marker.at_s) and send.contents() == original.contents()
+
+    def _is_committed(self, send: Send) -> bool:
+        """Whether a batch without an offset was sent outside a transaction, or in one that committed."""
+        markers = self._markers[send.partition, send.header.producer_id]
+        return not send.header.is_transactional or next((each.is_commit for each in markers if each.at_s > send.at_s), False)
+
     def _took_effect(self, commit: Commit, resumed: set[tuple[str | None, Partition, int]]) -> bool:
         """A commit without a response took effect if the coordinator later returned its offset."""
         if commit.error:
@@ -110,6 +137,17 @@ class Offsets:
     def _count_below(self, offset: int) -> int:
         index = bisect_right(self._starts, offset)
         return self._before[index] - max(0, self._spans[index - 1][1] - offset) if index else 0
+
+
+def _originals(sends: Sequence[Send]) -> Iterator[tuple[Send, Send]]:
+    """Yields each batch that a broker acknowledged without appending it, and the latest appended batch with its sequence numbers."""
+    repeated = {each.sequence for each in sends if each.is_acknowledged and each.offset is None and each.header.producer_id >= 0}
+    appended = {}
+    for send in (each for each in sends if each.sequence in repeated):
+        if send.offset is not None:
+            appended[send.sequence] = send
+        elif send.is_acknowledged and send.sequence in appended:
+            yield send, appended[send.sequence]
 
 
 def merged(spans: Iterable[tuple[int, int]]) -> Sequence[tuple[int, int]]:

@@ -78,6 +78,16 @@ def test_lost_record_has_its_cause_and_its_timeline(run: Run) -> None:
     assert verdict(run, Guarantee.AT_MOST_ONCE).result is Result.PASSED
 
 
+def test_output_with_a_reused_sequence_is_lost_although_it_was_acknowledged(run: Run) -> None:
+    write(run, 21, A, B, sequence=0)
+    write(run, 21.2, C, sequence=2, responds=False)
+    write(run, 21.4, D, sequence=2, stored=False)
+    run.commit(22, 4)
+    found = verdict(run)
+    assert causes(found) == {"input-lost sequence-reused": 1, "acknowledged-records-lost sequence-reused": 1}
+    assert any("took it for a retry of offset 2" in text for each in found.findings for _, text in each.timeline)
+
+
 def test_aborted_output_is_lost(run: Run) -> None:
     for at_s, ids, commits in ((21, (A, B, C), True), (22, (D,), False)):
         write(run, at_s, *ids, sequence=0, is_transactional=True)

@@ -6,9 +6,9 @@ import pytest
 
 from jepsen_like.application import kinds
 from jepsen_like.application.checks import producers
-from jepsen_like.application.observations import FaultSpan
+from jepsen_like.application.observations import FaultSpan, Partition
 from raftkafka.base.errors import ErrorCode
-from tests.application.build import Run
+from tests.application.build import ORDERS, Run
 
 
 @pytest.mark.parametrize(("acks", "kind"), [(1, kinds.LOST_WITH_ACKS_1), (-1, kinds.LOST_WITH_ACKS_ALL), (0, kinds.LOST_WITH_ACKS_0)])
@@ -164,3 +164,48 @@ def test_among_overlapping_faults_each_finding_names_the_one_that_can_cause_it()
     run.elect(11, 2, keeps=2)
     causes = {each.kind.name: fault.kind for each in run.verdict().findings for fault, _ in each.faults if fault}
     assert causes == {"acknowledged-records-lost": "kill", "duplicated-by-retry": "drop-response"}
+
+
+def test_retry_in_another_partition_duplicates_a_record_and_loses_the_next() -> None:
+    run = Run()
+    run.send(11, "a", sequence=0, responds=False)
+    run.send(12, "a", sequence=0, connection=2, partition=Partition("orders", 1))
+    run.send(13, "b", sequence=0, stored=False, connection=2)
+    found = {each.kind: each for each in run.verdict().findings}
+    assert {kind: each.count for kind, each in found.items()} == {kinds.SEQUENCE_REUSED: 1, kinds.RESENT: 1}
+    assert "orders-0 (value 'b') with the sequence number of offset 0 (value 'a')" in found[kinds.SEQUENCE_REUSED].example
+
+
+def test_record_with_a_reused_sequence_is_not_lost_if_another_attempt_stored_it() -> None:
+    run = Run()
+    run.send(5, "ab", sequence=0)
+    run.send(6, "cd", sequence=0, stored=False)
+    run.send(7, "d", sequence=2)
+    assert run.found() == {"acknowledged-records-lost": 1}
+
+
+@pytest.mark.parametrize(("commits", "expected"), [(True, {"acknowledged-records-lost": 1}), (False, {})])
+def test_sequence_of_an_aborted_record_loses_a_record_of_a_committed_transaction(commits: bool, expected: dict[str, int]) -> None:
+    run = Run()
+    run.send(11, "a", sequence=0, responds=False, is_transactional=True)
+    run.end_transaction(12, commits=False, partition=ORDERS)
+    run.send(13, "a", sequence=0, stored=False, is_transactional=True)
+    run.end_transaction(14, commits=commits, partition=ORDERS)
+    assert run.found() == expected
+
+
+def test_late_retry_of_an_aborted_batch_is_not_a_loss() -> None:
+    run = Run()
+    run.send(11, "a", sequence=0, responds=False, is_transactional=True)
+    run.end_transaction(12, commits=False, partition=ORDERS)
+    run.send(13, "a", sequence=0, created_s=[11], stored=False, is_transactional=True)
+    run.end_transaction(14, commits=True, partition=ORDERS)
+    assert run.found() == {}
+
+
+def test_truncated_record_is_lost_if_only_its_retry_was_acknowledged() -> None:
+    run = Run()
+    run.send(10.1, "a", sequence=0, responds=False)
+    run.send(10.5, "a", sequence=0, stored=False, connection=2)
+    run.elect(11, 2, keeps=0)
+    assert [(each.kind, each.count) for each in run.verdict().findings] == [(kinds.LOST_WITH_ACKS_ALL, 1)]

@@ -54,6 +54,7 @@ APPLICATIONS = {
         Application("no-retries", "kafka-python", "rejected-records-dropped"),
         Application("poison-record", "aiokafka", "application-crashed"),
         Application("unawaited-sends", "kafkajs", "reordered-by-retry"),
+        Application("keyless-retry", "kafkajs", "acknowledged-records-lost", "sequence-reused"),
         Application("commit-too-low", "kafkajs", "commit-too-low"),
         Application("read-uncommitted", "franz-go", "aborted-records-delivered"),
         Application("cancelled-commit", "franz-go", "failed-shutdown"),

@@ -42,8 +42,9 @@ def check_producers(seen: Observations, logs: Logs) -> ProducerResult:
     streams = grouped(seen.sends, lambda each: (each.client, each.partition.topic, seen.process_of(each.client, each.at_s)))
     for (client, topic, _), sends in streams.items():
         truncated = {each: by for each in sends if (by := logs.truncated_by(each)) is not None}
-        retries = _find_retries(seen, [each for each in sends if not each.header.is_transactional], truncated, last_request_s)
-        incidents += _lost(seen, sends, truncated, retries.copies)
+        retries = _find_retries(seen, logs, [each for each in sends if not each.header.is_transactional], truncated, last_request_s)
+        incidents += _lost(seen, logs, sends, truncated, retries.copies)
+        incidents += _discarded(seen, logs, sends)
         incidents += (_duplicate(seen, first, copy) for first, copy in retries.copies.items() if first not in truncated)
         if retries.undecided:
             notes.setdefault(client, []).append(
@@ -93,16 +94,11 @@ class _Retries:
 
 
 def _find_retries(
-    seen: Observations, sends: Sequence[Send], truncated: Mapping[Send, Leadership], last_request_s: Mapping[Connection, float]
+    seen: Observations, logs: Logs, sends: Sequence[Send], truncated: Mapping[Send, Leadership], last_request_s: Mapping[Connection, float]
 ) -> _Retries:
     """Finds, for each stored attempt that the client may have seen fail, the surviving copies of its records."""
     stored = [each for each in sends if each.offset is not None]
-    recognized = {_sequence(each) for each in sends if each.is_acknowledged and each.offset is None}
-    doubtful = {
-        each: None
-        for each in stored
-        if _may_have_failed(seen, each, last_request_s) and (each.header.producer_id < 0 or _sequence(each) not in recognized)
-    }
+    doubtful = {each: None for each in stored if _may_have_failed(seen, each, last_request_s) and each not in logs.confirmed}
     if not doubtful:
         return _Retries()
     compared = _closest(stored, list(doubtful))
@@ -191,21 +187,17 @@ def _fingerprint(partition: Partition, record: _Digest, *, exact: bool) -> objec
     return (partition, record) if exact else record.content
 
 
-def _sequence(send: Send) -> tuple[Partition, int, int, int]:
-    return send.partition, send.header.producer_id, send.header.producer_epoch, send.header.base_sequence
-
-
 # Incidents
 
 
 def _lost(
-    seen: Observations, sends: Sequence[Send], truncated: Mapping[Send, Leadership], copies: Mapping[Send, _Copy]
+    seen: Observations, logs: Logs, sends: Sequence[Send], truncated: Mapping[Send, Leadership], copies: Mapping[Send, _Copy]
 ) -> Iterator[Incident]:
     for send in sends:
         count = send.header.record_count - (copies[send].count if send in copies else 0)
         leader = truncated.get(send)
         node = f"node {send.connection.broker.node_id}"
-        if leader is not None and count and (send.is_acknowledged or not send.acks):
+        if leader is not None and count and (send.is_acknowledged or send in logs.confirmed or not send.acks):
             by_acks = {0: kinds.LOST_WITH_ACKS_0, 1: kinds.LOST_WITH_ACKS_1}
             yield Incident(
                 kind=by_acks.get(send.acks, kinds.LOST_WITH_ACKS_ALL),
@@ -223,6 +215,27 @@ def _lost(
                 fault=fault_during(seen.faults, send.at_s, send.at_s),
                 count=count,
                 example=f"At {seen.when(send.at_s)}, {node} rejected a batch for {send.partition}{described(send.records())}.",
+            )
+
+
+def _discarded(seen: Observations, logs: Logs, sends: Sequence[Send]) -> Iterator[Incident]:
+    """A record that reused a sequence number is lost, unless another attempt stored it."""
+    discarded = [each for each in sends if each in logs.discarded]
+    lost = {content for send in discarded for content in send.contents()}
+    lost.difference_update(content for send in sends if discarded and logs.is_stored(send) for content in send.contents())
+    for send in discarded:
+        records = [record for record, content in zip(send.records(), send.contents(), strict=True) if content in lost]
+        lost.difference_update(send.contents())
+        original = logs.discarded[send]
+        if records:
+            yield Incident(
+                kind=kinds.SEQUENCE_REUSED,
+                client=send.client,
+                fault=cause_of_retry(seen.faults, original.at_s, send.at_s, node_id=original.connection.broker.node_id),
+                count=len(records),
+                example=f"At {seen.when(send.at_s)}, it sent a record for {send.partition}{described(records)} with the sequence number "
+                f"of offset {original.offset}{described(original.records())}. Node {send.connection.broker.node_id} acknowledged it as "
+                "a retry, and did not store it.",
             )
 
 

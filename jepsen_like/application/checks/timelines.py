@@ -105,6 +105,8 @@ class Histories:
     def _attempt_events(self, attempt: Stored) -> Iterator[tuple[float, str]]:
         send = attempt.send
         response = f"got {error_name(send.error)}" if send.error else "got no response" if send.has_failed else ""
+        if (original := self._logs.discarded.get(send)) is not None:
+            response = f"the broker took it for a retry of offset {original.offset}"
         if send.offset is None:
             yield send.at_s, f"{send.client} sent its output to {send.partition}, and {response or 'the broker did not append it'}."
             return

@@ -75,10 +75,15 @@ OUTPUT_TRUNCATED = _lost(
 OUTPUT_DISCARDED = _lost(
     "sequence-reused",
     "because the broker took the output for a retry",
-    "The producer gave a new record the sequence number of an earlier one, whose response it had missed. This is a bug of the client "
-    "library, and Apache Kafka discards such a record too. With kafkajs, give every message a key or a partition, because a retry "
-    "otherwise goes to another partition. With librdkafka, create a new producer after you abort a transaction because of an error.",
+    "The client library gave a new record the sequence number of an earlier one, whose response it had missed. Apache Kafka discards "
+    "such a record too. kafkajs does this when a retry goes to another partition, so give every message a key or a partition.",
     "",
+)
+OUTPUT_DISCARDED_AFTER_ABORT = attrs.evolve(
+    OUTPUT_DISCARDED,
+    cause="sequence-reused-after-abort",
+    advice="The client library gave a new record the sequence number of an aborted one. Apache Kafka discards such a record too. "
+    "After you abort a transaction because of an error, continue with a new producer, which gets a new epoch.",
 )
 PARKED = _lost(
     "other-topic",
@@ -155,6 +160,9 @@ LOST_WITH_ACKS_ALL = attrs.evolve(
 )
 SEQUENCE_REUSED = attrs.evolve(
     LOST_WITH_ACKS_1, cause="sequence-reused", summary="acknowledged as a retry, and not stored", advice=OUTPUT_DISCARDED.advice, remedy=""
+)
+SEQUENCE_REUSED_AFTER_ABORT = attrs.evolve(
+    SEQUENCE_REUSED, cause=OUTPUT_DISCARDED_AFTER_ABORT.cause, advice=OUTPUT_DISCARDED_AFTER_ABORT.advice
 )
 LOST_WITH_ACKS_0 = Kind(
     name="unacknowledged-records-lost",

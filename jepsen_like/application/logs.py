@@ -49,15 +49,17 @@ class Logs:
     # These two decode records, which the observations of a run in progress do not keep.
 
     @cached_property
-    def confirmed(self) -> set[Send]:
-        """The appended batches whose retry the broker recognized and acknowledged."""
-        return {original for each, original in _originals(self._sends) if self._is_retry(each, original)}
+    def confirmed(self) -> dict[Send, Send]:
+        """The appended batches whose retry the broker recognized and acknowledged, each with that retry."""
+        return {original: each for each, original in self._originals() if self._is_retry(each, original)}
 
     @cached_property
     def discarded(self) -> dict[Send, Send]:
         """The new batches that the broker acknowledged as retries, each with the earlier batch whose sequence numbers it reused."""
-        pairs = _originals(self._sends)
-        return {each: original for each, original in pairs if not self._is_retry(each, original) and self._is_committed(each)}
+        return {each: original for each, original in self._originals() if not self._is_retry(each, original) and self._is_committed(each)}
+
+    def is_aborted(self, send: Send) -> bool:
+        return self.outcomes[send] is Outcome.ABORTED
 
     def is_stored(self, send: Send) -> bool:
         return self.outcomes[send] is Outcome.STORED
@@ -98,12 +100,25 @@ class Logs:
         marker = self.marker_of(send)
         return Outcome.UNDECIDED if marker is None else Outcome.STORED if marker.is_commit else Outcome.ABORTED
 
+    def _originals(self) -> Iterator[tuple[Send, Send]]:
+        """Yields each batch that a broker acknowledged without appending it, and the appended batch with its sequence numbers."""
+        repeated = {each.sequence for each in self._sends if each.is_acknowledged and each.offset is None and each.header.producer_id >= 0}
+        appended: dict[object, Send] = {}
+        for send in (each for each in self._sends if each.sequence in repeated):
+            earlier = appended.get(send.sequence)
+            if send.offset is None:
+                if earlier is not None and send.is_acknowledged:
+                    yield send, earlier
+            # A former leader may append a retry of a batch that the new leader already has.
+            elif earlier is None or self.outcomes[earlier] is Outcome.TRUNCATED:
+                appended[send.sequence] = send
+
     def _is_retry(self, send: Send, original: Send) -> bool:
-        """A retry may have new timestamps. After an abort, equal records with new timestamps belong to a new transaction."""
-        if send.header.crc == original.header.crc:
-            return True
+        """A retry may have new timestamps and headers. After an abort, even equal records belong to a new transaction."""
         marker = self.marker_of(original)
-        return (marker is None or send.at_s < marker.at_s) and send.contents() == original.contents()
+        if marker is not None and not marker.is_commit and marker.at_s < send.at_s:
+            return False
+        return [(each.key, each.value) for each in send.records()] == [(each.key, each.value) for each in original.records()]
 
     def _is_committed(self, send: Send) -> bool:
         """Whether a batch without an offset was sent outside a transaction, or in one that committed."""
@@ -137,17 +152,6 @@ class Offsets:
     def _count_below(self, offset: int) -> int:
         index = bisect_right(self._starts, offset)
         return self._before[index] - max(0, self._spans[index - 1][1] - offset) if index else 0
-
-
-def _originals(sends: Sequence[Send]) -> Iterator[tuple[Send, Send]]:
-    """Yields each batch that a broker acknowledged without appending it, and the latest appended batch with its sequence numbers."""
-    repeated = {each.sequence for each in sends if each.is_acknowledged and each.offset is None and each.header.producer_id >= 0}
-    appended = {}
-    for send in (each for each in sends if each.sequence in repeated):
-        if send.offset is not None:
-            appended[send.sequence] = send
-        elif send.is_acknowledged and send.sequence in appended:
-            yield send, appended[send.sequence]
 
 
 def merged(spans: Iterable[tuple[int, int]]) -> Sequence[tuple[int, int]]:

@@ -104,10 +104,6 @@ class Send:
         """What a broker compares to recognize the retry of an idempotent producer. It does not compare the records."""
         return self.partition, self.header.producer_id, self.header.producer_epoch, self.header.base_sequence
 
-    def contents(self) -> list[int]:
-        """Returns a hash of each record's key and value, which every retry keeps."""
-        return [hash((each.key, each.value)) for each in self.records()]
-
     def records(self) -> list[Record]:
         """Decodes the records. A corrupt batch has none."""
         with contextlib.suppress(CorruptRecord):

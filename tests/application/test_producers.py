@@ -176,30 +176,53 @@ def test_retry_in_another_partition_duplicates_a_record_and_loses_the_next() -> 
     assert "orders-0 (value 'b') with the sequence number of offset 0 (value 'a')" in found[kinds.SEQUENCE_REUSED].example
 
 
-def test_record_with_a_reused_sequence_is_not_lost_if_another_attempt_stored_it() -> None:
+def test_record_with_a_reused_sequence_is_not_lost_if_its_retry_was_stored() -> None:
     run = Run()
     run.send(5, "ab", sequence=0)
-    run.send(6, "cd", sequence=0, stored=False)
-    run.send(7, "d", sequence=2)
+    run.send(11, "cd", sequence=0, stored=False)
+    run.send(13, "d", sequence=2, connection=2)
     assert run.found() == {"acknowledged-records-lost": 1}
 
 
-@pytest.mark.parametrize(("commits", "expected"), [(True, {"acknowledged-records-lost": 1}), (False, {})])
-def test_sequence_of_an_aborted_record_loses_a_record_of_a_committed_transaction(commits: bool, expected: dict[str, int]) -> None:
+def test_equal_records_that_are_no_retries_do_not_hide_a_reused_sequence() -> None:
+    run = Run()
+    run.send(1, "b", sequence=0)
+    run.send(2, "a", sequence=1)
+    run.send(3, "b", sequence=1, stored=False)
+    run.send(4, "b", sequence=2)
+    assert run.found() == {"acknowledged-records-lost": 1}
+
+
+@pytest.mark.parametrize("created_s", [11, 13], ids=["same timestamp", "new timestamp"])
+@pytest.mark.parametrize(("commits", "expected"), [(True, [kinds.SEQUENCE_REUSED_AFTER_ABORT]), (False, [])])
+def test_sequence_of_an_aborted_record_loses_a_record_of_a_committed_transaction(
+    created_s: float, commits: bool, expected: list[kinds.Kind]
+) -> None:
     run = Run()
     run.send(11, "a", sequence=0, responds=False, is_transactional=True)
     run.end_transaction(12, commits=False, partition=ORDERS)
-    run.send(13, "a", sequence=0, stored=False, is_transactional=True)
+    run.send(13, "a", sequence=0, created_s=[created_s], stored=False, is_transactional=True)
     run.end_transaction(14, commits=commits, partition=ORDERS)
-    assert run.found() == expected
+    assert [each.kind for each in run.verdict().findings] == expected
 
 
-def test_late_retry_of_an_aborted_batch_is_not_a_loss() -> None:
+def test_late_retry_of_an_aborted_batch_is_not_a_loss_if_its_records_were_sent_again() -> None:
     run = Run()
-    run.send(11, "a", sequence=0, responds=False, is_transactional=True)
-    run.end_transaction(12, commits=False, partition=ORDERS)
-    run.send(13, "a", sequence=0, created_s=[11], stored=False, is_transactional=True)
-    run.end_transaction(14, commits=True, partition=ORDERS)
+    run.send(5, "a", sequence=0, responds=False, is_transactional=True)
+    run.end_transaction(6, commits=False, partition=ORDERS)
+    run.send(7, "a", sequence=1, is_transactional=True, connection=2)
+    run.send(8, "a", sequence=0, created_s=[5], stored=False, is_transactional=True)
+    run.end_transaction(9, commits=True, partition=ORDERS)
+    assert run.found() == {}
+
+
+def test_retry_that_a_former_leader_appended_is_not_a_loss() -> None:
+    run = Run()
+    run.elect(11, 2, keeps=0)
+    run.send(12, "a", sequence=0, responds=False)
+    run.send(13, "a", sequence=0, responds=False, connection=2)
+    run.seen.sends[-1].offset, run.seen.sends[-1].leader_epoch = 0, 0
+    run.send(14, "a", sequence=0, stored=False, connection=3)
     assert run.found() == {}
 
 
@@ -208,4 +231,5 @@ def test_truncated_record_is_lost_if_only_its_retry_was_acknowledged() -> None:
     run.send(10.1, "a", sequence=0, responds=False)
     run.send(10.5, "a", sequence=0, stored=False, connection=2)
     run.elect(11, 2, keeps=0)
-    assert [(each.kind, each.count) for each in run.verdict().findings] == [(kinds.LOST_WITH_ACKS_ALL, 1)]
+    (finding,) = run.verdict().findings
+    assert (finding.kind, finding.count, finding.example[:10]) == (kinds.LOST_WITH_ACKS_ALL, 1, "At 10.50 s")

@@ -181,8 +181,8 @@ def _why_lost(seen: Observations, logs: Logs, history: History) -> tuple[Kind, F
         fault = fault_during(seen.faults, sends[-1].at_s, sends[-1].at_s)
         if any(logs.outcomes[each] is Outcome.TRUNCATED and not each.has_failed for each in sends):
             return kinds.OUTPUT_TRUNCATED, fault
-        if any(each in logs.discarded for each in sends):
-            return kinds.OUTPUT_DISCARDED, fault
+        if original := next((logs.discarded[each] for each in sends if each in logs.discarded), None):
+            return kinds.OUTPUT_DISCARDED_AFTER_ABORT if logs.is_aborted(original) else kinds.OUTPUT_DISCARDED, fault
         if history.commit is None and not seen.shares:
             return kinds.NEVER_COMMITTED, fault
         return kinds.OUTPUT_ABORTED if sends[-1].header.is_transactional else kinds.COMMITTED_BEFORE_ACKNOWLEDGEMENT, fault

@@ -44,7 +44,7 @@ def check_producers(seen: Observations, logs: Logs) -> ProducerResult:
         truncated = {each: by for each in sends if (by := logs.truncated_by(each)) is not None}
         retries = _find_retries(seen, logs, [each for each in sends if not each.header.is_transactional], truncated, last_request_s)
         incidents += _lost(seen, logs, sends, truncated, retries.copies)
-        incidents += _discarded(seen, logs, sends)
+        incidents += _discarded(seen, logs, sends, last_request_s)
         incidents += (_duplicate(seen, first, copy) for first, copy in retries.copies.items() if first not in truncated)
         if retries.undecided:
             notes.setdefault(client, []).append(
@@ -198,13 +198,14 @@ def _lost(
         leader = truncated.get(send)
         node = f"node {send.connection.broker.node_id}"
         if leader is not None and count and (send.is_acknowledged or send in logs.confirmed or not send.acks):
+            acknowledged_s = logs.confirmed.get(send, send).responded_s or send.at_s
             by_acks = {0: kinds.LOST_WITH_ACKS_0, 1: kinds.LOST_WITH_ACKS_1}
             yield Incident(
                 kind=by_acks.get(send.acks, kinds.LOST_WITH_ACKS_ALL),
                 client=send.client,
                 fault=cause_of_leader_change(seen.faults, leader.at_s, old_leader=send.connection.broker.node_id),
                 count=count,
-                example=f"At {seen.when(send.responded_s or send.at_s)}, {node} {'acknowledged' if send.acks else 'appended'} offset "
+                example=f"At {seen.when(acknowledged_s)}, {node} {'acknowledged' if send.acks else 'appended'} offset "
                 f"{send.offset} of {send.partition}{described(send.records())} in leader epoch {send.leader_epoch}. "
                 f"At {seen.when(leader.at_s)}, node {leader.broker.node_id} became the leader without it.",
             )
@@ -218,24 +219,33 @@ def _lost(
             )
 
 
-def _discarded(seen: Observations, logs: Logs, sends: Sequence[Send]) -> Iterator[Incident]:
-    """A record that reused a sequence number is lost, unless another attempt stored it."""
-    discarded = [each for each in sends if each in logs.discarded]
-    lost = {content for send in discarded for content in send.contents()}
-    lost.difference_update(content for send in sends if discarded and logs.is_stored(send) for content in send.contents())
-    for send in discarded:
-        records = [record for record, content in zip(send.records(), send.contents(), strict=True) if content in lost]
-        lost.difference_update(send.contents())
+def _discarded(seen: Observations, logs: Logs, sends: Sequence[Send], last_request_s: Mapping[Connection, float]) -> Iterator[Incident]:
+    """A record that reused a sequence number is lost, unless another attempt to send it was stored."""
+    discarded = {send: [each.content for each in _digests(send)] for send in sends if send in logs.discarded}
+    copies: dict[int, list[Send]] = {content: [] for contents in discarded.values() for content in contents}
+    for send in (each for each in sends if discarded and logs.is_stored(each)):
+        for content in copies.keys() & (each.content for each in _digests(send)):
+            copies[content].append(send)
+    for send, contents in discarded.items():
         original = logs.discarded[send]
-        if records:
+        is_aborted = logs.is_aborted(original)
+        # An equal record is another attempt only if the client had a reason to send it again.
+        lost = [
+            record
+            for record, content in zip(send.records(), contents, strict=True)
+            if not any(
+                is_aborted or _may_have_failed(seen, each if each.at_s < send.at_s else send, last_request_s) for each in copies[content]
+            )
+        ]
+        if lost:
             yield Incident(
-                kind=kinds.SEQUENCE_REUSED,
+                kind=kinds.SEQUENCE_REUSED_AFTER_ABORT if is_aborted else kinds.SEQUENCE_REUSED,
                 client=send.client,
                 fault=cause_of_retry(seen.faults, original.at_s, send.at_s, node_id=original.connection.broker.node_id),
-                count=len(records),
-                example=f"At {seen.when(send.at_s)}, it sent a record for {send.partition}{described(records)} with the sequence number "
-                f"of offset {original.offset}{described(original.records())}. Node {send.connection.broker.node_id} acknowledged it as "
-                "a retry, and did not store it.",
+                count=len(lost),
+                example=f"At {seen.when(send.at_s)}, it sent a record for {send.partition}{described(lost)} with the sequence number of "
+                f"{'the aborted ' if is_aborted else ''}offset {original.offset}{described(original.records())}. "
+                f"Node {send.connection.broker.node_id} acknowledged it as a retry, and did not store it.",
             )
 
 

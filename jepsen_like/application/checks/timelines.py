@@ -10,7 +10,7 @@ from typing import NamedTuple
 import attrs
 
 from jepsen_like.application.findings import Timeline
-from jepsen_like.application.logs import Logs, Outcome
+from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import Commit, Delivery, Observations, Partition, Process, Send, error_name, grouped
 
 AFTERWARDS_S = 10.0
@@ -106,7 +106,7 @@ class Histories:
         send = attempt.send
         response = f"got {error_name(send.error)}" if send.error else "got no response" if send.has_failed else ""
         if (original := self._logs.discarded.get(send)) is not None:
-            response = f"the broker took it for a retry of offset {original.offset}"
+            response = f"the broker took it for a retry of offset {original.offset}, which had the same sequence number"
         if send.offset is None:
             yield send.at_s, f"{send.client} sent its output to {send.partition}, and {response or 'the broker did not append it'}."
             return
@@ -114,7 +114,7 @@ class Histories:
         if (leader := self._logs.truncated_by(send)) is not None:
             yield leader.at_s, f"Node {leader.broker.node_id} became the leader of {send.partition} without that output."
         elif (marker := self._logs.marker_of(send)) is not None:
-            verb = "aborted" if self._logs.outcomes[send] is Outcome.ABORTED else "committed"
+            verb = "aborted" if self._logs.is_aborted(send) else "committed"
             yield marker.at_s, f"The transaction with offset {attempt.offset} of {send.partition} was {verb}."
 
 

@@ -9,7 +9,7 @@ from itertools import pairwise
 from jepsen_like.application import kinds
 from jepsen_like.application.checks.members import rebalance_times
 from jepsen_like.application.findings import Incident, described, fault_during
-from jepsen_like.application.logs import Logs, Offsets, Outcome, merged
+from jepsen_like.application.logs import Logs, Offsets, merged
 from jepsen_like.application.observations import Commit, Delivery, Observations, Partition, Send, grouped
 from raftkafka.protocol.api_keys import ApiKey
 
@@ -20,7 +20,7 @@ ALTERNATING_SHARE = 0.85
 
 def check_aborted_reads(seen: Observations, logs: Logs) -> Iterator[Incident]:
     """A read_committed consumer fetches aborted records too, but its library drops them."""
-    aborted = grouped((each for each in seen.sends if logs.outcomes[each] is Outcome.ABORTED), lambda each: each.partition)
+    aborted = grouped((each for each in seen.sends if logs.is_aborted(each)), lambda each: each.partition)
     reads = (each for each in seen.deliveries if not each.is_read_committed and each.partition in aborted)
     for (client, partition), deliveries in grouped(reads, lambda each: (each.client, each.partition)).items():
         spans = merged((each.start_offset, each.end_offset) for each in deliveries)
@@ -77,7 +77,7 @@ def _aborts(logs: Logs, sends: Sequence[Send], commits: Sequence[Commit]) -> Ite
     A batch that was rejected and never appended has no marker, but its transaction cannot have committed either.
     """
     appended = {each.header.crc for each in sends if each.offset is not None}
-    lost = (each for each in sends if logs.outcomes[each] is Outcome.ABORTED or (each.error and each.header.crc not in appended))
+    lost = (each for each in sends if logs.is_aborted(each) or (each.error and each.header.crc not in appended))
     for index, aborted in grouped(lost, lambda send: bisect_right(commits, send.at_s, key=lambda each: each.at_s)).items():
         if index < len(commits):
             yield aborted, commits[index]

@@ -9,6 +9,7 @@ A file in a future format would declare `format = 2`.
 from __future__ import annotations
 
 import difflib
+import functools
 import random
 import tomllib
 import typing
@@ -204,7 +205,13 @@ def _typed(value: Any, of_type: Any, path: str) -> Any:
 
 
 def _fields(part: Any) -> dict[str, Any]:
-    return typing.get_type_hints(type(part))
+    return _field_types(type(part))
+
+
+@functools.cache
+def _field_types(settings_class: type) -> dict[str, Any]:
+    """Returns the type of each field. Evaluating the annotations is slow, and loading all profiles needs them thousands of times."""
+    return typing.get_type_hints(settings_class)
 
 
 def _nearest(name: str, names: Iterable[str]) -> str:

@@ -261,8 +261,8 @@ chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known b
 coverage: $(VENV)/.dev ## measure test coverage
 	@$(PY) -m coverage run -m pytest -m "not java" $(call setting,T) && $(PY) -m coverage report
 
-bench: $(VENV)/.dev ## benchmark raftkafka, and Apache Kafka if Java is found | AGAINST=9f1aef9 (an earlier commit) ROUNDS=3
-	@$(RUN) bench --against $(call setting,AGAINST,9f1aef9) $(call option,ROUNDS,--rounds)
+bench: $(VENV)/.dev ## benchmark raftkafka, and Apache Kafka if Java is found | AGAINST=99e4e3bd (an earlier commit) ROUNDS=3
+	@$(RUN) bench --against $(call setting,AGAINST,99e4e3bd) $(call option,ROUNDS,--rounds)
 
 .PHONY: help
 help: ## show this help

@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 HERE = Path(__file__).parent
 ARCHIVES = sorted(HERE.glob("*/*.tar.xz"))
-DESCRIBE = {"0.1.0": contents.describe, "0.2.0": version2.describe, "0.3.0": version2.describe}
+DESCRIBE = {"0.1.0": contents.describe, "0.2.0": version2.describe, "0.3.0": version2.describe, "0.4.0": version2.describe}
 
 
 def unpacked(archive: Path, home: Path) -> RealCluster:

@@ -13,17 +13,13 @@ import attrs
 
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.faults.parser import node_ids_in
+from raftkafka.faults.parser import COORDINATOR_TOPICS, ZONES, node_ids_in
 
 if TYPE_CHECKING:
     from raftkafka.client.cluster import ClusterClient
     from raftkafka.cluster.snapshot import ClusterView, PartitionView
 
 T = TypeVar("T")
-
-ZONES = ("a", "b", "c")
-"""Brokers without a `broker.rack` are assigned to these zones in turn."""
-_COORDINATOR_TOPICS = {"group-coordinator": "__consumer_offsets", "transaction-coordinator": "__transaction_state"}
 
 
 @attrs.frozen(kw_only=True)
@@ -146,7 +142,7 @@ def _coordinator(fault: Chooser, role: str, name: str) -> Target:
         return Target(
             nodes=(node_id,),
             text=f"node {node_id}, the coordinator of {what} {key!r}",
-            internal_topic=_COORDINATOR_TOPICS[role],
+            internal_topic=COORDINATOR_TOPICS[role],
             coordinated=key,
         )
 

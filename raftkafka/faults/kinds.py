@@ -72,6 +72,8 @@ class Kind:
     """The smallest cluster for which the simulator's random plans choose this kind."""
     is_lasting: bool = False
     """Whether the fault matters only if it lasts for seconds. The simulator's random plans then avoid very short durations."""
+    roles: tuple[str, ...] = ()
+    """The targets that the simulator's random plans choose besides a machine. Only a kind that has some accepts a role there."""
 
 
 def _ms(default: int, *choices: int, high: int = 60_000) -> Amount:
@@ -100,9 +102,12 @@ _PORT = Amount("", None, (0, 9092, 19092, 19092))
 """The client port or the controller port of a simulated node. 0 means both."""
 _STALL = _ms(700, 700, 850, 950, 1_050, 1_200, 1_600, 2_500, 3_200)
 """The choices are close to the default broker session timeout (1 s) and to the one that most profiles use (3 s)."""
+_LEADER_ROLES = (ALL, ALL, "leader", "group-coordinator", "transaction-coordinator", "leader:__share_group_state")
+"""`all` is more frequent, because it is sure to include the partitions that the clients use at that moment."""
 
 _cluster_wide = partial(Kind, target=ALL, is_cluster_wide=True)
 _on_link = partial(Kind, has_peer=True, min_nodes=2)
+_on_partitions = partial(Kind, target="leader", min_nodes=2, roles=_LEADER_ROLES)
 _on_instance = partial(Kind, only=Runtime.APPLICATION, duration_s=(0.5, 2), options=("at",))
 _refusal = partial(Kind, only=_SIMULATOR, amount=_PORT, min_nodes=2, is_lasting=True)
 
@@ -134,9 +139,14 @@ SECTIONS: Mapping[str, Mapping[str, Kind]] = {
         "set": _cluster_wide("change a config of the cluster or of its producers permanently", only=_SIMULATOR, has_setting=True),
     },
     "Leadership": {
-        "elect-leader": Kind("elect another in-sync replica, or the peer, as the leader", "leader", (2, 6), only=_REAL, has_peer=True),
-        "flap-leader": Kind("elect another leader again and again, at this interval", "leader", (3, 8), only=_REAL, amount=_ms(300)),
-        "reassign": Kind("move a partition off its leader, and later back", "leader", (2, 6), only=_REAL),
+        "elect-leader": _on_partitions("elect another in-sync replica, or the peer, as the leader", duration_s=(2, 6), has_peer=True),
+        "flap-leader": _on_partitions(
+            "elect another leader again and again, at this interval",
+            duration_s=(3, 8),
+            amount=_ms(300, 30, 100, 300, 1_000),
+            is_lasting=True,
+        ),
+        "reassign": _on_partitions("move a partition off its leader, and later back", duration_s=(2, 6)),
         "unclean-election": Kind(
             "let a follower miss the records of this long, crash the leader and elect that follower, which loses acknowledged records",
             "leader",
@@ -243,6 +253,8 @@ DATA_LOSS_KINDS = ("power-off", "wipe", "lose-disk", "flip-bit", "fail-sync")
 """Faults after which a simulated replica may be missing records that it acknowledged."""
 UNCLEAN_SHUTDOWN_KINDS = ("kill", "kill-mid-step", "damage-derived-files", "kill-all", "disk-full", "fail-directory", *DATA_LOSS_KINDS)
 """Faults that end a simulated process without a clean shutdown."""
+LEADER_MOVES = ("elect-leader", "flap-leader", "reassign")
+"""Faults that move partition leaders with admin requests, while every node stays healthy."""
 REFUSALS = ("refuse", "refuse-in", "refuse-out", "refuse-node")
 """Faults that refuse connections to a live process."""
 BASIC_KINDS = (

@@ -27,6 +27,9 @@ TARGETS = (
     "n2, n1+n2, any, all, controller, leader[:TOPIC[:PARTITION]], follower[:TOPIC[:PARTITION]], group-coordinator[:GROUP], "
     "transaction-coordinator[:ID], zone[:NAME]"
 )
+ZONES = ("a", "b", "c")
+"""Brokers without a `broker.rack` are assigned to these zones in turn."""
+COORDINATOR_TOPICS = {"group-coordinator": "__consumer_offsets", "transaction-coordinator": "__transaction_state"}
 _NODES = re.compile(r"n?[0-9]{1,9}(\+n?[0-9]{1,9})*")
 _ROLE = re.compile(
     r"any|all|controller|(leader|follower)(:[A-Za-z0-9._-]+(:[0-9]{1,9})?)?|(group-coordinator|transaction-coordinator|zone)(:.+)?"

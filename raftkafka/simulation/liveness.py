@@ -98,7 +98,18 @@ class Liveness:
         return next((core for core in majorities if image is not None and self._suffices(core, image)), None)
 
     def _suffices(self, core: tuple[str, ...], image: MetadataImage) -> bool:
-        return all(self._suffices_for(core, partition) for _, partition in partitions_of(image))
+        partitions = [partition for _, partition in partitions_of(image)]
+        return all(self._suffices_for(core, partition) for partition in (*partitions, *self._after_leadership_faults(image)))
+
+    def _after_leadership_faults(self, image: MetadataImage) -> list[PartitionRegistration]:
+        """Returns the partitions that leadership faults have moved, with the replicas that they are about to have."""
+        moves = self.world.partition_moves
+        found = []
+        for name in moves.requested:
+            topic = image.topics.by_name.get(name.topic)
+            if topic is not None and (partition := topic.partitions.get(name.partition)) is not None:
+                found.append(attrs.evolve(partition, replicas=moves.claimed.get(name, partition.staying_replicas)))
+        return found
 
     def _suffices_for(self, core: tuple[str, ...], partition: PartitionRegistration) -> bool:
         live = [node for node in partition.replicas if machine_of(node) in core]
@@ -185,6 +196,7 @@ class Liveness:
             for name, partition in partitions_of(image)
             if is_reassigning(partition)
         ]
+        found += [f"{name} has not got its original replicas back" for name in self.world.partition_moves.claimed]
         for machine, node in running_nodes(self.world):
             for key, hosted in node.components.replicas.hosted.items():
                 registration = image.partition(key)

@@ -17,6 +17,7 @@ from jepsen_like.history import History
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
 from raftkafka.base.texts import joined, named, phrase
 from raftkafka.decisions.table import Replacements
+from raftkafka.faults.kinds import LEADER_MOVES
 from raftkafka.simulation.checks import violations_of
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.cluster_queries import (
@@ -47,7 +48,7 @@ from raftkafka.simulation.world import MakeNode, Violation, World, WorldSettings
 
 LOSSES = ("lost-write", "unseen")
 """The checker's names for a lost record, before and after the last offset that was read back."""
-GRACEFUL_KINDS = ("stop", "rolling-restart")
+GRACEFUL_KINDS = ("stop", "rolling-restart", *LEADER_MOVES)
 START_TIMEOUT_MS = 60_000
 MAX_MOVES_PER_PARTITION = 3
 """The average number of moves per partition within which load balancing must converge."""

@@ -26,6 +26,7 @@ from raftkafka.simulation.clock import SimClock
 from raftkafka.simulation.events import US_PER_MS, EventHeap
 from raftkafka.simulation.machine import Machine, MachineContext
 from raftkafka.simulation.network import Network, NetworkSettings
+from raftkafka.simulation.partition_moves import PartitionMoves
 from raftkafka.simulation.trace import Trace
 
 CLIENT_PORT, CONTROLLER_PORT = 9092, 19092
@@ -98,6 +99,9 @@ class World:
         """Applies a config change to the running cluster or its clients (`simulation.reconfiguration`)."""
         self.is_changing_voters = False
         """Whether a voter is being removed. No other voter may lose its disk until that is complete."""
+        self.draining: str | None = None
+        """The machine that an operator is decommissioning. No fault may give it a replica."""
+        self.partition_moves = PartitionMoves()
         self._client_count = 0
 
     def rng(self, purpose: str) -> random.Random:

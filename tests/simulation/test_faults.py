@@ -65,7 +65,7 @@ def test_repeated_keyword_lines_add_up_and_overlook_means_ignore() -> None:
     ("text", "message"),
     [
         ("# nothing\n10 ms +5 kil n1", "line 2: there is no fault 'kil'. Did you mean kill?"),
-        ("10 ms +5 flap-leader n1", "flap-leader works only on real processes"),
+        ("10 ms +5 unclean-election n1", "unclean-election works only on real processes"),
         ("10 ms +5 kill leader", "must be one machine"),
         ("10 ms +5 cut n1 all", "must be one machine"),
         ("10 ms +5 cut n1 n1", "node 1 is on both sides"),

@@ -4,7 +4,8 @@ Read in this order:
 - `values.py` defines faults and plans. `raftkafka.faults` has the table of their kinds, and their text format.
 - `draw.py` generates a random plan.
 - `nemesis.py` schedules the faults of a plan and ends them.
-- `machines.py`, `stalls.py`, `network.py`, `disks.py`, `raft.py` and `recovery.py` implement the fault kinds.
+- `machines.py`, `stalls.py`, `network.py`, `disks.py`, `raft.py`, `recovery.py` and `leadership.py` implement the fault kinds.
+- `targets.py` finds the partitions that a leadership fault moves.
 - `settings.py` validates the config changes of `set` faults.
 """
 

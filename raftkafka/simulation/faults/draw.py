@@ -69,6 +69,9 @@ def _draw_fault(rng: random.Random, settings: FaultSettings, kind: str, nodes: t
     traits = KINDS[kind]
     node = rng.choice(nodes)
     peer = rng.choice([each for each in nodes if each != node]) if traits.has_peer else ""
+    if traits.roles:
+        node = rng.choice((node, *traits.roles))
+        peer = rng.choice((peer, ""))
     amount = rng.choice(traits.amount.choices) if traits.amount else 0
     if traits.is_lasting:
         duration_ms = rng.randint(settings.max_fault_ms // 4, settings.max_fault_ms)

@@ -12,8 +12,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from raftkafka.base.texts import joined, phrase
+from raftkafka.faults.kinds import LEADER_MOVES
 from raftkafka.simulation.events import US_PER_MS, Event
-from raftkafka.simulation.faults import disks, machines, network, raft, recovery, stalls  # noqa: F401  (they register the actions)
+from raftkafka.simulation.faults import disks, leadership, machines, network, raft, recovery, stalls  # noqa: F401  (they register the actions)
 from raftkafka.simulation.faults.values import ACTIONS, Fault, FaultPlan, Undo
 from raftkafka.simulation.world import World
 
@@ -37,14 +38,14 @@ class Nemesis:
         for event in self._scheduled:
             event.cancel()
         for number, (fault, _) in list(self._active.items()):
-            if not fault.machines or any(name not in except_for for name in fault.machines):
+            if not fault.machines or fault.kind in LEADER_MOVES or any(name not in except_for for name in fault.machines):
                 self._end(number)
 
     def _begin(self, number: int, fault: Fault) -> None:
-        self._world.trace.line(fault.node, joined(" ", ["fault", phrase("events.fault-begins", fault=fault)]))
+        self._world.trace.line(fault.location, joined(" ", ["fault", phrase("events.fault-begins", fault=fault)]))
         self._on_change(fault, "begin")
         if any(not self._world.machines[name].in_service for name in fault.machines):
-            self._world.trace.line(fault.node, phrase("events.skips-out-of-service", kind=fault.kind))
+            self._world.trace.line(fault.location, phrase("events.skips-out-of-service", kind=fault.kind))
             self._active[number] = fault, lambda: None
             return
         self._active[number] = fault, ACTIONS[fault.kind](self._world, fault)
@@ -53,6 +54,6 @@ class Nemesis:
         standing = self._active.pop(number, None)
         if standing is not None:
             fault, undo = standing
-            self._world.trace.line(fault.node, joined(" ", ["fault", phrase("events.fault-ends", fault=fault)]))
+            self._world.trace.line(fault.location, joined(" ", ["fault", phrase("events.fault-ends", fault=fault)]))
             self._on_change(fault, "end")
             undo()

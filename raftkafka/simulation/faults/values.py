@@ -1,8 +1,9 @@
-"""The simulator's faults and fault plans. Unlike a fault for real processes, each names its machines and has an amount.
+"""The simulator's faults and fault plans. Unlike a fault for real processes, each has an amount, and most must name their machines.
 
     1200 ms +300 kill n2                  starts at 1.2 s and lasts 0.3 s
     1500 ms +900 slow-network n1 n3 50 ms
     2000 ms +0 isolate-leader all 4
+    2500 ms +800 flap-leader leader:orders:0 100 ms
     3000 ms +0 set all min.insync.replicas=1
 
 A fault starts at `at_ms` and is undone `duration_ms` later. Any subset of a plan is a valid plan.
@@ -17,7 +18,7 @@ from collections.abc import Callable, Iterable
 import attrs
 
 from raftkafka.base.texts import joined, named
-from raftkafka.faults.kinds import ALL, KINDS, Actions, InvalidFault, Runtime
+from raftkafka.faults.kinds import ALL, KINDS, LEADER_MOVES, Actions, InvalidFault, Runtime
 from raftkafka.faults.parser import InvalidTarget, node_ids_in, parse_fault
 from raftkafka.faults.plan_format import parse_plan_lines, split_fault_line
 from raftkafka.simulation.faults.settings import setting_error
@@ -32,7 +33,7 @@ ACTIONS: Actions[Callable[[World, Fault], Undo]] = Actions()
 @attrs.frozen(kw_only=True)
 class Fault:
     """One fault, which starts at `at_ms` and lasts for `duration_ms`. `node` is the affected machine, and `peer` is the
-    second one, if any.
+    second one, if any. For a fault that moves leaders, each may be any target, such as `group-coordinator`.
     """
 
     at_ms: int
@@ -50,8 +51,15 @@ class Fault:
 
     @property
     def machines(self) -> tuple[str, ...]:
-        """The names of the affected machines. It is empty for a fault of the whole cluster."""
+        """The names of the affected machines. It is empty for a fault of the whole cluster, or one that names only roles."""
+        if self.kind in LEADER_MOVES:
+            return tuple(f"n{node_id}" for target in (self.node, self.peer) for node_id in node_ids_in(target))
         return tuple(name for name in (self.node, self.peer) if name and name != ALL)
+
+    @property
+    def location(self) -> str:
+        """The machine under which a trace shows the fault, or `all`."""
+        return self.node if self.node in self.machines else ALL
 
     def __str__(self) -> str:
         amount = KINDS[self.kind].amount
@@ -65,9 +73,10 @@ class Fault:
         at_ms, duration_ms, text = split_fault_line(line)
         fault = parse_fault(text, Runtime.SIMULATOR)
         kind = KINDS[fault.kind]
-        if kind.has_peer and not fault.peer:
+        needs_machines = not kind.is_cluster_wide and not kind.roles
+        if needs_machines and kind.has_peer and not fault.peer:
             raise InvalidFault(f"{text!r}: {fault.kind} needs a second machine.")
-        if not kind.is_cluster_wide and any(len(node_ids_in(target)) != 1 for target in (fault.target, fault.peer) if target):
+        if needs_machines and any(len(node_ids_in(target)) != 1 for target in (fault.target, fault.peer) if target):
             raise InvalidTarget(f"{text!r}: in the simulator, each target of {fault.kind} must be one machine, such as n2.")
         if kind.has_setting and (reason := setting_error(fault.setting)):
             raise InvalidFault(f"{text!r}: {reason}")

@@ -463,6 +463,7 @@ class Clients:
             node_ids=range(1, len(self._world.machines) + 1),
             min_replicas=self.settings.min_insync_replicas,
             interval_ms=self.settings.reassign_interval_ms,
+            fault_moves=self._world.partition_moves,
         )
 
     def _replication_factor(self) -> int:

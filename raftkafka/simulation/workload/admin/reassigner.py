@@ -6,7 +6,7 @@ Accepted reassignments must be complete at the end of the run (`check`), and non
 
 Invariant: a partition ends up on the last accepted target, or on a target whose request had an unknown outcome. After a cancellation, or a
 move that the controller started itself, the partition is not checked until another target is accepted. After a cancellation with an unknown
-outcome, it is never checked again.
+outcome, it is never checked again. The target of a leadership fault counts too, unless it was accepted before the last target was sent.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.ids import TopicPartition
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.base.texts import phrase
 from raftkafka.metadata.configs import ResourceType
@@ -33,6 +34,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from raftkafka.replication.throttle import FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
 from raftkafka.simulation.client import RequestLost, SimClient
+from raftkafka.simulation.partition_moves import PartitionMoves
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
 
@@ -69,6 +71,7 @@ class Reassigner:
         node_ids: Sequence[int],
         min_replicas: int,
         interval_ms: int,
+        fault_moves: PartitionMoves,
     ) -> None:
         self.running = True
         self.finished = False
@@ -79,8 +82,11 @@ class Reassigner:
         self._node_ids = node_ids
         self._min_replicas = min_replicas
         self._interval_ms = interval_ms
+        self._fault_moves = fault_moves
         self._accepted: dict[TopicAndPartition, Replicas] = {}
         """The last accepted target of each partition, unless it has since been cancelled."""
+        self._sent_us: dict[TopicAndPartition, int] = {}
+        """When the last accepted target of each partition was sent."""
         self._late: dict[TopicAndPartition, dict[Replicas, None]] = {}
         """Targets whose requests had an unknown outcome. They may take effect at any time."""
         self._late_cancels: dict[TopicAndPartition, None] = {}
@@ -210,6 +216,7 @@ class Reassigner:
             self._accepted.pop(topic_partition, None)  # the client cannot know whether its request or the controller's move came first
         elif replicas is not None and code == ErrorCode.NONE and topic_partition not in self._late_cancels:
             self._accepted[topic_partition] = frozenset(replicas)
+            self._sent_us[topic_partition] = begun_us
 
     # Final check
 
@@ -227,7 +234,8 @@ class Reassigner:
                 (topic.name, each.partition_index): frozenset(each.replica_nodes) for topic in response.topics for each in topic.partitions
             }
             for topic_partition, accepted in self._accepted.items():
-                possible = [accepted, *self._late.get(topic_partition, {})]
+                of_faults = self._fault_moves.targets_since(TopicPartition(*topic_partition), self._sent_us[topic_partition])
+                possible = [accepted, *self._late.get(topic_partition, {}), *of_faults]
                 if found.get(topic_partition) not in possible:
                     wanted = " or ".join(str(sorted(each)) for each in possible)
                     self._recording.problem(

@@ -5,7 +5,8 @@ Any request may be lost or rejected while faults are injected. Each step is idem
 
 Invariant: a partition keeps its replication factor. Stale metadata may show a partition in the middle of a reassignment, with extra
 replicas that a plan would then keep. The lowest replica count ever seen is therefore taken as the replication factor, and any other
-placement is read again.
+placement is read again. A leadership fault may remove a replica for a while. If a fault has moved a partition, the mover plans with the
+replicas that it has, and the controller rejects a plan that would change their number.
 """
 
 from __future__ import annotations
@@ -13,8 +14,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+import attrs
+
 from raftkafka.base.errors import ApiError, ErrorCode
-from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.base.ids import NodeId, PartitionKey, TopicId, TopicPartition
 from raftkafka.base.texts import phrase
 from raftkafka.controller.balancing.replica_balance import drain, fair_share
 from raftkafka.controller.balancing.replica_plan import PlacedBroker, PlacedPartition, ReplicaMove
@@ -25,9 +28,10 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
     ReassignableTopic,
 )
 from raftkafka.protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
-from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
+from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest, OngoingPartitionReassignment
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.simulation.client import Address, RequestLost, SimClient
+from raftkafka.simulation.partition_moves import PartitionMoves
 from raftkafka.simulation.workload.admin.reassigner import throttle_resources
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.world import CLIENT_PORT
@@ -61,7 +65,8 @@ class Placement:
 class ReplicaMover:
     """Rebalances and drains brokers on behalf of one admin client."""
 
-    def __init__(self, client: SimClient, recording: Recording) -> None:
+    def __init__(self, client: SimClient, recording: Recording, fault_moves: PartitionMoves) -> None:
+        self._fault_moves = fault_moves
         self._client = client
         self._recording = recording
         self._replica_counts: dict[PartitionKey, int] = {}
@@ -71,11 +76,16 @@ class ReplicaMover:
         while True:
             placement = await self._read_placement()
             counts = self._replica_counts
-            for each in placement.partitions:
+            steady = [each for each in placement.partitions if not self._was_moved_by_fault(each)]
+            for each in steady:
                 counts[each.key] = min(len(each.replicas), counts.get(each.key, len(each.replicas)))
-            if all(len(each.replicas) == counts[each.key] for each in placement.partitions):
+            if all(len(each.replicas) == counts[each.key] for each in steady):
                 return placement
             await self._client.heap.sleep(POLL_INTERVAL_MS)
+
+    def _was_moved_by_fault(self, partition: PlacedPartition) -> bool:
+        topic = partition.name.rpartition("-")[0]
+        return TopicPartition(topic, partition.key.partition) in self._fault_moves.requested
 
     async def _read_placement(self) -> Placement:
         request = MetadataRequest(topics=None, allow_auto_topic_creation=False)
@@ -105,12 +115,25 @@ class ReplicaMover:
             others = [broker for broker in placement.brokers if broker.node_id != node_id]
             brokers = [*others, PlacedBroker(node_id=node_id, is_live=False, takes_replicas=False)]
             try:
-                plan = drain(node_id, brokers, placement.partitions)
+                plan = drain(node_id, brokers, await self._with_targets(placement.partitions, node_id))
             except ApiError as error:
                 self._note(f"cannot drain {node_id} yet: {error}")
                 await self._client.heap.sleep(POLL_INTERVAL_MS)
                 continue
             await self._execute(plan.moves, placement.live)
+
+    async def _with_targets(self, partitions: Sequence[PlacedPartition], drained: NodeId) -> Sequence[PlacedPartition]:
+        """Leaves out the replicas that a fault's reassignment is removing from other brokers.
+
+        That reassignment never finishes if its target includes a drained broker that has failed, so the plan must replace the target.
+        """
+        if not any(map(self._was_moved_by_fault, partitions)):
+            return partitions
+        removing = {name: set(each.removing_replicas) - {drained} for name, each in (await self._reassignments()).items()}
+        return [
+            attrs.evolve(each, replicas=tuple(node_id for node_id in each.replicas if node_id not in removing.get(each.name, ())))
+            for each in partitions
+        ]
 
     async def _execute(self, moves: Sequence[ReplicaMove], nodes: Sequence[NodeId]) -> None:
         """Runs the moves in batches, with a random throttle or no throttle on `nodes`."""
@@ -147,10 +170,14 @@ class ReplicaMover:
         self._note(f"move {text}: {' '.join(map(error_name, codes))}")
 
     async def _are_moving(self, moves: Sequence[ReplicaMove]) -> bool:
-        names = {move.name: None for move in moves}
+        reassignments = await self._reassignments()
+        return any(move.name in reassignments for move in moves)
+
+    async def _reassignments(self) -> dict[str, OngoingPartitionReassignment]:
+        """Returns the reassignments in progress, by partition name."""
         request = ListPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, topics=None)
         response = await self.call(ApiKey.LIST_PARTITION_REASSIGNMENTS, request, done=lambda response: not response.error_code)
-        return any(f"{topic.name}-{each.partition_index}" in names for topic in response.topics for each in topic.partitions)
+        return {f"{topic.name}-{each.partition_index}": each for topic in response.topics for each in topic.partitions}
 
     async def _throttle(self, nodes: Sequence[NodeId], topics: Sequence[str], rate: str | None) -> None:
         """Sets or removes the throttle by contacting each broker directly. Skips brokers that have been decommissioned."""

@@ -54,7 +54,7 @@ class Scaler:
         self._interval_ms = interval_ms
         self._min_members = min_members
         self._death_share = death_share
-        self._mover = ReplicaMover(client, recording)
+        self._mover = ReplicaMover(client, recording, world.partition_moves)
 
     async def run(self) -> None:
         rng, world = self._client.rng, self._world
@@ -69,6 +69,7 @@ class Scaler:
             elif can_shrink:
                 await self._scale_in(rng.choice(world.members))
             self.current_step = "nothing"
+            world.draining = None
         self.finished = True
 
     # Scale out
@@ -112,6 +113,7 @@ class Scaler:
         voters = [each.replica_id for each in (await self._quorum()).current_voters]
         if node_id in voters and len(voters) <= MIN_VOTERS:
             return  # another voter must be added before this one can be removed
+        self._world.draining = name
         may_die = can_lose_records(self._world, name) and can_lose_disk(self._world, name)
         has_died = may_die and self._client.rng.random() < self._death_share
         if has_died:

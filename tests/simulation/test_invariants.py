@@ -431,6 +431,12 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: transactions.known_to_its_coordinator(PLACE, producer_batch(epoch=2), transaction(PLACE)),
         lambda: transactions.known_to_its_coordinator(PLACE, producer_batch(epoch=2), transaction()),
     ),
+    "T6c": (
+        lambda: transactions.marker_ends_its_own_transaction(
+            NAME, 3, ABORT, attrs.evolve(transaction(PLACE), status=TransactionStatus.PREPARE_ABORT)
+        ),
+        lambda: transactions.marker_ends_its_own_transaction(NAME, 3, ABORT, transaction(PLACE)),
+    ),
     "T7": (
         lambda: transactions.commit_was_requested("writer", intended(is_commit_requested=True)),
         lambda: transactions.commit_was_requested("writer", intended()),

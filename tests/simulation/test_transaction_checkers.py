@@ -142,6 +142,33 @@ def test_t6_partly_aborted_committed_transaction_is_detected() -> None:
         watched.append(marker(ControlType.ABORT))
 
 
+@pytest.mark.parametrize("commits", [True, False], ids=["commit", "abort"])
+def test_t6c_repeated_marker_that_ends_an_undecided_transaction_is_detected(commits: bool) -> None:
+    watched = Watched()
+    repeated = marker(ControlType.COMMIT if commits else ControlType.ABORT)
+    watched.decide(TransactionStatus.ONGOING, PLACE)
+    watched.append(data())
+    watched.decide(TransactionStatus.PREPARE_COMMIT if commits else TransactionStatus.PREPARE_ABORT, PLACE)
+    watched.append(repeated)
+    watched.decide(TransactionStatus.COMPLETE_COMMIT if commits else TransactionStatus.COMPLETE_ABORT)
+    watched.decide(TransactionStatus.ONGOING, PLACE)
+    watched.append(repeated)  # harmless, because the partition has no open transaction yet
+    watched.append(data(sequence=1))
+    with pytest.raises(Violation, match="T6c"):
+        watched.append(repeated)
+
+
+def test_repeated_decision_is_the_same_transaction() -> None:
+    watched = Watched()
+    watched.decide(TransactionStatus.ONGOING, PLACE)
+    watched.append(data())
+    watched.decide(TransactionStatus.PREPARE_COMMIT, PLACE)
+    watched.append(marker(ControlType.COMMIT))
+    watched.decide(TransactionStatus.PREPARE_COMMIT, PLACE)
+    with pytest.raises(Violation, match="T6b"):
+        watched.append(data(sequence=1))
+
+
 def test_t7_commit_that_the_producer_did_not_request_is_detected() -> None:
     watched = Watched()
     watched.intended.begin(PRODUCER, EPOCH).is_commit_requested = True

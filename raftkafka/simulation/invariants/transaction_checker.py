@@ -19,7 +19,7 @@ from raftkafka.storage.record_batch import BatchHeader, ControlType, batches, re
 from raftkafka.transaction.coordinator import TransactionCoordinator
 from raftkafka.transaction.records import read_key
 from raftkafka.transaction.state import TransactionStates
-from raftkafka.transaction.values import TRANSACTION_VERSION_2, Transaction
+from raftkafka.transaction.values import TRANSACTION_VERSION_2, Transaction, TransactionStatus
 
 
 class _Replay:
@@ -37,6 +37,13 @@ class _Appended:
 
     leader_epoch: int
     end_offset: int = 0
+
+
+@attrs.define(eq=False)
+class _Tracked:
+    """One transaction, with its latest committed state. Producer id and epoch cannot identify it, because a producer may keep both."""
+
+    state: Transaction
 
 
 @attrs.frozen
@@ -64,6 +71,10 @@ class TransactionChecker:
         self._appended: dict[PartitionKey, _Appended] = {}
         self._open: dict[tuple[PartitionKey, int], None] = {}
         """The (partition, producer id) pairs that have an open transaction."""
+        self._unfinished: dict[int, _Tracked] = {}
+        """The ongoing or decided transaction of each producer id."""
+        self._owners: dict[tuple[PartitionKey, int], _Tracked] = {}
+        """The transaction of the last batch that has no marker yet, by (partition, producer id)."""
         self._pending: list[_PendingAppend] = []
         """The appends that have yet to be checked."""
         self.completed: list[Transaction] = []
@@ -122,12 +133,22 @@ class TransactionChecker:
         if after is None or after is before:
             return
         self._newest[after.producer_id] = self._newest[after.previous_producer_id] = after
+        self._track(after)
+        if after.status.is_prepared and after == before:
+            return  # a new coordinator has repeated the decision
         if after.status.is_prepared:
             self._decisions[after.producer_id] = Marker(after.producer_id, after.producer_epoch, after.status.commits)
             if after.status.commits and before is not None:
                 self._committed(transactional_id, before)
         elif before is not None and before.status.is_prepared:
             self.completed.append(before)
+
+    def _track(self, transaction: Transaction) -> None:
+        if transaction.status is TransactionStatus.ONGOING or transaction.status.is_prepared:
+            self._unfinished.setdefault(transaction.producer_id, _Tracked(transaction)).state = transaction
+        else:
+            self._unfinished.pop(transaction.producer_id, None)
+            self._unfinished.pop(transaction.previous_producer_id, None)
 
     def _committed(self, transactional_id: str, transaction: Transaction) -> None:
         intended = self._intended.newest(transaction.producer_id, transaction.producer_epoch)
@@ -187,10 +208,16 @@ class TransactionChecker:
                 place = TopicPartition(each.where.rpartition("-")[0], each.key.partition)
                 has_marker = decision is not None and self._has_marker.get((each.key, producer_id)) is decision
                 transactions.known_to_its_coordinator(place, each.header, newest, has_marker=has_marker)
+                if producer_id in self._unfinished:
+                    self._owners[each.key, producer_id] = self._unfinished[producer_id]
                 continue
             if each.ends_transaction:
                 transactions.decided_before_markers(each.where, each.header.last_offset, marker, decision)
                 transactions.one_outcome(each.where, each.header.last_offset, marker, decision)
+            owner = self._owners.pop((each.key, producer_id), None)
+            # The step that appended the marker may also have completed its transaction. `check_completed` covers that case.
+            if owner is not None and owner is self._unfinished.get(producer_id):
+                transactions.marker_ends_its_own_transaction(each.where, each.header.last_offset, marker, owner.state)
             if decision is not None:
                 self._has_marker[each.key, producer_id] = decision
 

@@ -102,6 +102,19 @@ def known_to_its_coordinator(
     return Breach(phrase("violations.unknown-transaction", where=where, offset=header.base_offset), known, who)
 
 
+@invariant("T6c", "marker-ends-its-own-transaction")
+def marker_ends_its_own_transaction(where: str, offset: int, marker: Marker, transaction: Transaction) -> Breach | None:
+    """A marker ends a transaction only after the coordinator has decided that transaction, and only with the decided outcome.
+
+    Hazard: a late copy of an earlier marker ends the next transaction, so committed records disappear or aborted ones become visible.
+    Source: KIP-98; KIP-890 (a late marker).
+    """
+    if transaction.status.is_prepared and transaction.status.commits == marker.commits:
+        return None
+    text = phrase("violations.marker-ends-other-transaction", where=where, offset=offset)
+    return Breach(text, f"{transaction.status.display_name}, epoch {transaction.producer_epoch}", str(marker))
+
+
 @invariant("T7", "late-ends-end-nothing")
 def commit_was_requested(transactional_id: str, intended: IntendedTransaction) -> Breach | None:
     """A transaction is committed only at its producer's request, never by a delayed EndTxn request for an earlier transaction.

@@ -447,6 +447,12 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "A delayed duplicate of a commit request commits part of the next transaction.",
         "KIP-890, part 2: an epoch for each transaction; Jepsen's analysis of Bufstream (T7)",
     ),
+    Rule.REJECT_LATE_MARKERS: RuleText(
+        Area.TRANSACTIONS,
+        "A leader rejects a transaction marker that was sent for another leader epoch, or before a marker that it has already received.",
+        "A delayed copy of a marker ends the producer's next transaction, so committed records disappear or aborted ones become visible.",
+        "KIP-890 describes the hazard; KIP-320: fencing by leader epoch (T6c)",
+    ),
     Rule.OFFSETS_WITH_TRANSACTION: RuleText(
         Area.TRANSACTIONS,
         "Offsets that are committed in a transaction take effect only when the transaction commits.",

@@ -105,6 +105,7 @@ class Rule(enum.Enum):
     FENCE_OLDER_EPOCH = "fence-the-older-epoch"
     HOLD_AT_STABLE_OFFSET = "hold-consumers-at-the-last-stable-offset"
     REJECT_STALE_END_TXN = "reject-stale-end-txn"
+    REJECT_LATE_MARKERS = "reject-late-markers"
     OFFSETS_WITH_TRANSACTION = "commit-offsets-with-transaction"
 
 

@@ -10,6 +10,7 @@ from raftkafka.base.failures import Failures
 from raftkafka.base.ids import NodeId, TopicId
 from raftkafka.base.log_levels import LogLevels
 from raftkafka.broker.config.broker_config import BrokerConfig
+from raftkafka.broker.coordinators.marker_stamps import MarkerPositions
 from raftkafka.broker.coordinators.producer_ids import ProducerIds
 from raftkafka.broker.coordinators.share_groups import ShareGroups
 from raftkafka.broker.membership.suspects import Suspects
@@ -78,6 +79,7 @@ class Services:
     TLS with them. It is None if the runtime cannot read files.
     """
     peer_links: PeerLinks = attrs.field(factory=PeerLinks)
+    marker_positions: MarkerPositions = attrs.field(factory=MarkerPositions)
     share: ShareGroups = attrs.field(init=False)
     """`build_components` sets this field right after construction, because share groups use these services themselves."""
 

@@ -13,7 +13,8 @@ Every field has a default, so `FetchRequest()` works. A field that a version lac
 `compiler` builds the reader and writer for one version of a declaration.
 
 Invariants
-- The names (in snake case), types, versions, tags and defaults are exactly those of Apache Kafka.
+- The names (in snake case), types, versions, tags and defaults are exactly those of Apache Kafka. The only additions are tagged fields
+  from `FIRST_OWN_TAG` on, which nodes send to each other. A reader that does not know them skips them.
 - Two messages are equal if they have the same class and equal fields.
 
 Sources: the message definitions of Apache Kafka 4.4; KIP-482.
@@ -112,6 +113,11 @@ class FieldSpec(NamedTuple):
     factory: Callable[[], Any] | None
     """Creates the default value, if it is mutable and each message needs its own."""
 
+    @property
+    def is_own(self) -> bool:
+        """Whether Apache Kafka lacks this field."""
+        return self.tag is not None and self.tag >= FIRST_OWN_TAG
+
 
 @attrs.frozen
 class MessageSpec:
@@ -120,6 +126,9 @@ class MessageSpec:
     versions: Versions
     flexible: Versions
 
+
+FIRST_OWN_TAG = 10_000
+"""The first tag of the fields that Apache Kafka lacks. Its own tags count up from 0."""
 
 _NO_DEFAULT: Any = object()
 _FIELDS: dict[type, Mapping[str, FieldSpec]] = {}

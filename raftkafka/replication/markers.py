@@ -1,7 +1,8 @@
 """Appends transaction markers on the partition leader, with the guarantees of acks=all.
 
 Invariants
-- A duplicate marker never ends a later transaction (`ProducerStates.check_marker`). It is harmless if no transaction is open.
+- A duplicate marker never ends a later transaction. The caller has checked its stamp (`broker.coordinators.marker_stamps`), and the log
+  checks its epochs (`ProducerStates.check_marker`). It is harmless if no transaction is open.
 - The leader reports success only after the marker is replicated. Until then, a failover could move the last stable offset back before it.
 
 Sources: KIP-98, KIP-890.

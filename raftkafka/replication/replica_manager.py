@@ -339,7 +339,7 @@ class ReplicaManager:
 
     @property
     def hosted(self) -> Mapping[PartitionKey, Partition]:
-        """All hosted replicas, for invariant checkers. Callers must not modify them."""
+        """All hosted replicas. Callers must not modify them."""
         return self._replicas.by_key
 
     @property

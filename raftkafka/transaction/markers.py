@@ -5,6 +5,7 @@ Invariants
   case, the transaction has already ended there.
 - If a partition's leader changes while its marker is in flight, the marker is sent to the new leader immediately, and the old leader's
   response is ignored.
+- Only the response to the last copy of a marker counts. Leaders therefore reject earlier copies (`broker.coordinators.marker_stamps`).
 - A slow partition delays only its own transaction.
 
 Sources: KIP-98; KAFKA-19999 (a repeated marker).
@@ -53,8 +54,8 @@ class MarkerBatch:
     markers: dict[PendingCompletion, list[TopicPartition]] = attrs.field(factory=dict)
 
     def request(self) -> WriteTxnMarkersRequest:
-        """Returns the WriteTxnMarkers request for this batch."""
-        return WriteTxnMarkersRequest(markers=[_marker(completion, partitions) for completion, partitions in self.markers.items()])
+        """Returns the WriteTxnMarkers request for this batch, without stamps."""
+        return WriteTxnMarkersRequest(markers=[build_marker(completion, partitions) for completion, partitions in self.markers.items()])
 
 
 class MarkerQueue:
@@ -181,7 +182,8 @@ class MarkerQueue:
             del self._completions[completion.state_partition, completion.transactional_id]
 
 
-def _marker(completion: PendingCompletion, partitions: list[TopicPartition]) -> WritableTxnMarker:
+def build_marker(completion: PendingCompletion, partitions: list[TopicPartition]) -> WritableTxnMarker:
+    """Returns the marker that ends a transaction in these partitions."""
     transaction = completion.transaction
     topics: dict[str, list[int]] = {}
     for partition in partitions:

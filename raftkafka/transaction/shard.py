@@ -1,8 +1,10 @@
 """The transactional ids of one partition as a shard of the coordinator runtime: their writes, parked requests and periodic checks.
 
 Invariants
-- Markers are sent only after the decision is *committed* in the log (rule T4). A new coordinator sends the markers of every decision that
-  it loads.
+- Markers are sent only after the decision is *committed* in the log (rule T4).
+- A new coordinator writes every decision that it loads once more, and sends the markers when that record is committed. Until then, a
+  replica may hold a record of an earlier coordinator that completes the transaction. If that replica were elected, the next transaction
+  would begin while these markers are in flight, and no leader could tell that they are late.
 - An id has at most one pending transition. While it has one, or while its markers are being written, its requests wait here in order of
   arrival. A request that has waited is decided as if it had just arrived.
 - `_last_epochs`, which detects a retried InitProducerId, is not in the log. As in Kafka, a coordinator failover loses it.
@@ -29,7 +31,7 @@ from raftkafka.transaction.values import NO_PRODUCER_EPOCH, Transaction, Transac
 
 _TIMEOUTS_KEY, _EXPIRY_KEY = ("timeouts",), ("expiry",)
 RETRY_MS = 100
-"""The delay before the record that completes a transaction is written again after a failed append."""
+"""The delay before a record that repeats a decision or completes a transaction is written again after a failed append."""
 US_PER_ID = 2
 """The estimated CPU time, in microseconds, to check one transactional id."""
 
@@ -69,6 +71,7 @@ class TransactionShard:
         self._markers = markers
         self._is_active = False
         self._unsafe_send_markers_early = settings.unsafe_skips(Rule.DECIDE_BEFORE_MARKERS)
+        self._unsafe_trust_loaded_decisions = settings.unsafe_skips(Rule.REJECT_LATE_MARKERS)
         self._last_epochs: dict[str, int] = {}
         self._waiting: dict[str, dict[_Waiting, None]] = {}
 
@@ -97,7 +100,7 @@ class TransactionShard:
         yield from self.state.finish_loading()
         self._is_active = True
         for count, transactional_id in enumerate(list(self.state.transactions)):
-            self._start_markers(transactional_id)
+            self._take_over(transactional_id, self._handle.now())
             if count % (STEP_US // US_PER_ID // 2) == 0:
                 yield STEP_US // 2
         if self.state.unreadable_count:
@@ -176,6 +179,20 @@ class TransactionShard:
             waiting.resume(instant)
 
     # --- completing transactions
+
+    def _take_over(self, transactional_id: str, instant: Instant) -> None:
+        """Writes a loaded decision again. Its markers start when the new record is committed."""
+        transaction = self.find(transactional_id)
+        if transaction is None or not transaction.status.is_prepared:
+            return
+        if self._unsafe_trust_loaded_decisions:
+            self._start_markers(transactional_id)
+            return
+        try:
+            self.write(transactional_id, Decision(transaction=transaction), _ignore_result, instant)
+        except ApiError:
+            again = instant.now_ms + RETRY_MS
+            self._handle.timers.schedule(("take-over", transactional_id), again, lambda later: self._take_over(transactional_id, later))
 
     def _start_markers(self, transactional_id: str) -> None:
         transaction = self.find(transactional_id)

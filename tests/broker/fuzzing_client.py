@@ -81,7 +81,7 @@ class FuzzingClient:
                 fields[name] = None
             elif name == "name" and "Config" in cls.__name__:
                 fields[name] = self._rng.choice(SETTINGS)
-            elif spec.versions.has(version):
+            elif spec.versions.has(version) and not spec.is_own:
                 fields[name] = self._value(spec.wire_type, SAME_AS.get(name, name), version)
         return cls(**fields)
 

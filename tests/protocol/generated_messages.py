@@ -54,11 +54,11 @@ def case_id(value: object) -> str:
 
 
 def messages(cls: type, version: int) -> st.SearchStrategy[Any]:
-    """Generates messages with values in the fields that the version has. The other fields keep their defaults."""
+    """Generates messages with values in the fields that Apache Kafka has in this version. The other fields keep their defaults."""
     fields = {
         name: MEANINGFUL.get((name, spec.wire_type), _values(spec.wire_type, version, nullable=spec.nullable.has(version)))
         for name, spec in schema.field_specs(cls).items()
-        if spec.versions.has(version)
+        if spec.versions.has(version) and not spec.is_own
     }
     return st.fixed_dictionaries(fields).map(lambda values: cls(**values))
 

@@ -59,7 +59,8 @@ def oracles(cls: type, version: int) -> tuple[Any, Any]:
 
 
 def in_version(message: Any, version: int) -> list[tuple[str, Any]]:
-    return [(name, getattr(message, name)) for name, spec in schema.field_specs(type(message)).items() if spec.versions.has(version)]
+    specs = schema.field_specs(type(message))
+    return [(name, getattr(message, name)) for name, spec in specs.items() if spec.versions.has(version) and not spec.is_own]
 
 
 def assert_same_as_kio(ours: Any, theirs: Any, version: int) -> None:

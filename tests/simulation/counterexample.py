@@ -100,6 +100,7 @@ PROFILES: dict[str, tuple[Rule, ...]] = {
         Rule.FENCE_OLDER_EPOCH,
         Rule.HOLD_AT_STABLE_OFFSET,
         Rule.REJECT_STALE_END_TXN,
+        Rule.REJECT_LATE_MARKERS,
         Rule.OFFSETS_WITH_TRANSACTION,
     ),
     "revoked-acls": (Rule.AUTHORIZE_EVERY_FETCH,),

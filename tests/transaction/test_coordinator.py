@@ -38,8 +38,40 @@ def test_new_coordinator_completes_only_committed_decisions() -> None:
     world.end(producer)
     world.commit()
     world.fail_over()
+    world.commit()
     assert [marker.transaction_result for batch in world.process_pending() for marker in batch.request().markers] == [True]
     assert world.process_pending()[0].request().markers[0].coordinator_epoch == 3
+
+
+def test_new_coordinator_sends_markers_only_after_it_has_committed_the_decision_itself() -> None:
+    """Another replica may hold the record that completes the transaction, and could still be elected."""
+    world = World()
+    producer = world.init()
+    world.add(producer, ORDERS, client_version=0)
+    world.end(producer, client_version=0)
+    decision = world.transaction
+    world.log.commits_at_once = False
+    world.fail_over()
+    world.advance(60_000)
+    assert world.process_pending() == []
+    world.commit()
+    assert [batch.node_id for batch in world.process_pending()] == [1]
+    assert world.transaction == decision
+
+
+def test_new_coordinator_retries_a_decision_that_it_could_not_append() -> None:
+    world = World()
+    producer = world.init()
+    world.add(producer, ORDERS, client_version=0)
+    world.end(producer, client_version=0)
+    world.log.refusal = ApiError(ErrorCode.NOT_ENOUGH_REPLICAS)
+    world.fail_over()
+    world.advance(1_000)
+    assert world.process_pending() == []
+    world.log.refusal = None
+    world.advance(1_000)
+    world.write_markers()
+    assert world.transaction.status is TransactionStatus.COMPLETE_COMMIT
 
 
 def test_transaction_completes_if_its_markers_are_written_while_the_shard_starts(monkeypatch: pytest.MonkeyPatch) -> None:

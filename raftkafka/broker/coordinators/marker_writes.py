@@ -1,14 +1,18 @@
 """Writes the transaction markers of a WriteTxnMarkers request to the partitions that this broker leads.
 
 A marker in `__consumer_offsets` changes the committed offsets of groups, so the group coordinator appends and applies it in one step.
+
+The stamp of a marker is checked in the same step in which the marker is appended, so the leadership cannot change in between.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.base.ids import PartitionKey
+from raftkafka.base.rules import Rule
+from raftkafka.broker.coordinators.marker_stamps import NO_STAMP, check_leadership
 from raftkafka.broker.services import Services
 from raftkafka.coordinator.timers import Instant
 from raftkafka.group.coordinator import OFFSETS_TOPIC
@@ -16,6 +20,7 @@ from raftkafka.protocol.messages.write_txn_markers import (
     WritableTxnMarker,
     WritableTxnMarkerPartitionResult,
     WritableTxnMarkerResult,
+    WritableTxnMarkerTopic,
     WritableTxnMarkerTopicResult,
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
@@ -38,25 +43,14 @@ def write_markers(
     in_groups: list[tuple[MarkerEntry, WritableTxnMarkerPartitionResult]] = []
     for marker in request.markers:
         marker_result = WritableTxnMarkerResult(producer_id=marker.producer_id)
-        topics = [topic for topic in marker.topics if topic.partition_indexes]
-        if topics:  # Apache Kafka leaves markers and topics without partitions out of its response.
+        for topic_name, entry, result in _accepted_entries(services, marker, marker_result):
+            if topic_name == OFFSETS_TOPIC:
+                in_groups.append((entry, result))
+            else:
+                entries.append(entry)
+                results.append(result)
+        if marker_result.topics:  # Apache Kafka leaves markers and topics without partitions out of its response.
             response.markers.append(marker_result)
-        for topic in topics:
-            topic_result = WritableTxnMarkerTopicResult(name=topic.name)
-            marker_result.topics.append(topic_result)
-            image = services.image.topics.by_name.get(topic.name)
-            for index in topic.partition_indexes:
-                result = WritableTxnMarkerPartitionResult(partition_index=index)
-                topic_result.partitions.append(result)
-                if image is None or index not in image.partitions:
-                    result.error_code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-                    continue
-                entry = _entry(marker, PartitionKey(image.topic_id, index))
-                if topic.name == OFFSETS_TOPIC:
-                    in_groups.append((entry, result))
-                else:
-                    entries.append(entry)
-                    results.append(result)
     outstanding = bool(entries) + len(in_groups)
 
     def on_written() -> None:
@@ -77,6 +71,41 @@ def write_markers(
         services.replicas.write_markers(entries, timeout_ms=TIMEOUT_MS, wall_ms=instant.wall_ms, now_ms=instant.now_ms, done=written)
     for entry, result in in_groups:
         _end_in_group(services, entry, result, on_written, instant)
+
+
+def _accepted_entries(
+    services: Services, marker: WritableTxnMarker, marker_result: WritableTxnMarkerResult
+) -> Iterator[tuple[str, MarkerEntry, WritableTxnMarkerPartitionResult]]:
+    """Adds a result for each partition to `marker_result`. Yields the partitions to write, and sets the error code of the others."""
+    checks_stamp = marker.stamp != NO_STAMP and not services.config.unsafe_skips(Rule.REJECT_LATE_MARKERS)
+    marker_code = ErrorCode.NONE
+    if checks_stamp:
+        try:
+            services.marker_positions.admit(marker, services.image)
+        except ApiError as error:
+            marker_code = error.code
+    for topic in marker.topics:
+        results = [WritableTxnMarkerPartitionResult(partition_index=index, error_code=marker_code) for index in topic.partition_indexes]
+        if results:
+            marker_result.topics.append(WritableTxnMarkerTopicResult(name=topic.name, partitions=results))
+        if marker_code is not ErrorCode.NONE:
+            continue
+        for number, result in enumerate(results):
+            try:
+                key = _partition_key(services, topic, result.partition_index)
+                if checks_stamp:
+                    check_leadership(services.replicas.hosted.get(key), topic_id=topic.topic_id, leader_epoch=topic.leader_epochs[number])
+            except ApiError as error:
+                result.error_code = error.code
+            else:
+                yield topic.name, _entry(marker, key), result
+
+
+def _partition_key(services: Services, topic: WritableTxnMarkerTopic, index: int) -> PartitionKey:
+    image = services.image.topics.by_name.get(topic.name)
+    if image is None or index not in image.partitions:
+        raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
+    return PartitionKey(image.topic_id, index)
 
 
 def _end_in_group(

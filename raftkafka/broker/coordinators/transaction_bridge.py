@@ -14,7 +14,9 @@ from functools import partial
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import NO_NODE, TopicPartition
+from raftkafka.base.rules import Rule
 from raftkafka.broker.components import Components
+from raftkafka.broker.coordinators.marker_stamps import MarkerStamper
 from raftkafka.broker.coordinators.marker_writes import write_markers
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.coordinator.timers import Instant
@@ -44,6 +46,8 @@ class TransactionBridge:
         self.local_requests: deque[Callable[[Instant], None]] = deque()
         """The requests to this broker's own coordinator and partitions, which wait for `process_pending`."""
         self._instant = Instant(0, 0)
+        self._stamper = MarkerStamper()
+        self._unsafe_omit_stamps = components.services.config.unsafe_skips(Rule.REJECT_LATE_MARKERS)
         components.replicas.transactional.ask = components.groups.send_verification = self._request_verification
 
     def process_pending(self, instant: Instant) -> bool:
@@ -73,7 +77,7 @@ class TransactionBridge:
 
     def _send(self, batch: MarkerBatch, instant: Instant) -> None:
         on_result = partial(self._components.transactions.on_markers_response, batch)
-        request = batch.request()
+        request = batch.request() if self._unsafe_omit_stamps else self._stamper.request(batch, self._components.services.image)
         if batch.node_id == self._components.services.node_id:
 
             def written(response: WriteTxnMarkersResponse) -> None:

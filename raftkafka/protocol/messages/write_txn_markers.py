@@ -1,14 +1,23 @@
-"""WriteTxnMarkers (key 27), versions 1 to 2."""
+"""WriteTxnMarkers (key 27), versions 1 to 2. The tagged fields are our own: see `broker.coordinators.marker_stamps`."""
 
 from __future__ import annotations
 
-from raftkafka.protocol.schema import BOOL, INT8, INT16, INT32, INT64, STRING, array, field, message, struct
+from raftkafka.protocol.schema import BOOL, FIRST_OWN_TAG, INT8, INT16, INT32, INT64, STRING, UUID, array, field, message, struct
 
 
 @struct
 class WritableTxnMarkerTopic:
     name: str = field(STRING, "0+")
     partition_indexes: list[int] = field(array(INT32), "0+")
+    topic_id: bytes = field(UUID, "1+", tag=FIRST_OWN_TAG)
+    leader_epochs: list[int] = field(array(INT32), "1+", tag=FIRST_OWN_TAG + 1)
+
+
+@struct
+class MarkerStamp:
+    state_topic_id: bytes = field(UUID, "1+")
+    state_partition: int = field(INT32, "1+")
+    sequence: int = field(INT64, "1+")
 
 
 @struct
@@ -19,6 +28,7 @@ class WritableTxnMarker:
     topics: list[WritableTxnMarkerTopic] = field(array(WritableTxnMarkerTopic), "0+")
     coordinator_epoch: int = field(INT32, "0+")
     transaction_version: int = field(INT8, "2+")
+    stamp: MarkerStamp = field(MarkerStamp, "1+", tag=FIRST_OWN_TAG)
 
 
 @message("1-2", flexible="1+")

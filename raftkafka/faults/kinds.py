@@ -122,6 +122,9 @@ SECTIONS: Mapping[str, Mapping[str, Kind]] = {
             amount=_ms(300),
         ),
         "kill-all": _cluster_wide("crash all nodes at once; the page cache survives", duration_s=(1, 3)),
+        "kill-all-staggered": _cluster_wide(
+            "crash all nodes at once, and restart them one by one in random order", only=_SIMULATOR, amount=_SELECTOR, is_lasting=True
+        ),
         "kill-mid-step": Kind("crash a node between two file changes of one step", only=_SIMULATOR, amount=_SELECTOR),
         "power-off": Kind("crash a node and lose what it has not fsynced", only=_SIMULATOR),
         "stop": Kind("shut a node down gracefully, and restart it later", duration_s=(1, 6)),
@@ -161,6 +164,9 @@ SECTIONS: Mapping[str, Mapping[str, Kind]] = {
         "lose-disk": Kind("crash a node and replace its disk, so that it returns with a new directory id", only=_SIMULATOR, min_nodes=3),
         "flip-bit": Kind("crash a node and flip a bit in a log that recovery scans", only=_SIMULATOR, amount=_SELECTOR, min_nodes=3),
         "damage-derived-files": Kind("restart a node with damaged indexes, snapshots or checkpoints", only=_SIMULATOR, amount=_SELECTOR),
+        "damage-replica": Kind(
+            "remove, shorten or corrupt a file of a replica, on a running or a stopped node", only=_SIMULATOR, amount=_SELECTOR, min_nodes=3
+        ),
         "fail-directory": Kind("fail a log directory, which later recovers or is replaced", only=_SIMULATOR, amount=_SELECTOR),
         "fail-sync": Kind("make every fsync of a node fail", only=_SIMULATOR),
         "slow-disk": Kind(
@@ -251,7 +257,9 @@ FAILOVER_KINDS = ("kill", "kill-with-lag", "pause", "wipe", "disk-full", *NETWOR
 """Faults that cause a failover only if they last until the cluster has detected them."""
 DATA_LOSS_KINDS = ("power-off", "wipe", "lose-disk", "flip-bit", "fail-sync")
 """Faults after which a simulated replica may be missing records that it acknowledged."""
-UNCLEAN_SHUTDOWN_KINDS = ("kill", "kill-mid-step", "damage-derived-files", "kill-all", "disk-full", "fail-directory", *DATA_LOSS_KINDS)
+DISK_HARMING_KINDS = ("damage-derived-files", "disk-full", "fail-directory", *DATA_LOSS_KINDS)
+"""Faults after which a simulated broker may be unable to prove that its logs are complete."""
+UNCLEAN_SHUTDOWN_KINDS = ("kill", "kill-mid-step", "kill-all", "kill-all-staggered", *DISK_HARMING_KINDS)
 """Faults that end a simulated process without a clean shutdown."""
 LEADER_MOVES = ("elect-leader", "flap-leader", "reassign")
 """Faults that move partition leaders with admin requests, while every node stays healthy."""

@@ -10,7 +10,7 @@ request, unless `RequestLost.sent` is false.
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import attrs
@@ -19,6 +19,7 @@ from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchRequestData, decode_fetch_response, encode_fetch_request
 from raftkafka.protocol.framing import encode_request, frames_of, read_message, read_response_header
 from raftkafka.protocol.registry import APIS
+from raftkafka.simulation.damage import has_corrupt_batch
 from raftkafka.simulation.events import US_PER_MS, Event, EventHeap, Promise
 from raftkafka.simulation.network import Network, Side
 
@@ -117,6 +118,8 @@ class SimClient:
         self.rng = rng
         self.versions: dict[int, int] = dict(VERSIONS)
         self.bootstrap = bootstrap
+        self.damaged_machines: Container[str] = ()
+        """The machines whose corrupt batches the client discards. From any other machine, a corrupt batch is a violation."""
         self._network = network
         self._connections: dict[Address, _Connection] = {}
         self._address_of_side: dict[Side, Address] = {}
@@ -220,6 +223,9 @@ class SimClient:
                 response_type: type[Any] = APIS[pending.api_key].response
                 response, _ = read_message(response_type, pending.version, view, offset)
             pending.deadline.cancel()
+            if address.host in self.damaged_machines and has_corrupt_batch(pending.api_key, response):
+                pending.promise.fail(RequestLost(f"{address.host}: a batch is corrupt", sent=True))
+                continue
             pending.promise.resolve(response)
 
     def closed(self, side: Side) -> None:

@@ -111,7 +111,7 @@ def can_lose_records(world: World, name: str) -> bool:
     image = newest_image(world)
     if image is None:
         return False
-    registered = [machine for machine, node in running_nodes(world) if _has_registered(node, image)]
+    registered = [machine for machine, node in running_nodes(world) if has_registered(node, image)]
     return all(
         any(machine_of(member) in registered and machine_of(member) != name for member in partition.isr)
         for _, partition in partitions_of(image)
@@ -152,7 +152,7 @@ def _directory_of(machine: Machine) -> bytes | None:
     return meta.directory_id if meta is not None else bytes(16)
 
 
-def _has_registered(node: BrokerNode, image: MetadataImage) -> bool:
+def has_registered(node: BrokerNode, image: MetadataImage) -> bool:
     """Returns whether the broker's registration in the metadata belongs to its current process."""
     lifecycle, registration = node.components.lifecycle, image.brokers.get(node.config.node_id)
     return lifecycle is not None and registration is not None and lifecycle.broker_epoch == registration.broker_epoch
@@ -161,3 +161,8 @@ def _has_registered(node: BrokerNode, image: MetadataImage) -> bool:
 def machine_of(node_id: NodeId) -> str:
     """Returns the name of the machine that runs a node."""
     return f"n{node_id}"
+
+
+def node_id_of(name: str) -> NodeId:
+    """Returns the id of the node that a machine runs."""
+    return NodeId(int(name.removeprefix("n")))

@@ -12,6 +12,9 @@ When the disk is full, an append writes the bytes that still fit and then fails,
 
 A process kill (`kill`) loses no data. Like a power failure, it closes all open files.
 
+The methods named `..._externally` change a file as another program or a faulty device would. An open file that is removed stays readable
+and writable. An open file that is shortened is still written at its former end, which leaves a hole of zeros.
+
 Invariants
 - The behaviour depends only on the sequence of calls and on the `random.Random` passed to `crash`.
 - After any crash, a file named by a `Persist` has the contents that it had at that time, possibly with later writes partly applied.
@@ -50,14 +53,29 @@ class KilledMidStep(BaseException):
 class _Content:
     """The contents of a file. Reads see `data`; the durable version is `data[:durable_size] + truncated_durable_tail`."""
 
-    __slots__ = ("data", "durable_size", "truncated_durable_tail")
+    __slots__ = ("data", "durable_size", "shortenings", "truncated_durable_tail", "written")
 
     def __init__(self, data: bytes = b"") -> None:
         self.data = bytearray(data)
         self.durable_size = 0
         self.truncated_durable_tail = b""
+        self.written: bytearray | None = None
+        """The bytes that the node wrote, if `data` was changed externally."""
+        self.shortenings = 0
+        """How often the file was shortened externally."""
+
+    def remember_written(self) -> None:
+        if self.written is None:
+            self.written = bytearray(self.data)
+
+    def forget_missing_end(self) -> None:
+        """Accepts the size of a file that was shortened externally, as a process does that opens it afterwards."""
+        if self.written is not None:
+            del self.written[len(self.data) :]
 
     def truncate(self, size_bytes: int) -> None:
+        if self.written is not None:
+            del self.written[size_bytes:]
         if size_bytes < self.durable_size:
             self.truncated_durable_tail = bytes(self.data[size_bytes : self.durable_size]) + self.truncated_durable_tail
             self.durable_size = size_bytes
@@ -78,6 +96,8 @@ class _Content:
             if kept and rng.random() < 0.25:
                 zeros = rng.randint(1, min(kept, 4096))
                 self.data[-zeros:] = bytes(zeros)
+        if self.written is not None:
+            self.written[self.durable_size :] = self.data[self.durable_size :]
         self.make_durable()
 
 
@@ -135,13 +155,14 @@ class _Change:
 class _OpenFile:
     """A `DiskFile` backed by a `_Content`. It becomes invalid when the process is killed or the power fails."""
 
-    __slots__ = ("_content", "_disk", "_generation", "_path")
+    __slots__ = ("_content", "_disk", "_generation", "_path", "_shortenings")
 
     def __init__(self, disk: SimDisk, path: str, content: _Content) -> None:
         self._disk = disk
         self._generation = disk.generation
         self._path = path
         self._content = content
+        self._shortenings = content.shortenings
 
     @property
     def path(self) -> str:
@@ -149,10 +170,28 @@ class _OpenFile:
 
     @property
     def size_bytes(self) -> int:
-        return len(self._content.data)
+        content = self._content
+        is_unaware = content.shortenings != self._shortenings
+        return len(content.written if is_unaware and content.written is not None else content.data)
 
     def append(self, buffers: Sequence[Buffer]) -> None:
         self._check()
+        content = self._content
+        if content.written is None:
+            self._append(buffers)
+            return
+        self._fill_hole(self.size_bytes)
+        content.forget_missing_end()
+        try:
+            self._append(buffers)
+        finally:
+            content.written += content.data[len(content.written) :]
+
+    def _fill_hole(self, size_bytes: int) -> None:
+        """Extends the file with zeros if it is shorter than this."""
+        self._content.data += bytes(max(size_bytes - len(self._content.data), 0))
+
+    def _append(self, buffers: Sequence[Buffer]) -> None:
         size_bytes = sum(map(len, buffers))
         try:
             self._disk.take_space(self._path, size_bytes)
@@ -171,6 +210,8 @@ class _OpenFile:
 
     def truncate(self, size_bytes: int) -> None:
         self._check()
+        if self._content.written is not None and size_bytes <= len(self._content.written):
+            self._fill_hole(size_bytes)
         if size_bytes > len(self._content.data):
             raise DiskError(self._path, f"cannot truncate to {size_bytes} bytes: the file has {len(self._content.data)}")
         self._disk.count_change(self._path)
@@ -206,6 +247,9 @@ class SimDisk:
         self._root = _Directory()
         self._pending: dict[_Change, None] = {}
         self._change_count = 0
+        self._removed: dict[str, _Content] = {}
+        """The files that were removed externally while the current process was running, by path."""
+        self._shortened: list[_Content] = []
 
     @property
     def boot_id(self) -> str:
@@ -252,9 +296,14 @@ class SimDisk:
         return bytes(node.data)
 
     def peek(self, path: str) -> bytearray:
-        """Returns a file's underlying buffer, for invariant checkers. It is empty if the file is missing. Do not modify or keep it."""
-        node = self._find(path)
-        return node.data if isinstance(node, _Content) else bytearray()
+        """Returns the bytes that the node wrote to a file, for invariant checkers. Do not modify or keep the buffer.
+
+        It is empty if the file is missing. External damage is not visible here, except for what is missing when a process starts.
+        """
+        node = self._find(path) or self._removed.get(path)
+        if not isinstance(node, _Content):
+            return bytearray()
+        return node.data if node.written is None else node.written
 
     def replace_file(self, path: str, data: bytes) -> None:
         self.blocking_fsyncs += FSYNCS_PER_REPLACE
@@ -314,6 +363,7 @@ class SimDisk:
         """Simulates the exit of the process that uses this disk. All open files are closed, and no data is lost."""
         self.generation += 1
         self.changes_before_kill = None
+        self.reveal_damage()
 
     def crash(self, rng: random.Random) -> None:
         """Simulates a power failure. A random part of the unsynced data is lost, and the rest becomes durable."""
@@ -337,10 +387,69 @@ class SimDisk:
 
     def flip_bit(self, path: str, position: int, bit: int = 0) -> None:
         """Flips one bit of a file to simulate silent corruption."""
+        self._file(path).data[position] ^= 1 << bit
+
+    def files_in(self, directory: str) -> list[str]:
+        """Returns the sorted paths of the files that are directly in a directory."""
+        paths = [f"{directory}/{name}" for name in self.list_dir(directory)]
+        return [path for path in paths if isinstance(self._find(path), _Content)]
+
+    def stored_bytes(self, path: str) -> bytes:
+        """Returns what a read of the whole file would return, without counting as one. It is empty if the file is missing."""
+        node = self._find(path)
+        return bytes(node.data) if isinstance(node, _Content) else b""
+
+    def remove_externally(self, path: str) -> None:
+        """Durably removes a file or a directory, if it exists."""
+        node = self._find(path)
+        if node is None:
+            return
+        files = node.children.items() if isinstance(node, _Directory) else ()
+        for removed_path, content in ((path, node), *((f"{path}/{name}", child) for name, child in files)):
+            if isinstance(content, _Content):
+                self._removed[removed_path] = content
+        parent, name = self._parent(path)
+        self._change(_Entry(parent, name, node, None))
+        self._make_change_durable(next(reversed(self._pending)))
+
+    def shorten_externally(self, path: str, size_bytes: int) -> None:
+        """Durably removes the end of a file."""
+        content = self._file(path)
+        content.remember_written()
+        content.shortenings += 1
+        del content.data[size_bytes:]
+        content.durable_size = min(content.durable_size, size_bytes)
+        content.truncated_durable_tail = b""
+        self._shortened.append(content)
+
+    def overwrite_externally(self, path: str, position: int, data: bytes) -> None:
+        """Replaces bytes in the middle of a file."""
+        content = self._file(path)
+        content.remember_written()
+        content.data[position : position + len(data)] = data
+
+    def differs_from_written(self, path: str) -> bool:
+        """Returns whether a file still shows an external change."""
+        node = self._find(path)
+        return isinstance(node, _Content) and node.written is not None and node.written != node.data
+
+    def restore_written(self, path: str) -> None:
+        """Undoes the external changes to a file."""
+        content = self._file(path)
+        if content.written is not None:
+            content.data, content.written = content.written, None
+
+    def reveal_damage(self) -> None:
+        """Lets `peek` show which files were removed or shortened externally, because no process knows them as they were."""
+        self._removed.clear()
+        while self._shortened:
+            self._shortened.pop().forget_missing_end()
+
+    def _file(self, path: str) -> _Content:
         node = self._find(path)
         if not isinstance(node, _Content):
             raise DiskError(path, "no such file")
-        node.data[position] ^= 1 << bit
+        return node
 
     def count_change(self, path: str) -> None:
         """Raises `KilledMidStep` instead of the change that `changes_before_kill` selects, and of every later one."""

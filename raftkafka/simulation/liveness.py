@@ -34,6 +34,7 @@ from raftkafka.simulation.cluster_queries import (
 )
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.nemesis import Nemesis
+from raftkafka.simulation.faults.repair import is_offline
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.world import Violation, World
 
@@ -90,6 +91,34 @@ class Liveness:
         self.world.heal()
         since_us = self.world.heap.now_us
         self._require(lambda: self._stuck(self.nodes, since_us), ())
+        if self.world.damage.unrepaired:
+            self._restart_damaged_nodes()
+            since_us = self.world.heap.now_us
+            self._require(lambda: [*self._unrepaired(), *self._stuck(self.nodes, since_us)], ())
+
+    def _restart_damaged_nodes(self) -> None:
+        """Restarts each process under which a file was damaged. It may not have noticed, but its successor has to cope."""
+        for damage in self.world.damage.unrepaired:
+            machine = self.world.machines[machine_of(damage.node_id)]
+            if machine.process is not None and machine.process is damage.process:
+                self.rng.choice((machine.kill, machine.stop))()
+                machine.start()
+
+    def _unrepaired(self) -> list[str]:
+        return [
+            f"{machine_of(damage.node_id)} has not recovered from the damage to {damage.path}" for damage in self.world.damage.unrepaired
+        ]
+
+    def _offline(self, nodes: tuple[str, ...]) -> list[str]:
+        """Returns the damaged replicas that are offline. The operator repairs each one as soon as the cluster reports it."""
+        running = {name: node for name, node in running_nodes(self.world) if name in nodes}
+        return [
+            f"the replica of {replica.name} on {name} is offline, and the controller does not know or has no other leader"
+            for damage in self.world.damage.unrepaired
+            if (name := machine_of(damage.node_id)) in running
+            for replica in damage.replicas
+            if is_offline(running[name], replica)
+        ]
 
     def _draw_core(self) -> tuple[str, ...] | None:
         image = newest_image(self.world)
@@ -114,7 +143,8 @@ class Liveness:
     def _suffices_for(self, core: tuple[str, ...], partition: PartitionRegistration) -> bool:
         live = [node for node in partition.replicas if machine_of(node) in core]
         needed = min(self.profile.workload.min_insync_replicas, len(partition.replicas))
-        return len(live) >= needed and any(node in partition.isr or node in partition.elr for node in live)
+        damaged = self.world.damage.damaged_replicas().values()
+        return len(live) >= needed and any(node in (*partition.isr, *partition.elr) and node not in damaged for node in live)
 
     def _kill(self, rest: list[str]) -> None:
         """Kills or pauses the nodes outside the core. Soon after a fault that lost data it only pauses them, since their data may be
@@ -182,6 +212,7 @@ class Liveness:
                 found.append(
                     phrase("violations.incomplete-isr", name=name, who=", ".join(missing) or "a leader", state=_describe(partition))
                 )
+        found += self._offline(nodes)
         if nodes == self.nodes:
             found += self._unmoved(image)
             found += [phrase("violations.unfinished-move", what=own.text)] if (own := current_auto_move(image)) is not None else []

@@ -33,12 +33,14 @@ from raftkafka.simulation.client import GUEST
 from raftkafka.simulation.clock import SimClock
 from raftkafka.simulation.cpu_time import MAX_COOPERATIVE_US, CpuTime
 from raftkafka.simulation.disk import FSYNCS_PER_REPLACE, KilledMidStep, SimDisk
-from raftkafka.simulation.events import Event, EventHeap
+from raftkafka.simulation.events import US_PER_MS, Event, EventHeap
 from raftkafka.simulation.network import Network, Side
 from raftkafka.simulation.trace import Trace
 from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE
 
 SCRIBBLE = b"\xa5"
+RESTART_AFTER_MS = 700
+"""The delay before a process that exited because of its disk is restarted."""
 
 
 @attrs.define(kw_only=True)
@@ -96,6 +98,8 @@ class Machine:
         """Whether a disk fault is active, so that the process may exit without that being a violation."""
         self.in_service = True
         """Whether the machine belongs to the cluster. A machine that is out of service is never started."""
+        self.stop_count = 0
+        """How often the machine was told to stop, kill its process or lose power, even if it was down already."""
         self._powered = True
         self._start_again = False
         context.network.add_machine(name, self)
@@ -125,20 +129,28 @@ class Machine:
             self._start_again = self.process.stopping
             return
         self._trace(phrase("events.starts"))
+        self.disk.reveal_damage()
         process = SimProcess(self, self._context, self._make_node(self.disk, random.Random(self.rng.getrandbits(64))))
         self.process = process
         process.is_unclean_restart = not self.ended_cleanly
         self.ended_cleanly = False
         process.start()
 
+    def start_unless_stopped_since(self, stop_count: int) -> None:
+        """Starts a process, unless another fault has stopped the machine since it had this `stop_count`. That fault will start it."""
+        if self.stop_count == stop_count:
+            self.start()
+
     def kill(self) -> None:
         """Kills the process, like SIGKILL. No written data is lost."""
+        self.stop_count += 1
         if self.process is not None:
             self._trace(phrase("events.killed"))
             self._end_process()
 
     def power_off(self) -> None:
         """Simulates a power failure. Unsynced data may be lost, and peers are not notified that their connections are dead."""
+        self.stop_count += 1
         if self._powered:
             self._trace(phrase("events.loses-power"))
             self._context.network.power_lost(self.name)
@@ -182,6 +194,7 @@ class Machine:
 
     def stop(self) -> None:
         """Starts a graceful shutdown, like SIGTERM. The node hands over its leaderships and then exits."""
+        self.stop_count += 1
         if self.process is not None:
             self._trace(phrase("events.receives-sigterm"))
             self.process.stopping = True
@@ -197,10 +210,15 @@ class Machine:
             self._context.heap.after(0, self.start)
 
     def process_failed(self, reason: str) -> None:
-        """Handles a fatal error in the node. This is a violation unless a disk fault is active."""
+        """Handles a fatal error in the node. This is a violation unless a disk fault is active, or files were damaged under it."""
+        process = self.process
         self._trace(phrase("events.process-ends", reason=reason))
         self._end_process()
-        if not self.may_fail:
+        if process is not None and process.has_damaged_files:
+            if self._start_again or not process.stopping:
+                self._context.heap.after(RESTART_AFTER_MS * US_PER_MS, partial(self.start_unless_stopped_since, self.stop_count))
+            self._start_again = False
+        elif not self.may_fail:
             self._context.report_violation(f"{self.name}: {reason}")
 
     def _end_process(self) -> None:
@@ -234,6 +252,8 @@ class SimProcess:
         self.paused = False
         self.stopping = False
         self.is_unclean_restart = False
+        self.has_damaged_files = False
+        """Whether a file was damaged while this process ran. It may then exit, as Apache Kafka does, and is restarted."""
         self.frame_listener: FrameListener | None = None
         self.now_ms = 0
         """The time on the machine's clock when the node last handled an event."""

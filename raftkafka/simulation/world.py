@@ -23,6 +23,7 @@ from raftkafka.base.texts import phrase
 from raftkafka.broker.node_port import NodePort
 from raftkafka.simulation.client import Address, SimClient
 from raftkafka.simulation.clock import SimClock
+from raftkafka.simulation.damage import DamageRecord
 from raftkafka.simulation.events import US_PER_MS, EventHeap
 from raftkafka.simulation.machine import Machine, MachineContext
 from raftkafka.simulation.network import Network, NetworkSettings
@@ -102,6 +103,9 @@ class World:
         self.draining: str | None = None
         """The machine that an operator is decommissioning. No fault may give it a replica."""
         self.partition_moves = PartitionMoves()
+        self.damage = DamageRecord()
+        self.active_faults: list[tuple[str, str]] = []
+        """The kind and the machine of each fault that has begun and not ended."""
         self._client_count = 0
 
     def rng(self, purpose: str) -> random.Random:
@@ -112,7 +116,9 @@ class World:
         """Creates a client on its own machine, with all brokers as bootstrap servers."""
         self._client_count += 1
         name = name or f"c{self._client_count}"
-        return SimClient(name=name, heap=self.heap, network=self.network, bootstrap=self.bootstrap, rng=self.rng(name))
+        client = SimClient(name=name, heap=self.heap, network=self.network, bootstrap=self.bootstrap, rng=self.rng(name))
+        client.damaged_machines = self.damage.machines
+        return client
 
     @property
     def now_us(self) -> int:

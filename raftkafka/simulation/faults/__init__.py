@@ -6,6 +6,7 @@ Read in this order:
 - `nemesis.py` schedules the faults of a plan and ends them.
 - `machines.py`, `stalls.py`, `network.py`, `disks.py`, `raft.py`, `recovery.py` and `leadership.py` implement the fault kinds.
 - `targets.py` finds the partitions that a leadership fault moves.
+- `replica_damage.py` damages a replica with `file_damage.py`, and `repair.py` is the operator who repairs it.
 - `settings.py` validates the config changes of `set` faults.
 """
 

@@ -15,6 +15,7 @@ from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
+from raftkafka.simulation.machine import RESTART_AFTER_MS
 from raftkafka.simulation.world import World
 from raftkafka.storage.record_batch import CRC_START, batches
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
@@ -24,8 +25,6 @@ EPOCH_BYTES = range(12, 16)
 KEPT_BY_WIPE = ("__cluster_metadata-0", "meta.properties")
 REPLACE_ONE_IN = 4
 """One in this many failed directories is replaced by an empty one."""
-RESTART_AFTER_MS = 700
-"""The delay before a process that exited because of a full disk is restarted."""
 REPAIR_AFTER_MS = 1_000
 """The delay after a restart before the simulated operator notices a corrupt log."""
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import random
+
 from raftkafka.simulation.events import US_PER_MS, Event
 from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
 from raftkafka.simulation.world import World
@@ -42,6 +44,28 @@ def kill_all(world: World, fault: Fault) -> Undo:
         machine.kill()
 
     def undo() -> None:
+        for machine in world.machines.values():
+            machine.start()
+
+    return undo
+
+
+@ACTIONS.register("kill-all-staggered")
+def kill_all_staggered(world: World, fault: Fault) -> Undo:
+    """Kills all processes at the same moment, and restarts them in an order and at times that `amount` seeds.
+
+    The last one returns when the fault ends, so the others must decide without it.
+    """
+    rng = random.Random(f"staggered/{fault.amount}")
+    order = [world.machines[name] for name in rng.sample(world.members, len(world.members))]
+    for machine in world.machines.values():
+        machine.kill()
+    latest_us = fault.duration_ms * US_PER_MS // 2
+    scheduled = [world.heap.after(rng.randint(0, latest_us), machine.start) for machine in order[:-1]]
+
+    def undo() -> None:
+        for event in scheduled:
+            event.cancel()
         for machine in world.machines.values():
             machine.start()
 

@@ -15,6 +15,7 @@ from raftkafka.base.texts import joined, phrase
 from raftkafka.faults.kinds import LEADER_MOVES
 from raftkafka.simulation.events import US_PER_MS, Event
 from raftkafka.simulation.faults import disks, leadership, machines, network, raft, recovery, stalls  # noqa: F401  (they register the actions)
+from raftkafka.simulation.faults.replica_damage import endangers_intact_replicas
 from raftkafka.simulation.faults.values import ACTIONS, Fault, FaultPlan, Undo
 from raftkafka.simulation.world import World
 
@@ -44,8 +45,13 @@ class Nemesis:
     def _begin(self, number: int, fault: Fault) -> None:
         self._world.trace.line(fault.location, joined(" ", ["fault", phrase("events.fault-begins", fault=fault)]))
         self._on_change(fault, "begin")
+        self._world.active_faults.append((fault.kind, fault.node))
         if any(not self._world.machines[name].in_service for name in fault.machines):
             self._world.trace.line(fault.location, phrase("events.skips-out-of-service", kind=fault.kind))
+            self._active[number] = fault, lambda: None
+            return
+        if endangers_intact_replicas(self._world, fault):
+            self._world.trace.line(fault.node, phrase("events.skips-during-damage", kind=fault.kind))
             self._active[number] = fault, lambda: None
             return
         self._active[number] = fault, ACTIONS[fault.kind](self._world, fault)
@@ -57,3 +63,4 @@ class Nemesis:
             self._world.trace.line(fault.location, joined(" ", ["fault", phrase("events.fault-ends", fault=fault)]))
             self._on_change(fault, "end")
             undo()
+            self._world.active_faults.remove((fault.kind, fault.node))

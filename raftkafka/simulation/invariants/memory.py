@@ -139,6 +139,8 @@ class PartitionMemory:
     """The number of times that a machine with a replica lost data."""
     losses_at: dict[int, int] = attrs.field(factory=dict)
     """Maps each value of `losses` to the highest true high watermark reached while it had that value."""
+    damaged_node: NodeId | None = None
+    """The node whose replica a fault has damaged, until it has recovered. That replica may lack records, but must not lead without them."""
     deletable_end: int = 0
     """Records below this offset may be deleted, because of a DeleteRecords request or retention."""
     unclean_epoch: int = -1
@@ -208,6 +210,8 @@ class ProcessMemory:
     incomplete_partitions: dict[PartitionKey, None] = attrs.field(factory=dict)
     """The partitions in which the process may have lost records and has not yet caught up."""
     started_with_loss: bool = attrs.field(init=False)
+    has_damage: bool = False
+    """Whether a fault has damaged a file that this process uses."""
     must_retract_clean_shutdown: Callable[[], bool] = lambda: False
     """Returns whether the process has detected data loss that it has yet to report to the controller."""
 
@@ -279,6 +283,8 @@ class ClusterMemory:
     """The brokers that were decommissioned."""
     images: dict[int, MetadataImage] = attrs.field(factory=dict)
     """The most recent metadata images by offset, for comparison with those of other nodes."""
+    ever_damaged: dict[NodeId, None] = attrs.field(factory=dict)
+    """The nodes whose files a fault has damaged at any time."""
 
     def is_registered(self, node_id: NodeId) -> bool:
         """Returns whether the broker's registration in the metadata describes its current process.

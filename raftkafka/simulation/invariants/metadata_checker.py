@@ -105,8 +105,8 @@ class MetadataChecker:
         return found
 
     def _damaged(self) -> dict[NodeId, bool]:
-        """Returns the nodes whose process started with data loss. They may report it after registering, and then lose all eligibility."""
-        return {node_id: True for node_id, process in self._memory.processes.items() if process.started_with_loss}
+        """Returns the nodes with lost or damaged data. They may report it after registering, and then lose all eligibility."""
+        return {node_id: True for node_id, process in self._memory.processes.items() if process.started_with_loss or process.has_damage}
 
     def _check_restarts(self, key: PartitionKey, name: str, registration: PartitionRegistration) -> None:
         for node_id, process in self._memory.processes.items():

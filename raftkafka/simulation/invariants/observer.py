@@ -18,6 +18,7 @@ from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.services import Services
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.metadata.image import MetadataImage
+from raftkafka.simulation.cluster_queries import machine_of
 from raftkafka.simulation.invariants.balance_checker import BalanceChecker
 from raftkafka.simulation.invariants.client_checker import ClientChecker
 from raftkafka.simulation.invariants.compaction_checker import CompactionChecker
@@ -67,7 +68,10 @@ class Invariants:
         self._shares = ShareStateChecker()
         self._compaction = CompactionChecker()
         self.balance = BalanceChecker(world)
+        self._world = world
         world.machine_checks.append(self.check)
+        world.damage.has_intact_peer = self._has_intact_peer
+        world.damage.on_change = self._damage_changed
 
     def listen(self, clients: Clients) -> None:
         """Starts the checks that need to know what a client intended or knew when it sent a request."""
@@ -119,6 +123,31 @@ class Invariants:
         if seen.responses.unchecked:
             seen.responses.check()
 
+    def _damage_changed(self) -> None:
+        damaged = self._world.damage.damaged_replicas()
+        for key, partition in self.memory.partitions.items():
+            if key in damaged and partition.damaged_node is None:
+                partition.losses += 1
+            partition.damaged_node = damaged.get(key)
+        for node_id in damaged.values():
+            self.memory.ever_damaged[node_id] = None
+            self.memory.processes[node_id].has_damage = True
+
+    def _has_intact_peer(self, key: PartitionKey, node_id: NodeId) -> bool:
+        """Returns whether a partition survives the loss of one replica, now and for all records that it commits until the repair."""
+        partition = self.memory.partitions.get(key)
+        if partition is None or partition.registration is None or partition.unclean or partition.min_isr < 2:
+            return False
+        peers = [peer for peer in (*partition.registration.isr, *partition.registration.elr) if peer != node_id]
+        return bool(peers) and all(self._is_intact(key, peer) for peer in peers)
+
+    def _is_intact(self, key: PartitionKey, node_id: NodeId) -> bool:
+        """Returns whether an ISR or ELR member has lost nothing that the controller has yet to learn of."""
+        machine = self._world.machines[machine_of(node_id)]
+        if not self.memory.is_registered(node_id) or machine.loss_count != self._losses_at_start[machine.name]:
+            return False
+        return key not in self.memory.processes[node_id].incomplete_partitions
+
     def _begin(self, machine: Machine, process: SimProcess, node: BrokerNode) -> _CheckedProcess:
         """Creates the checkers for a newly started process."""
         memory, components = self.memory, node.components
@@ -131,6 +160,7 @@ class Invariants:
             node_id,
             incarnation_id=components.links.incarnation_id,
             incomplete_partitions=self._incomplete_partitions(machine, process, node_id),
+            has_damage=node_id in self._world.damage.damaged_replicas().values(),
             must_retract_clean_shutdown=lambda: components.lifecycle is not None and components.lifecycle.must_retract_clean_shutdown,
         )
         responses = process.frame_listener = ResponseChecker(memory, components.services, self._producers)

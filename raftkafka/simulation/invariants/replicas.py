@@ -36,6 +36,8 @@ def leader_completeness(view: ReplicaView, memory: PartitionMemory) -> Breach | 
     """
     if not _is_current_leader(view, memory):
         return None
+    if view.node_id == memory.damaged_node and not view.is_online:
+        return None  # It serves nothing, and the liveness check requires that it is replaced.
     if view.log_end_offset < memory.true_high_watermark:
         text = phrase("violations.leader-lacks-records", name=view.name, end=view.log_end_offset, committed=memory.true_high_watermark)
         return Breach(
@@ -57,7 +59,8 @@ def leader_completeness(view: ReplicaView, memory: PartitionMemory) -> Breach | 
 def leader_candidate_completeness(view: ReplicaView, memory: PartitionMemory) -> Breach | None:
     """Every running member of the ISR and the ELR has all committed records.
 
-    This refers to the members in the latest metadata whose current process is registered.
+    This refers to the members in the latest metadata whose current process is registered. A replica that a fault has damaged is exempt,
+    and D1 checks that it does not lead.
 
     Hazard: an election picks a replica that is missing committed records.
     Source: Vanlightly's Kafka specification, LeaderCandidateCompleteness; KIP-966.
@@ -65,7 +68,7 @@ def leader_candidate_completeness(view: ReplicaView, memory: PartitionMemory) ->
     registration = memory.registration
     if registration is None or memory.unclean or view.log_end_offset >= memory.true_high_watermark:
         return None
-    if view.node_id not in registration.isr and view.node_id not in registration.elr:
+    if view.node_id == memory.damaged_node or view.node_id not in (*registration.isr, *registration.elr):
         return None
     end_offset = memory.true_high_watermark
     text = phrase("violations.eligible-lacks-records", name=view.name, who=view.node_id, end=view.log_end_offset, end_offset=end_offset)
@@ -122,6 +125,7 @@ def high_watermark_needs_the_isr(before: ReplicaView, view: ReplicaView, memory:
         if (
             other is not None
             and member in view.isr
+            and member != memory.damaged_node
             and other.log_end_offset < view.high_watermark
             and other.leader_epoch == view.leader_epoch
         ):
@@ -191,9 +195,10 @@ def no_global_loss(name: str, memory: PartitionMemory) -> Breach | None:
         return None
     if wanted[0].base_offset < memory.deletable_end:
         return None
-    if any(mirror.holds(wanted[0]) or _starts_after(mirror, wanted[0]) for mirror in memory.mirrors.values()):
+    intact = [mirror for node_id, mirror in memory.mirrors.items() if node_id != memory.damaged_node]
+    if any(mirror.holds(wanted[0]) or _starts_after(mirror, wanted[0]) for mirror in intact):
         return None
-    if memory.is_compacted and any(mirror.end_offset >= wanted[0].next_offset for mirror in memory.mirrors.values()):
+    if memory.is_compacted and any(mirror.end_offset >= wanted[0].next_offset for mirror in intact):
         return None
     logs = ", ".join(f"n{node_id} to {mirror.end_offset}" for node_id, mirror in memory.mirrors.items())
     text = phrase("violations.lost-everywhere", name=name, offset=wanted[0].base_offset)

@@ -25,6 +25,7 @@ from raftkafka.protocol.framing import RequestHeader, frames_of, read_message, r
 from raftkafka.protocol.produce_codec import decode_produce_request
 from raftkafka.protocol.registry import APIS
 from raftkafka.share.share_partition import AcknowledgeType
+from raftkafka.simulation.damage import has_corrupt_batch
 from raftkafka.simulation.invariants import replicas, responses, transactions
 from raftkafka.simulation.invariants.memory import ClusterMemory, PartitionMemory
 from raftkafka.simulation.invariants.producer_checker import ProducerChecker
@@ -91,7 +92,10 @@ class ResponseChecker:
                 pending = self._checks[connection].pop(int.from_bytes(frame[:4], "big"), None)
                 if pending is not None:
                     header, check = pending
-                    check(_decode_response(header, memoryview(frame)))
+                    response = _decode_response(header, memoryview(frame))
+                    is_damaged = self._services.node_id in self._memory.ever_damaged
+                    if not (is_damaged and has_corrupt_batch(header.api_key, response)):  # The client discards such a response.
+                        check(response)
 
     # --- partitions
 

@@ -106,7 +106,11 @@ def _request_votes(state: RaftState, *, pre_vote: bool, transfer: bool) -> None:
 
 
 def on_vote_response(state: RaftState, source: NodeId, response: VoteResponse, now_ms: int) -> None:
-    """Counts a granted or rejected vote. Ignores a response that belongs to an earlier round."""
+    """Counts a granted or rejected vote. Ignores a response that belongs to an earlier round.
+
+    Late or repeated copy: A vote counts only in the epoch that it was requested for, and once per voter. A pre-vote from an earlier round
+    of the same epoch can start an election, but never counts as a vote.
+    """
     if response.epoch > state.epoch:
         state.become_unattached(
             response.epoch, deadline_ms=now_ms + state.short_timeout_ms(), reason=phrase("reasons.higher-epoch", source=source)
@@ -168,7 +172,11 @@ def become_leader(state: RaftState, now_ms: int) -> None:
 
 
 def on_vote_request(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> None:
-    """Grants or rejects a vote. (Paper 5.2, 5.4.1)"""
+    """Grants or rejects a vote. (Paper 5.2, 5.4.1)
+
+    Late or repeated copy: A request from an older epoch is rejected. In the current epoch the node votes at most once, so a copy gets the
+    same vote or none.
+    """
     if _sticks_to_leader(state, request, now_ms):
         _respond(state, source, request, LEADER_IS_ALIVE, now_ms)
         return
@@ -190,7 +198,10 @@ def on_vote_request(state: RaftState, source: NodeId, request: VoteRequest, now_
 
 
 def on_pre_vote_request(state: RaftState, source: NodeId, request: VoteRequest, now_ms: int) -> None:
-    """Tells the requester whether it would get this node's vote in the next epoch. The epoch and the vote do not change. (Thesis 9.6)"""
+    """Tells the requester whether it would get this node's vote in the next epoch. The epoch and the vote do not change. (Thesis 9.6)
+
+    Late or repeated copy: The request changes no durable state. At most it moves this node's election timeout.
+    """
     if _sticks_to_leader(state, request, now_ms):
         rejection = LEADER_IS_ALIVE
     elif request.epoch >= state.epoch and _would_vote(state, source, request, epoch=request.epoch + 1):

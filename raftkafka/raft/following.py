@@ -42,7 +42,11 @@ def accept_leader(state: RaftState, source: NodeId, epoch: int, now_ms: int) -> 
 
 
 def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, now_ms: int) -> None:
-    """Handles entries or a heartbeat from a leader (the paper's AppendEntries receiver)."""
+    """Handles entries or a heartbeat from a leader (the paper's AppendEntries receiver).
+
+    Late or repeated copy: A request from an older epoch is rejected, even if its sender is the leader again. In the current epoch its
+    entries match the log, so nothing is truncated, and the high watermark never moves back.
+    """
     log = state.log
     role = accept_leader(state, source, request.epoch, now_ms)
     if role is None:
@@ -85,7 +89,11 @@ def _expect_later_heartbeat(state: RaftState, role: Follower, delay_ms: int) -> 
 
 
 def on_snapshot_from_leader(state: RaftState, source: NodeId, request: SnapshotRequest, now_ms: int) -> None:
-    """Handles a snapshot chunk, unless it comes from a stale leader."""
+    """Handles a snapshot chunk, unless it comes from a stale leader.
+
+    Late or repeated copy: A chunk from an older epoch is ignored, and so is a snapshot that ends at or below the high watermark. Any other
+    chunk is kept only if it starts where the received bytes end.
+    """
     role = accept_leader(state, source, request.epoch, now_ms)
     if role is not None:
         on_snapshot_request(state, role, source, request)

@@ -123,8 +123,7 @@ class RaftNode:
             case LeaderHint():
                 self._on_leader_hint(message)
             case Resigned():
-                if message.epoch == state.epoch:
-                    self._on_leader_lost(source, now_ms)
+                self._on_resigned(source, message, now_ms)
             case _:
                 assert_never(message)
 
@@ -228,6 +227,11 @@ class RaftNode:
     # -- handlers that are too short for a module of their own
 
     def _on_observe_request(self, source: NodeId, request: ObserveRequest, now_ms: int) -> None:
+        """Starts replicating the log to an observer, or tells it which node is the leader.
+
+        Late or repeated copy: The leader forgets the observer's progress and probes its log again. If the sender has become a voter since,
+        it only gets a hint, and its progress still counts.
+        """
         state = self.state
         role = state.role
         if isinstance(role, Leader) and not state.counts_as_voter(source, request.directory_id):
@@ -239,6 +243,9 @@ class RaftNode:
     def _on_leader_hint(self, hint: LeaderHint) -> None:
         """Asks the hinted leader for the log. This node may not know that leader, or the leader may no longer count this
         node as a voter.
+
+        Late or repeated copy: A hint from an older epoch is ignored, and so is any hint while this node follows a leader. Otherwise it
+        costs one `ObserveRequest`, because a hint never changes the epoch or the leader.
         """
         state = self.state
         leader_id = NodeId(hint.leader_id)
@@ -250,16 +257,35 @@ class RaftNode:
             election.announce_to(state, leader_id)
 
     def _on_snapshot_response(self, source: NodeId, response: SnapshotResponse, now_ms: int) -> None:
+        """Records how much of the snapshot a replica has.
+
+        Late or repeated copy: A response from an older epoch or about another snapshot is ignored. Otherwise the leader resends a chunk at
+        most, and the next response corrects the position.
+        """
         state = self.state
         replica = replication.record_response(state, source, response, now_ms)
         if replica is not None and snapshots.on_snapshot_response(state, replica, response):
             replication.maybe_commit(state)
 
     def _on_timeout_now(self, source: NodeId, message: TimeoutNow, now_ms: int) -> None:
+        """Starts an election at once, because the leader is transferring its leadership to this node.
+
+        Late or repeated copy: It is ignored in any other epoch, even if its sender is the leader again. If the leader has given up the
+        transfer in the same epoch, it costs one election, which follows the usual voting rules.
+        """
         state = self.state
         if message.epoch == state.epoch and state.leader_id == source and state.may_campaign:
             state.observe("timeout-now-received", by=source, epoch=state.epoch)
             election.start_election(state, now_ms, transfer=True)
+
+    def _on_resigned(self, source: NodeId, message: Resigned, now_ms: int) -> None:
+        """Shortens the election timeout, because the leader has resigned.
+
+        Late or repeated copy: It is ignored in any other epoch. A leader that has resigned never leads the same epoch again, so within that
+        epoch it stays true.
+        """
+        if message.epoch == self.state.epoch:
+            self._on_leader_lost(source, now_ms)
 
     def _on_leader_lost(self, node_id: NodeId, now_ms: int) -> None:
         """If `node_id` is this node's leader, turns off leader stickiness and shortens the election timeout."""

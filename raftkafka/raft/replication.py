@@ -136,7 +136,11 @@ def _send_append(state: RaftState, role: Leader, replica: Replica, *, without_en
 
 
 def on_append_response(state: RaftState, source: NodeId, response: AppendResponse, now_ms: int) -> None:
-    """Advances the replica's progress if it accepted the request, or backs up `next_offset` if it rejected it."""
+    """Advances the replica's progress if it accepted the request, or backs up `next_offset` if it rejected it.
+
+    Late or repeated copy: A response from an older epoch is ignored, even if this node is the leader again. In the current epoch an
+    acknowledgement is still true and never lowers the replica's progress. A rejection makes the leader resend entries at most.
+    """
     replica = record_response(state, source, response, now_ms)
     if replica is None:
         return

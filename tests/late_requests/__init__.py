@@ -1,0 +1,1 @@
+"""Tests of the "Late or repeated copy:" statement beside the handler of each message between nodes."""

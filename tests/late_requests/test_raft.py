@@ -1,0 +1,240 @@
+"""Late and repeated Raft messages."""
+
+from __future__ import annotations
+
+import attrs
+import pytest
+
+from raftkafka.base.ids import NodeId
+from raftkafka.raft.messages import (
+    AppendRequest,
+    AppendResponse,
+    LeaderHint,
+    ObserveRequest,
+    RaftMessage,
+    Resigned,
+    SnapshotRequest,
+    SnapshotResponse,
+    TimeoutNow,
+    VoteRequest,
+    VoteResponse,
+)
+from raftkafka.raft.roles import Candidate, Follower, Leader, Replica
+from raftkafka.raft.state import RaftState
+from tests.late_requests.coverage import covers
+from tests.raft.script import ScriptCluster
+
+Delivery = tuple[NodeId, NodeId, RaftMessage]
+
+
+class Cluster(ScriptCluster):
+    """Three voters and an observer that keep a copy of every message. Node 1 leads, and has committed two entries."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.history: list[Delivery] = []
+        self.script("cluster 3 1 snapshot_chunk_bytes=2", "elect 1", "live 1000", "propose 1 a", "deliver", "propose 1 b", "deliver")
+
+    def _deliver(self, source: NodeId, to: NodeId, message: RaftMessage, *, quietly: bool) -> None:
+        self.history.append((source, to, message))
+        super()._deliver(source, to, message, quietly=quietly)
+
+    def script(self, *commands: str) -> None:
+        for command in commands:
+            self.run(command)
+
+    def copies(self, kind: type) -> list[Delivery]:
+        found = [delivery for delivery in self.history if isinstance(delivery[2], kind)]
+        assert found, f"no {kind.__name__} was sent"
+        return found
+
+    def redeliver(self, *deliveries: Delivery) -> None:
+        """Delivers copies. The responses stay in flight."""
+        for delivery in deliveries:
+            super()._deliver(*delivery, quietly=True)
+
+    def state(self, node_id: int) -> RaftState:
+        driver = self.members[NodeId(node_id)].driver
+        assert driver is not None
+        return driver.state
+
+    def replica(self, node_id: int) -> Replica:
+        role = self.state(1).role
+        assert isinstance(role, Leader)
+        return role.replicas[NodeId(node_id)]
+
+    def summary(self) -> list[object]:
+        """Returns each node's epoch, vote, leader, log and applied values."""
+        found: list[object] = []
+        for node_id, member in self.members.items():
+            state = self.state(node_id)
+            found.append((state.epoch, state.voted_for, state.leader_id, state.log.end_offset, state.high_watermark, [*member.values]))
+        return found
+
+    def move_leadership_away_and_back(self) -> None:
+        self.script("transfer 1 2", "deliver", "live 1000", "transfer 2 1", "deliver", "live 1000")
+        assert isinstance(self.state(1).role, Leader)
+
+    def send_snapshot_to_node_3(self) -> None:
+        """Makes node 3 miss entries that the leader then replaces with a snapshot, and delivers the first chunk."""
+        self.script("isolate 3", "propose 1 c", "deliver", "propose 1 d", "deliver", "snapshot 1", "heal", "timeout 1")
+        while not any(isinstance(message, SnapshotResponse) for _, _, message in self.history):
+            self._deliver(*self.queue.popleft(), quietly=True)
+
+
+@pytest.fixture
+def cluster() -> Cluster:
+    return Cluster()
+
+
+KINDS = (VoteRequest, VoteResponse, AppendRequest, AppendResponse, ObserveRequest, LeaderHint, SnapshotRequest, SnapshotResponse)
+
+
+@covers(*KINDS)
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("has_returned", [False, True], ids=["same epoch", "leader returned"])
+def test_copies_in_reverse_order_change_nothing(cluster: Cluster, kind: type, *, has_returned: bool) -> None:
+    cluster.redeliver(*cluster.copies(ObserveRequest))  # The followers know the leader by now, and respond with hints.
+    cluster.send_snapshot_to_node_3()
+    cluster.script("live 1000")
+    copies = cluster.copies(kind)
+    if has_returned:
+        cluster.move_leadership_away_and_back()
+    before = cluster.summary()
+
+    for copy in reversed(copies):
+        cluster.redeliver(copy)
+        assert cluster.summary() == before
+
+    cluster.script("propose 1 e", "live 1000")
+    assert [member.values for member in cluster.members.values()] == [list("abcde")] * 4
+
+
+@covers(VoteRequest)
+def test_late_vote_request_gets_no_second_vote_in_its_epoch(cluster: Cluster) -> None:
+    state = cluster.state(3)
+    request = VoteRequest(epoch=state.epoch + 1, last_epoch=9, end_offset=9, pre_vote=False, transfer=True, directory_id=b"")
+    cluster.redeliver((NodeId(2), NodeId(3), request), (NodeId(1), NodeId(3), request), (NodeId(2), NodeId(3), request))
+    assert [(to, message.granted) for _, to, message in cluster.queue if isinstance(message, VoteResponse)] == [
+        (2, True),
+        (1, False),
+        (2, True),
+    ]
+
+
+@covers(VoteResponse)
+def test_old_votes_and_pre_votes_do_not_elect_a_candidate_again(cluster: Cluster) -> None:
+    old_votes = cluster.copies(VoteResponse)
+    cluster.script("transfer 1 2", "deliver", "transfer 2 1", "deliver 2 1")
+    state = cluster.state(1)
+    assert isinstance(state.role, Candidate)
+
+    source, to, pre_vote = old_votes[0]
+    assert isinstance(pre_vote, VoteResponse) and pre_vote.pre_vote and pre_vote.granted
+    cluster.redeliver(*old_votes, (source, to, attrs.evolve(pre_vote, request_epoch=state.epoch)))
+    assert isinstance(state.role, Candidate)
+
+
+@covers(AppendResponse, SnapshotResponse)
+def test_acknowledgement_from_an_earlier_epoch_commits_nothing(cluster: Cluster) -> None:
+    source, to, response = next(each for each in reversed(cluster.copies(AppendResponse)) if each[0] == 2)
+    cluster.move_leadership_away_and_back()
+    cluster.script("propose 1 c", "drop")
+    state = cluster.state(1)
+
+    # The offset that the follower acknowledged then may hold another entry now.
+    assert isinstance(response, AppendResponse)
+    cluster.redeliver((source, to, attrs.evolve(response, end_offset=state.log.end_offset)))
+    assert state.high_watermark < state.log.end_offset
+
+
+@covers(AppendResponse)
+def test_late_acknowledgement_does_not_lower_the_progress(cluster: Cluster) -> None:
+    cluster.redeliver(*(each for each in reversed(cluster.copies(AppendResponse)) if each[0] == 2))
+    assert cluster.replica(2).match_offset == cluster.state(1).log.end_offset
+
+
+@covers(SnapshotRequest, SnapshotResponse)
+def test_snapshot_arrives_intact_although_its_messages_are_repeated(cluster: Cluster) -> None:
+    cluster.send_snapshot_to_node_3()
+    cluster.redeliver(*cluster.copies(SnapshotRequest))
+    role = cluster.state(3).role
+    assert isinstance(role, Follower) and role.receiving is not None
+    assert role.receiving.data == b"a,"
+
+    source, to, response = cluster.copies(SnapshotResponse)[0]
+    assert isinstance(response, SnapshotResponse)
+    match_offset = cluster.replica(3).match_offset
+    older_snapshot_installed = attrs.evolve(response, end_offset=response.end_offset - 1, next_position=100)
+    cluster.redeliver((source, to, older_snapshot_installed), (source, to, attrs.evolve(response, next_position=0)))
+    assert cluster.replica(3).match_offset == match_offset
+
+    cluster.script("live 1000")
+    assert cluster.members[NodeId(3)].values == list("abcd")
+
+
+@covers(SnapshotRequest)
+def test_old_snapshot_does_not_replace_newer_entries(cluster: Cluster) -> None:
+    cluster.send_snapshot_to_node_3()
+    cluster.script("live 1000", "propose 1 e", "live 1000", "snapshot 3")
+    before = cluster.summary()
+    cluster.redeliver(*cluster.copies(SnapshotRequest))
+    assert cluster.summary() == before
+
+
+@covers(ObserveRequest)
+def test_request_of_an_observer_that_has_become_a_voter_keeps_its_progress(cluster: Cluster) -> None:
+    cluster.script("add-voter 1 4", "live 1000")
+    cluster.redeliver(*cluster.copies(ObserveRequest))
+    assert cluster.replica(4).is_voter
+    assert cluster.replica(4).match_offset == cluster.state(1).log.end_offset
+
+
+@covers(LeaderHint)
+def test_hint_is_followed_only_without_a_leader_and_if_it_is_current(cluster: Cluster) -> None:
+    cluster.redeliver(*cluster.copies(ObserveRequest))
+    cluster.script("deliver")
+    source, to, old_hint = next(each for each in cluster.copies(LeaderHint) if each[1] == 4)
+    cluster.move_leadership_away_and_back()
+    current_hint = attrs.evolve(old_hint, epoch=cluster.state(4).epoch)
+
+    cluster.redeliver((source, to, current_hint))
+    assert not cluster.queue
+    cluster.script("timeout 4", "drop")
+    cluster.redeliver((source, to, old_hint))
+    assert not cluster.queue
+    cluster.redeliver((source, to, current_hint))
+    assert [type(message) for _, _, message in cluster.queue] == [ObserveRequest]
+
+
+@covers(TimeoutNow)
+def test_old_transfer_does_not_depose_a_leader_that_has_returned(cluster: Cluster) -> None:
+    cluster.move_leadership_away_and_back()
+    before = cluster.summary()
+    cluster.redeliver(*cluster.copies(TimeoutNow))
+    assert cluster.summary() == before
+
+
+@covers(TimeoutNow)
+def test_abandoned_transfer_does_not_elect_a_node_that_lacks_committed_entries(cluster: Cluster) -> None:
+    cluster.script("transfer 1 2")
+    (timeout_now,) = cluster.queue
+    cluster.script("drop", "live 2000", "isolate 2", "propose 1 c", "deliver", "heal")
+
+    cluster.redeliver(timeout_now)
+    assert isinstance(cluster.state(2).role, Candidate)
+    cluster.script("live 5000")
+    assert [member.values for member in cluster.members.values()] == [list("abc")] * 4
+
+
+@covers(Resigned)
+def test_old_resignation_does_not_apply_to_a_leader_that_has_returned(cluster: Cluster) -> None:
+    old_epoch = cluster.state(1).epoch
+    cluster.move_leadership_away_and_back()
+    role = cluster.state(3).role
+    assert isinstance(role, Follower)
+
+    cluster.redeliver((NodeId(1), NodeId(3), Resigned(epoch=old_epoch)))
+    is_lost_after_old_copy = role.leader_lost
+    cluster.redeliver((NodeId(1), NodeId(3), Resigned(epoch=cluster.state(1).epoch)))
+    assert (is_lost_after_old_copy, role.leader_lost) == (False, True)

@@ -39,6 +39,10 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
     """Records a follower's progress from its fetch offset, and returns the leader state.
 
     Returns None and records nothing if the fetch is rejected or the follower's log diverges.
+
+    Late or repeated copy: A fetch counts only for its topic id and in its leader epoch, even if this broker is the leader again. It does
+    not count once a newer process of the follower has fetched. Otherwise it reports an offset that the follower had reached, and the high
+    watermark never moves back. A copy that opens a fetch session ends the follower's current session, and the follower opens another.
     """
     context, requested = fetched.context, fetched.request
     try:
@@ -53,6 +57,9 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
     # A former leader whose replica was removed fetches only to learn the outcome of its appends, and then deletes its log. Its fetch must
     # not count even if the replica has been added again since.
     if progress is None or requested.log_start_offset == NO_REPLICA:
+        return None
+    # The follower has restarted since it sent this fetch, and may have lost the records that it reports.
+    if 0 <= context.replica_epoch < progress.broker_epoch:
         return None
     progress.record_fetch(requested.fetch_offset, leader_end_offset=partition.log.log_end_offset, now_ms=now_ms)
     progress.log_start_offset = requested.log_start_offset

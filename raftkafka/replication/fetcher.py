@@ -229,7 +229,11 @@ class LeaderFetcher:
         )
 
     def response(self, response: FetchResponseData, now_ms: int) -> None:
-        """Applies a fetch response and sends the next request."""
+        """Applies a fetch response and sends the next request.
+
+        Late or repeated copy: A response on a closed link never arrives here. On an open link, a partition's result is ignored if the
+        partition was requested again since, as it is in every new leader epoch, or if the log no longer ends at the requested offset.
+        """
         if not self._in_flight:
             return  # The response belongs to an abandoned link.
         generation, number = self._in_flight.popleft()

@@ -252,6 +252,7 @@ class BrokerNode:
         """Counts the connection and, on a SASL listener, creates its authentication state."""
         self._components.counts.open_connections[conn.listener] += 1
         self._components.counts.opened_connections[conn.listener] += 1
+        conn.number = self._components.counts.opened_connections[conn.listener]
         if self._components.authenticator is not None:
             self._components.authenticator.opened(conn)
 
@@ -669,13 +670,13 @@ class BrokerNode:
             return
         message = received.message
         if isinstance(message, REQUESTS):
-            self._serve(received.source, received.correlation_id, message, now_ms)
+            self._serve(received.source, received.correlation_id, message, now_ms, received)
         elif isinstance(message, REPLIES):
             self._components.channel.reply(received.correlation_id, message, now_ms)
         elif isinstance(message, MetadataApplied):
             self._metadata_applied(message, now_ms)
 
-    def _serve(self, source: NodeId, correlation_id: int, request: ControlRequest, now_ms: int) -> None:
+    def _serve(self, source: NodeId, correlation_id: int, request: ControlRequest, now_ms: int, received: Received | None = None) -> None:
         host = self._components.controller_host
         if host is None:
             raise PeerError(f"node {source} sent a controller request, but this node does not have the controller role")
@@ -685,6 +686,7 @@ class BrokerNode:
             lambda reply: self._replies.append((source, correlation_id, reply)),
             now_ms,
             wall_offset_ms=self._wall_offset_ms,
+            received=received,
         )
         self._components.counts.controller_queue_times[rounded(begun_ms - now_ms)] += 1
         self._components.counts.controller_processing_times[rounded(self._clock_ms() - begun_ms)] += 1
@@ -700,7 +702,7 @@ class BrokerNode:
             self._local.append((correlation_id, request))
             return True
         message: ControlMessage = request
-        return self._components.links.send(to, message, correlation_id)
+        return self._components.links.send(to, message, correlation_id, controller_epoch=self._components.raft.state.epoch)
 
     def _connection_lost(self, node_id: NodeId, now_ms: int) -> None:
         components = self._components

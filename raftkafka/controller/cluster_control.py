@@ -54,7 +54,13 @@ def current_registration(image: MetadataImage, node_id: NodeId, broker_epoch: in
 def decide_register(
     image: MetadataImage, request: RegisterBroker, sessions: BrokerSessions, settings: BrokerSettings, now_ms: int
 ) -> Decision:
-    """Registers a broker. A `broker_epoch` of -1 in the reply is a placeholder, which the controller replaces with the entry's offset."""
+    """Registers a broker. A `broker_epoch` of -1 in the reply is a placeholder, which the controller replaces with the entry's offset.
+
+    Late or repeated copy: The same process keeps its broker epoch. `request_fence` rejects a copy from an earlier Raft epoch, or one that a
+    later request of that process has overtaken. The copy of an exited process cannot replace its successor's registration, because
+    `control_links` closes its connection once the successor has connected. If it arrives before that, the successor's registration counts
+    as unclean.
+    """
     _validate_registration(image, request)
     old = image.brokers.get(request.node_id)
     if old is not None and old.incarnation_id == request.incarnation_id:
@@ -126,6 +132,11 @@ def decide_heartbeat(
 ) -> Decision:
     """Decides a broker's next state: fenced, unfenced, in controlled shutdown or allowed to exit. Handles newly failed
     directories first.
+
+    Late or repeated copy: A heartbeat with an old broker epoch is rejected. `request_fence` rejects one from an earlier Raft epoch, or one
+    that a later request has overtaken, so an old `want_fence` or load report cannot follow a newer one. The last heartbeat of an exited
+    process can still unfence it, as in Apache Kafka. The broker is fenced again after one session timeout, and acknowledges nothing
+    meanwhile.
     """
     broker = image.brokers[request.node_id]
     if request.offline_directories:

@@ -226,7 +226,11 @@ class QuorumController:
     # --- reports from brokers
 
     def metadata_applied(self, node_id: NodeId, broker_epoch: int, offset: int, now_ms: int) -> None:
-        """Records that a broker has applied the metadata log up to and including `offset`. Ignores a stale broker epoch."""
+        """Records that a broker has applied the metadata log up to and including `offset`. Ignores a stale broker epoch.
+
+        Late or repeated copy: A report with an old broker epoch is ignored, and the recorded offset never decreases. Brokers apply only
+        committed metadata, so a report stays true under any later controller.
+        """
         if self._active and self._sessions.applied(node_id, broker_epoch, offset):
             self._release_applied(now_ms)
 

@@ -57,7 +57,11 @@ def decide_failed_directories(
 
 
 def decide_assign_replicas(image: MetadataImage, request: AssignReplicas, settings: BrokerSettings) -> Decision:
-    """Records the directory of each replica. Any resulting ISR change or leader election is part of the same decision."""
+    """Records the directory of each replica. Any resulting ISR change or leader election is part of the same decision.
+
+    Late or repeated copy: A report with an old broker epoch is rejected. `request_fence` rejects one from an earlier Raft epoch, or one
+    that a later request has overtaken, so a replica is not moved back to its previous directory. A recreated topic has a new topic id.
+    """
     broker = image.brokers[request.node_id]
     records: list[Record] = []
     changes: list[PartitionChangeRecord] = []

@@ -27,7 +27,12 @@ from raftkafka.metadata.topics import RECOVERED, RECOVERING, PartitionRegistrati
 
 
 def decide_alter_partition(image: MetadataImage, request: AlterPartition, settings: BrokerSettings) -> Decision:
-    """Decides each partition independently. The caller has already checked the sender's broker epoch."""
+    """Decides each partition independently. The caller has already checked the sender's broker epoch.
+
+    Late or repeated copy: A proposal names the topic id, the leader epoch and the partition epoch, so it fails after any change to the
+    partition, even if its sender is the leader again. A rejection does not change the partition epoch, and the leader then stops waiting
+    for the rejected follower. `request_fence` keeps an earlier copy from adding that follower afterwards.
+    """
     policy = TopicPolicy(image, settings)
     results: list[AlterPartitionResult] = []
     changes: list[PartitionChangeRecord] = []

@@ -11,7 +11,10 @@ BLOCK_SIZE = 1_000
 
 
 def decide_allocate_producer_ids(image: MetadataImage, request: AllocateProducerIds) -> Decision:
-    """Allocates the next block. Its ids are used up even if the response is lost."""
+    """Allocates the next block. Its ids are used up even if the response is lost.
+
+    Late or repeated copy: Each copy that is accepted gets a new block, so it only wastes ids.
+    """
     first = image.next_producer_id
     record = ProducerIdsRecord(node_id=request.node_id, broker_epoch=request.broker_epoch, next_producer_id=first + BLOCK_SIZE)
     return Decision(reply=AllocateProducerIdsReply(first_producer_id=first, count=BLOCK_SIZE), records=[record])

@@ -71,6 +71,7 @@ class Connection:
         "listener",
         "muted",
         "node_id",
+        "number",
         "on_authenticated",
         "out",
         "peer",
@@ -92,6 +93,8 @@ class Connection:
     ) -> None:
         self.listener = listener
         self.peer = peer
+        self.number = 0
+        """The position of this connection among those that its listener has accepted."""
         self.client_host = f"/{peer.rpartition(':')[0]}"
         """The client's address as Kafka's tools show it, for example `/127.0.0.1`."""
         self.principal = ANONYMOUS

@@ -3,6 +3,9 @@
 A frame is `length:u32 | xxh3_64:u64 | msgpack [version, kind, correlation_id, body]`. The length counts the bytes after it. The first frame
 in each direction is `Hello`, which carries the sender's cluster id, node id and incarnation id.
 
+A body lists the fields of its message. The body of a request ends with a map that holds the Raft epoch in which it was sent
+(`request_fence`). Release 0.4.0 skips that map like any field that it does not know.
+
 Invariants
 - A frame with a wrong checksum, version or structure raises `PeerError`. The frame is discarded and the connection is closed.
 - Kinds are only ever added, and fields are only appended with a default, so that two versions interoperate during a rolling upgrade.
@@ -26,6 +29,8 @@ from raftkafka.raft.codec import encode_message as encode_raft
 from raftkafka.raft.messages import RaftMessage
 
 VERSION = 1
+NO_EPOCH = -1
+"""The controller epoch of a frame that carries none."""
 NODE = "Node:"
 """The principal of a forwarded request that the broker itself originated. No client principal has this type."""
 
@@ -97,6 +102,7 @@ _KINDS: dict[int, type[Any]] = {
     15: values.AssignReplicasReply,
 }
 _RAFT_KIND = 2
+_EPOCH_KEY = "epoch"
 _PLAIN = frozenset({int, bytes, str, bool, type(None)})
 _KIND_OF = {cls: kind for kind, cls in _KINDS.items()}
 _NESTED: dict[tuple[type[Any], str], type[Any]] = {
@@ -111,12 +117,14 @@ _NESTED: dict[tuple[type[Any], str], type[Any]] = {
 Value = TypeVar("Value")
 
 
-def encode_control(message: ControlMessage, *, correlation_id: int = 0) -> bytes:
+def encode_control(message: ControlMessage, *, correlation_id: int = 0, controller_epoch: int = NO_EPOCH) -> bytes:
     """Encodes a message as a frame, including the length prefix."""
     if isinstance(message, RaftFrame):
         kind, body = _RAFT_KIND, encode_raft(message.message)
     else:
         kind, body = _KIND_OF[type(message)], _to_list(message)
+        if controller_epoch != NO_EPOCH:
+            body.append({_EPOCH_KEY: controller_epoch})
     payload: bytes = msgpack.packb([VERSION, kind, correlation_id, body])
     digest = xxhash.xxh3_64_intdigest(payload)
     return (len(payload) + 8).to_bytes(4, "big") + digest.to_bytes(8, "big") + payload
@@ -124,6 +132,12 @@ def encode_control(message: ControlMessage, *, correlation_id: int = 0) -> bytes
 
 def decode_control(frame: memoryview) -> tuple[ControlMessage, int]:
     """Decodes a frame without its length prefix into a message and a correlation id. Raises `PeerError` if the frame is invalid."""
+    message, correlation_id, _ = decode_control_with_epoch(frame)
+    return message, correlation_id
+
+
+def decode_control_with_epoch(frame: memoryview) -> tuple[ControlMessage, int, int]:
+    """Decodes a frame like `decode_control`, and also returns its controller epoch."""
     if len(frame) < 9:
         raise PeerError(f"a control frame of {len(frame)} bytes is too short")
     payload = frame[8:]
@@ -135,10 +149,13 @@ def decode_control(frame: memoryview) -> tuple[ControlMessage, int]:
         if version != VERSION:
             raise PeerError(f"control frame version {version} is not supported")
         if kind == _RAFT_KIND:
-            return RaftFrame(message=decode_raft(body)), int(correlation_id)
+            return RaftFrame(message=decode_raft(body)), int(correlation_id), NO_EPOCH
         if kind not in _KINDS:
             raise PeerError(f"control frame kind {kind} is not supported")
-        return _from_list(_KINDS[kind], body), int(correlation_id)
+        controller_epoch = NO_EPOCH
+        if body and isinstance(body[-1], dict):
+            body, controller_epoch = body[:-1], int(body[-1][_EPOCH_KEY])
+        return _from_list(_KINDS[kind], body), int(correlation_id), controller_epoch
     except PeerError:
         raise
     except Exception as error:

@@ -9,6 +9,8 @@ Invariants
 - A message is processed only after its sender has sent `Hello` with this cluster's id.
 - A refused connection is a hint that the process has crashed (`unreachable`). The hint is ignored while that node has an inbound connection
   to this one, because then it is alive and only its port is blocked. When a link closes, the node is dialed again at once to find out.
+- Of two processes with one node id, the one whose connection was accepted later is the current one. The other can neither introduce itself
+  nor register on its old connection. If it is alive after all, it dials again.
 - A node that was just dialed is dialed again only after a backoff, so a peer that closes every connection cannot cause a busy loop.
 """
 
@@ -24,7 +26,8 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import observed
 from raftkafka.broker.effects import CloseLink, LinkId, NodeEffect, OpenLink, SendOnLink
 from raftkafka.broker.network.connection import Connection
-from raftkafka.broker.quorum.control_frames import ControlMessage, Hello, decode_control, encode_control
+from raftkafka.broker.quorum.control_frames import NO_EPOCH, ControlMessage, Hello, decode_control_with_epoch, encode_control
+from raftkafka.metadata.control_messages import RegisterBroker
 
 REDIAL_BACKOFF_MS = 100
 CONTACT_DELAY_MS = 3_000
@@ -50,6 +53,8 @@ class _Link:
     dialing: bool = False
     opened_ms: int = 0
     redial_at_ms: int = NEVER_MS
+    incarnation_id: bytes = b""
+    """The process that last responded on this link."""
     refused: bool = False
     """Whether the last dial was refused."""
     wanted: bool = True
@@ -68,6 +73,10 @@ class Received:
     source: NodeId
     message: ControlMessage
     correlation_id: int
+    incarnation_id: bytes
+    """The process that sent the message."""
+    controller_epoch: int
+    """The Raft epoch in which a request was sent, or `NO_EPOCH`."""
 
 
 class ControlLinks:
@@ -110,6 +119,7 @@ class ControlLinks:
         self._inbound: dict[Connection, Hello] = {}
         self._connection_of: dict[NodeId, Connection] = {}
         self._incarnations: dict[NodeId, bytes] = {}
+        self._newest_connection_numbers: dict[NodeId, int] = {}
         self._probing: dict[NodeId, None] = {}
         self._redial_backoff_ms = redial_backoff_ms
         self._redial_ms = NEVER_MS
@@ -167,16 +177,17 @@ class ControlLinks:
             self._links[node_id] = _Link(LinkId(f"{LINK_PREFIX}{node_id}"), host, port)
             self._by_link_id[self._links[node_id].link_id] = node_id
 
-    def send(self, to: NodeId, message: ControlMessage, correlation_id: int = 0) -> bool:
+    def send(self, to: NodeId, message: ControlMessage, correlation_id: int = 0, *, controller_epoch: int = NO_EPOCH) -> bool:
         """Sends a message on the outbound link, or else on the inbound connection. Returns False if neither is open."""
         link = self._links.get(to)
         if link is not None and link.open:
-            self._emit(SendOnLink(link.link_id, (encode_control(message, correlation_id=correlation_id),)))
+            frame = encode_control(message, correlation_id=correlation_id, controller_epoch=controller_epoch)
+            self._emit(SendOnLink(link.link_id, (frame,)))
             return True
         connection = self._connection_of.get(to)
         if connection is None:
             return False
-        self._write(connection, message, correlation_id)
+        self._write(connection, encode_control(message, correlation_id=correlation_id, controller_epoch=controller_epoch))
         return True
 
     def link_opened(self, link_id: LinkId, now_ms: int) -> None:
@@ -217,7 +228,7 @@ class ControlLinks:
 
     def link_frame(self, link_id: LinkId, frame: memoryview) -> Received | None:
         """Handles a frame on an outbound link. Returns the message, unless it belongs to the handshake."""
-        message, correlation_id = decode_control(frame)
+        message, correlation_id, controller_epoch = decode_control_with_epoch(frame)
         node_id = self._by_link_id.get(link_id)
         if node_id is None:
             if link_id in self._contacts:  # otherwise the contact is already identified, and this frame arrived before its link closed
@@ -225,19 +236,36 @@ class ControlLinks:
             return None
         if isinstance(message, Hello):
             self._check(message, node_id)
+            self._links[node_id].incarnation_id = message.incarnation_id
             return None
-        return Received(source=node_id, message=message, correlation_id=correlation_id)
+        return Received(
+            source=node_id,
+            message=message,
+            correlation_id=correlation_id,
+            incarnation_id=self._links[node_id].incarnation_id,
+            controller_epoch=controller_epoch,
+        )
 
     def connection_frame(self, connection: Connection, frame: memoryview) -> Received | None:
         """Handles a frame on an inbound connection. Returns the message, unless it is `Hello`."""
-        message, correlation_id = decode_control(frame)
+        message, correlation_id, controller_epoch = decode_control_with_epoch(frame)
         if isinstance(message, Hello):
             self._on_hello(connection, message)
             return None
         hello = self._inbound.get(connection)
         if hello is None:
             raise PeerError("a node sent a message before its Hello")
-        return Received(source=hello.node_id, message=message, correlation_id=correlation_id)
+        if isinstance(message, RegisterBroker):
+            self._reject_replaced_process(connection, hello)
+        # The connection of an exited process may have displaced this one, and closed since.
+        self._connection_of.setdefault(hello.node_id, connection)
+        return Received(
+            source=hello.node_id,
+            message=message,
+            correlation_id=correlation_id,
+            incarnation_id=hello.incarnation_id,
+            controller_epoch=controller_epoch,
+        )
 
     def connection_closed(self, connection: Connection) -> NodeId | None:
         """Handles a closed inbound connection. Returns the node that had opened it, unless that node has another one."""
@@ -309,10 +337,17 @@ class ControlLinks:
         self._learned(message.node_id)
 
     def _on_hello(self, connection: Connection, hello: Hello) -> None:
+        """Identifies an inbound connection, and reports a restart if the node has a new process.
+
+        Late or repeated copy: If a newer process of the node has connected since this connection was accepted, the connection is closed. So
+        the `Hello` of an exited process does not get its successor fenced. Another `Hello` of the same process is not a restart.
+        """
         if not self._admits(connection):
             raise PeerError(f"{connection.principal} is not authorized to act as node {hello.node_id}; add it to super.users")
         self._check(hello, None)
+        self._reject_replaced_process(connection, hello)
         node_id = hello.node_id
+        self._newest_connection_numbers[node_id] = max(connection.number, self._newest_connection_numbers.get(node_id, 0))
         self._inbound[connection] = hello
         self._connection_of[node_id] = connection
         before = self._incarnations.get(node_id)
@@ -321,7 +356,13 @@ class ControlLinks:
             self._emit(observed("peer-restarted", node=node_id))
             self._restarted(node_id, before)
         self._connected(node_id)
-        self._write(connection, self._hello, 0)
+        self._write(connection, encode_control(self._hello))
+
+    def _reject_replaced_process(self, connection: Connection, hello: Hello) -> None:
+        """Raises `PeerError`, which closes the connection, if another process has connected with the same node id since it was accepted."""
+        is_old_connection = connection.number < self._newest_connection_numbers.get(hello.node_id, 0)
+        if is_old_connection and hello.incarnation_id != self._incarnations[hello.node_id]:
+            raise PeerError(f"a newer process of node {hello.node_id} has connected")
 
     def _check(self, hello: Hello, expected: NodeId | None) -> None:
         if hello.cluster_id != self._hello.cluster_id:
@@ -333,9 +374,9 @@ class ControlLinks:
         if expected is not None and hello.node_id != expected:
             raise PeerError(f"node {hello.node_id} responded at the address of node {expected}")
 
-    def _write(self, connection: Connection, message: ControlMessage, correlation_id: int) -> None:
+    def _write(self, connection: Connection, frame: bytes) -> None:
         if not connection.closed:
-            connection.out.append(encode_control(message, correlation_id=correlation_id))
+            connection.out.append(frame)
             self._schedule_flush(connection)
 
 

@@ -3,6 +3,8 @@
 Invariants
 - `done` is called exactly once for every request, with the response or with None.
 - No two processes of a node use the same correlation ids, so a response to the previous process is ignored.
+- Each attempt has a new, higher correlation id, and only the response to the latest attempt counts. A rejection of an earlier attempt says
+  nothing about the outcome of the latest.
 - A request is retried after NOT_CONTROLLER. A `repeatable` request is also retried when the controller changes or the connection breaks.
   Any other request then fails with None.
 - While this broker is isolated from the controller, a `for_client` request fails at once, because the client can try another broker.
@@ -85,11 +87,7 @@ class ControllerChannel:
         if for_client and self.is_isolated:
             done(None)
             return
-        correlation_id = self._next_correlation_id
-        self._next_correlation_id += 1
-        pending = _Pending(request, done, deadline_ms, repeatable, for_client, is_timed)
-        self._pending[correlation_id] = pending
-        self._dispatch(correlation_id, pending)
+        self._dispatch(_Pending(request, done, deadline_ms, repeatable, for_client, is_timed))
 
     def controller_changed(self, controller: NodeId) -> None:
         """Sends the pending requests to the new controller, and fails those that were already sent and are not repeatable."""
@@ -100,7 +98,7 @@ class ControllerChannel:
             if pending.sent_to == controller:
                 continue
             if pending.sent_to == NO_NODE or pending.repeatable:
-                self._dispatch(correlation_id, pending)
+                self._retry(correlation_id)
             else:
                 self._finish(correlation_id, None)
 
@@ -115,7 +113,7 @@ class ControllerChannel:
         """Retries the requests that could not be sent for lack of a connection."""
         for correlation_id, pending in list(self._pending.items()):
             if pending.sent_to == NO_NODE and pending.retry_at_ms == NEVER_MS:
-                self._dispatch(correlation_id, pending)
+                self._retry(correlation_id)
 
     def connection_lost(self, node_id: NodeId, now_ms: int) -> None:
         """Retries or fails the requests that may have been lost with the connection to this node."""
@@ -129,7 +127,11 @@ class ControllerChannel:
                 self._finish(correlation_id, None)
 
     def reply(self, correlation_id: int, reply: ControlReply, now_ms: int) -> None:
-        """Handles a response. A response to a request that has already completed or timed out is ignored."""
+        """Handles a response. A response to a request that has already completed or timed out is ignored.
+
+        Late or repeated copy: Only the response to the latest attempt of a pending request counts, and only once. Correlation ids are not
+        reused, even after a restart. A slow heartbeat response grants a lease that starts when the heartbeat was sent.
+        """
         sent_ms = self._sent_ms.pop(correlation_id, None)
         if sent_ms is not None and reply.error != ErrorCode.NOT_CONTROLLER:
             self._on_round_trip(now_ms - sent_ms, now_ms)
@@ -148,14 +150,20 @@ class ControllerChannel:
             if now_ms >= pending.deadline_ms:
                 self._finish(correlation_id, None)
             elif now_ms >= pending.retry_at_ms:
-                self._dispatch(correlation_id, pending)
+                self._retry(correlation_id)
 
     def next_deadline_ms(self) -> int:
         if not self._pending:
             return NEVER_MS
         return min((min(p.deadline_ms, p.retry_at_ms) for p in self._pending.values()), default=NEVER_MS)
 
-    def _dispatch(self, correlation_id: int, pending: _Pending) -> None:
+    def _retry(self, correlation_id: int) -> None:
+        self._dispatch(self._pending.pop(correlation_id))
+
+    def _dispatch(self, pending: _Pending) -> None:
+        correlation_id = self._next_correlation_id
+        self._next_correlation_id += 1
+        self._pending[correlation_id] = pending
         pending.retry_at_ms = NEVER_MS
         sent = self._controller != NO_NODE and self._send(self._controller, correlation_id, pending.request)
         pending.sent_to = self._controller if sent else NO_NODE

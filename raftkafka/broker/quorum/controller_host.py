@@ -14,6 +14,8 @@ from raftkafka.base.errors import ApiError, DecodeError, ErrorCode
 from raftkafka.base.failures import Failures
 from raftkafka.broker.authorization.api_table import check_forwarded
 from raftkafka.broker.quorum.control_frames import NODE, ControlReply, ControlRequest, Forward, ForwardReply
+from raftkafka.broker.quorum.control_links import Received
+from raftkafka.broker.quorum.request_fence import RequestFence
 from raftkafka.broker.quorum.voter_changes import VoterChanges, VoterRequest
 from raftkafka.broker.quota.mutation_quota import Admitted, MutationQuota
 from raftkafka.controller.controller import QuorumController
@@ -63,16 +65,21 @@ class ControllerHost:
         self._mutations = mutations
         self._authorizer = authorizer
         self._raft = raft
+        self._fence = RequestFence()
 
-    def handle(self, request: ControlRequest, reply: Reply, now_ms: int, *, wall_offset_ms: int) -> None:
+    def handle(self, request: ControlRequest, reply: Reply, now_ms: int, *, wall_offset_ms: int, received: Received | None = None) -> None:
         """Processes a request. `reply` is called once, either now or when the resulting records are committed.
 
         During a leadership transfer, a forwarded request is returned to the broker with NOT_CONTROLLER. The broker retries on the next
         controller, so the client never sees that error. A node that has just lost the Raft leadership does the same for all requests, even
         before its controller is notified.
+
+        `received` describes a request from another node. If `request_fence` finds that it is late, the response is NOT_CONTROLLER too. A
+        sender that still waits for it then sends it again.
         """
+        is_late = received is not None and not self._fence.admit(received, epoch=self._raft.state.epoch)
         is_controller = self.controller.active and isinstance(self._raft.state.role, Leader)
-        if not is_controller or (isinstance(request, Forward) and self._raft.is_transferring_leadership):
+        if is_late or not is_controller or (isinstance(request, Forward) and self._raft.is_transferring_leadership):
             rejection = ApiError(ErrorCode.NOT_CONTROLLER, "this node is not the active controller")
             reply(ForwardReply(error=rejection.code) if isinstance(request, Forward) else error_reply(request, rejection))
         elif isinstance(request, Forward):
@@ -92,6 +99,14 @@ class ControllerHost:
         reply(ForwardReply(error=self._failures.contain(error, part="controller", api=forward.api_key, client=forward.client_id).code))
 
     def _forwarded(self, forward: Forward, reply: Reply, now_ms: int, wall_offset_ms: int) -> None:
+        """Processes an admin request that a broker has forwarded or made itself.
+
+        Late or repeated copy: `request_fence` rejects a copy from an earlier Raft epoch, or one that any later request of its broker has
+        overtaken, such as a heartbeat. Two windows remain, as in Apache Kafka, because an admin request does not name the state that it
+        expects. A request can take effect after its client has timed out. And a request that the broker resends after a lost response can
+        take effect twice, and overwrite what another client did in between. The same holds for the topics that a broker creates and the
+        voter changes that a controller requests on its own.
+        """
         version = forward.api_version
         api = APIS.get(forward.api_key)
         if api is None or not api.supports(version):

@@ -22,6 +22,8 @@ from raftkafka.protocol.api_keys import ApiKey
 
 SHARE_STATE_TOPIC = "__share_group_state"
 
+NO_EPOCH = -1
+"""The coordinator epoch of a request that carries none."""
 NO_START_OFFSET = -1
 """The group has not consumed the share-partition yet. Its first leader determines the start offset."""
 
@@ -82,6 +84,9 @@ class ShareStateRequest:
     start_offset: int = NO_START_OFFSET
     delivery_complete_count: int = -1
     state_batches: Sequence[StateBatch] = ()
+    share_coordinator_epoch: int = NO_EPOCH
+    group_coordinator_epoch: int = NO_EPOCH
+    """The leader epochs of the two coordinators when the request was sent. See `broker.coordinators.share_state_fence`."""
 
 
 @attrs.frozen(kw_only=True)

@@ -21,6 +21,7 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.scheduler import CooperativeScheduler
 from raftkafka.broker.coordinators.coordinator_log import ReplicaCoordinatorLog
 from raftkafka.broker.coordinators.end_offsets import EndOffsetServices, fetch_end_offsets
+from raftkafka.broker.coordinators.share_state_fence import group_partition, has_current_epochs, with_epochs
 from raftkafka.broker.effects import NodeEffect
 from raftkafka.broker.network.inter_broker_client import InterBrokerClient
 from raftkafka.broker.requests.auto_topic_creation import TopicCreationServices, create_topics
@@ -36,6 +37,9 @@ if TYPE_CHECKING:
 
 TIMEOUT_MS = 5_000
 """The timeout of a request to another broker. A crashed broker is detected much sooner."""
+COORDINATOR_CHANGED = ShareStateResult(
+    error_code=ErrorCode.NOT_COORDINATOR, error_message="The share coordinator or the group coordinator has changed."
+)
 
 
 class ShareServices(TopicCreationServices, EndOffsetServices, Protocol):
@@ -181,9 +185,25 @@ class ShareGroups:
         """Sends a share state request to the coordinators of the given partitions. See `coordinator.share_states`."""
         self._local.append(lambda instant: self._send_now(api, group_id, requests, on_result, instant))
 
+    def receive_state_requests(
+        self, api: StateApi, group_id: str, requests: ShareStateRequests, on_result: ResultsCallback, instant: Instant
+    ) -> None:
+        """Passes another broker's request to the share coordinator, apart from the partitions that `share_state_fence` rejects."""
+        image = self._services.image
+        current = {key: request for key, request in requests.items() if has_current_epochs(image, ShareKey(group_id, key), request)}
+
+        def on_current_results(results: Mapping[PartitionKey, ShareStateResult], later: Instant) -> None:
+            on_result({key: results.get(key, COORDINATOR_CHANGED) for key in requests}, later)
+
+        self.coordinator.handle_request(api, group_id, current, on_current_results, instant)
+
     def _send_now(self, api: StateApi, group_id: str, requests: ShareStateRequests, on_result: ResultsCallback, instant: Instant) -> None:
         if not self._partition_count():
             self._create_topic(api, group_id, requests, on_result, instant)
+            return
+        if api in (StateApi.INITIALIZE, StateApi.DELETE) and not self._coordinates(group_id):
+            # The request would carry the epoch of the next group coordinator, and could undo that coordinator's work.
+            on_result(dict.fromkeys(requests, COORDINATOR_CHANGED), instant)
             return
         topic = self._services.image.topics.by_name[SHARE_STATE_TOPIC]
         by_leader: dict[NodeId, list[PartitionKey]] = {}
@@ -199,6 +219,10 @@ class ShareGroups:
 
         for leader, keys in by_leader.items():
             self._send_to_node(leader, api, group_id, {key: requests[key] for key in keys}, collect, instant)
+
+    def _coordinates(self, group_id: str) -> bool:
+        partition = group_partition(self._services.image, group_id)
+        return partition is not None and partition.leader == self._services.node_id
 
     def _create_topic(
         self, api: StateApi, group_id: str, requests: ShareStateRequests, on_result: ResultsCallback, instant: Instant
@@ -239,7 +263,9 @@ class ShareGroups:
                 lost = dict.fromkeys(requests, _not_available("the share coordinator did not respond"))
                 self._local.append(partial(done, lost if response is None else {**lost, **results_in(response)}))
 
-            self._peers.send(leader, api, request_of(api, group_id, requests), on_response, deadline_ms=instant.now_ms + TIMEOUT_MS)
+            image = self._services.image
+            fenced = {key: with_epochs(image, ShareKey(group_id, key), request) for key, request in requests.items()}
+            self._peers.send(leader, api, request_of(api, group_id, fenced), on_response, deadline_ms=instant.now_ms + TIMEOUT_MS)
 
     # --- end offset requests
 

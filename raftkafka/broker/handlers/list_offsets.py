@@ -36,7 +36,10 @@ _FIRST_VERSION_OF = {MAX_TIMESTAMP: 7, EARLIEST_LOCAL: 8, LATEST_TIERED: 9, EARL
 
 
 def handle(services: Services, request: ListOffsetsRequest, context: RequestContext, respond: Respond) -> None:
-    """Responds with a result for each partition."""
+    """Responds with a result for each partition.
+
+    Late or repeated copy: A group coordinator sends this request to compute the lag of a share group. It changes nothing.
+    """
     topics = []
     for topic in request.topics:
         seen: dict[int, int] = {}

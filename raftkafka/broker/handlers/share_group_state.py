@@ -25,7 +25,13 @@ API_KEYS = tuple(StateApi)
 
 
 def handle(services: Services, request: Any, context: RequestContext, respond: Respond) -> None:
-    """Responds with a result for each share-partition."""
+    """Responds with a result for each share-partition.
+
+    Late or repeated copy: A summary changes nothing. A read or write from an older leader epoch is rejected, and a read from the current
+    one changes nothing. An initialization, write or deletion is rejected if a coordinator has changed since it was sent
+    (`share_state_fence`), or if its sender has used a newer link (`PeerLinks`). One window remains, as in Apache Kafka. A group that is
+    deleted and created again reuses state epochs, so it can accept a write that the current partition leader made for the old group.
+    """
     require_share_groups(services)
     api = StateApi(context.api_key)
     try:
@@ -36,7 +42,7 @@ def handle(services: Services, request: Any, context: RequestContext, respond: R
     def on_response(results: Mapping[PartitionKey, ShareStateResult], _: Instant) -> None:
         respond(response_of(api, results))
 
-    services.share.coordinator.handle_request(api, request.group_id, requests, respond.later(on_response), context.instant)
+    services.share.receive_state_requests(api, request.group_id, requests, respond.later(on_response), context.instant)
 
 
 def error_response(request: Any, error: ApiError, version: int) -> Any:

@@ -30,6 +30,9 @@ from raftkafka.protocol.registry import APIS
 LINK_PREFIX = "peer/"
 CLIENT_PREFIX = "raftkafka/peer/"
 """The prefix of a link's client id. It is followed by the node id, the incarnation id and the link's sequence number."""
+MAX_CLIENT_ID_LENGTH = 100
+MAX_PROCESSES = 1_000
+"""The number of broker processes whose newest link is remembered. The one that has been silent for the longest time is forgotten first."""
 
 Done = Callable[[Any | None], None]
 
@@ -118,7 +121,11 @@ class InterBrokerClient:
         link.pending.clear()
 
     def link_frame(self, link_id: LinkId, frame: memoryview) -> None:
-        """Decodes a response and passes it to its request's callback."""
+        """Decodes a response and passes it to its request's callback.
+
+        Late or repeated copy: A response counts only on the link of its request, and only once. A request that times out closes that link,
+        and correlation ids continue on the next one.
+        """
         link = self._links[_node_of(link_id)]
         correlation_id = int.from_bytes(frame[:4], "big")
         pending = link.pending.pop(correlation_id, None)
@@ -175,17 +182,20 @@ class PeerLinks:
     """
 
     def __init__(self) -> None:
-        self._newest: dict[str, tuple[int, Connection]] = {}
+        self._newest: dict[str, int] = {}
 
     def seen(self, connection: Connection, client_id: str) -> None:
-        """Records a request on a link. Raises `PeerError`, which closes the connection, if the same process has opened a newer link."""
+        """Records a request on a link. Raises `PeerError`, which closes the connection, if the same process has opened a newer link.
+
+        The newer link may have closed since.
+        """
         process, _, number = client_id.rpartition("/")
-        if not number.isdecimal() or len(number) > 18:
+        if not number.isdecimal() or len(client_id) > MAX_CLIENT_ID_LENGTH:
             return
-        newest = self._newest.get(process)
-        if newest is not None and newest[0] > int(number):
+        if self._newest.get(process, 0) > int(number):
             raise PeerError("the sending broker has opened a newer link")
         connection.is_peer = True
-        if newest is None or newest[1] is not connection:
-            self._newest = {name: each for name, each in self._newest.items() if not each[1].closed and each[1] is not connection}
-            self._newest[process] = (int(number), connection)
+        self._newest.pop(process, None)
+        self._newest[process] = int(number)
+        if len(self._newest) > MAX_PROCESSES:
+            del self._newest[next(iter(self._newest))]

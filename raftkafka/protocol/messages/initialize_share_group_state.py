@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.protocol.messages.write_share_group_state import WriteStateResult
-from raftkafka.protocol.schema import INT32, INT64, STRING, UUID, array, field, message, struct
+from raftkafka.protocol.schema import FIRST_OWN_TAG, INT32, INT64, STRING, UUID, array, field, message, struct
 
 
 @struct
@@ -11,6 +11,9 @@ class PartitionData:
     partition: int = field(INT32, "0+")
     state_epoch: int = field(INT32, "0+")
     start_offset: int = field(INT64, "0+")
+    # Apache Kafka does not have these two fields. See `broker.coordinators.share_state_fence`.
+    share_coordinator_epoch: int = field(INT32, "0+", tag=FIRST_OWN_TAG, default=-1)
+    group_coordinator_epoch: int = field(INT32, "0+", tag=FIRST_OWN_TAG + 1, default=-1)
 
 
 @struct

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from raftkafka.protocol.messages.read_share_group_state import StateBatch
-from raftkafka.protocol.schema import INT16, INT32, INT64, STRING, UUID, array, field, message, struct
+from raftkafka.protocol.schema import FIRST_OWN_TAG, INT16, INT32, INT64, STRING, UUID, array, field, message, struct
 
 
 @struct
@@ -14,6 +14,8 @@ class PartitionData:
     start_offset: int = field(INT64, "0+")
     delivery_complete_count: int = field(INT32, "1+", default=-1)
     state_batches: list[StateBatch] = field(array(StateBatch), "0+")
+    # Apache Kafka does not have this field. See `broker.coordinators.share_state_fence`.
+    share_coordinator_epoch: int = field(INT32, "0+", tag=FIRST_OWN_TAG, default=-1)
 
 
 @struct

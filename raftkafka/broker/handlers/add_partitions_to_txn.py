@@ -53,6 +53,13 @@ def handle(services: Services, request: AddPartitionsToTxnRequest, context: Requ
 def _handle_many(
     services: Services, transactions: Sequence[AddPartitionsToTxnTransaction], context: RequestContext, respond: Respond
 ) -> None:
+    """Handles the request of a partition leader or a group coordinator.
+
+    Late or repeated copy: A verification changes nothing. A broker adds partitions only for transaction version 2, where the end of a
+    transaction bumps the producer epoch, so a copy cannot reopen it or join the next one. Within its own transaction a copy adds a
+    partition once, which at most costs a marker. A late response admits no batch if a marker was written or the leader epoch has changed
+    since the request (`replication.transactional_produce`).
+    """
     results: dict[int, AddPartitionsToTxnResult] = {}
 
     def send_response(index: int, topics: list[AddPartitionsToTxnTopicResult]) -> None:

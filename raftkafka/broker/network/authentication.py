@@ -119,7 +119,10 @@ class Authenticator:
             raise PeerError(f"the client sent API {key} before authenticating; set security.protocol=SASL_PLAINTEXT or SASL_SSL")
 
     def take(self, connection: Connection, sasl: SaslState, frame: memoryview, now_ms: int, wall_ms: int) -> bool:
-        """Processes a frame if it is part of the SASL exchange, and returns whether it was. Raises `DecodeError` or `PeerError`."""
+        """Processes a frame if it is part of the SASL exchange, and returns whether it was. Raises `DecodeError` or `PeerError`.
+
+        Late or repeated copy: A node authenticates each link anew, and an exchange affects only its own connection.
+        """
         self.check(sasl, frame)
         if connection in self._deferrals:
             raise PeerError("the client sent a request before the response to its SaslAuthenticate request")

@@ -65,7 +65,11 @@ class ListOffsetsClient:
                 continue
             latest = max(known)
             found = await self._request_until_success(topic_partition, MAX_TIMESTAMP)
-            if found[0] != latest or found not in times:
+            found_timestamp, found_offset = found
+            first_offset, _ = log[0]
+            # Apache Kafka too looks at whole segments here, including their records below the log start offset.
+            is_deleted_record = 0 <= found_offset < first_offset and found_timestamp >= latest
+            if not is_deleted_record and (found_timestamp != latest or found not in times):
                 self._problem(f"{partition_name(topic_partition)}: the max timestamp is {latest}, but ListOffsets returned {found}")
             for time in [latest, latest + 1, *(rng.choice(known) + rng.randrange(2) for _ in range(FINAL_LOOKUP_COUNT))]:
                 right = next((each for each in times if each[0] >= time), NOT_FOUND)

@@ -1,5 +1,5 @@
 # The entry point for everyday tasks. `make help` lists the targets, and README.md has examples.
-# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY CONFIG SEEDS FAIL_ON SCENARIO PYTHON TRACE ALL.
+# Variables: NODES PORT CONSOLE ADVERTISE SECURE ONLY NAME NODE ROLES THROTTLE KEEP_DATA KILL FORCE A B ONE_WAY DELAY SEED COUNT PROFILE BREAK PLAN HTML TIME FAULTS SUT SVG WATCH EXECUTE LESSON SITE AGAINST ROUNDS RAFTKAFKA_INSTALLER RUN VERIFY CONFIG SEEDS FAIL_ON SCENARIO PYTHON TRACE ALL MINUTES PAIRS.
 
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
@@ -144,7 +144,7 @@ balance: $(VENV)/.runtime ## show broker load and planned moves | WATCH=1 (secon
 SIM_CHOICE = $(call option,PROFILE,--profile) $(call option,BREAK,--break)
 SIM_SEED = $(call option,SEED,--seed)
 
-.PHONY: sim sim-many sim-coverage sim-shrink soak
+.PHONY: sim sim-many sim-search sim-coverage sim-shrink soak
 sim: $(VENV)/.runtime ## run one simulation and print a summary | SEED=7 PROFILE=name BREAK=rule,rule PLAN=file | TRACE=1 (print the whole trace) | HTML=page.html HISTORY=file
 	@$(RUN) sim $(SIM_SEED) $(SIM_CHOICE) $(call option,PLAN,--plan) $(call option,HISTORY,--history) \
 		$(or $(call option,HTML,--html),--summary) $(call lenient_flag,TRACE,--trace)
@@ -152,14 +152,18 @@ sim: $(VENV)/.runtime ## run one simulation and print a summary | SEED=7 PROFILE
 sim-many: $(VENV)/.runtime ## run many seeds in parallel until one fails | COUNT=500 PROFILE=all BREAK=rule
 	@$(RUN) sim-many $(SIM_SEED) $(SIM_CHOICE) --count $(call setting,COUNT,100)
 
+sim-search: $(VENV)/.runtime ## search random combinations of workloads and faults | MINUTES=5 (of CPU time) SEED=1 BREAK=rule | PAIRS=file (list the pairs that never met)
+	@$(RUN) sim-search $(SIM_SEED) $(call option,BREAK,--break) $(call option,MINUTES,--minutes) $(call option,PAIRS,--pairs)
+
 sim-coverage: $(VENV)/.dev ## report the code that simulations never reach | SEED=1 COUNT=100 PROFILE=all
 	@$(RUN) sim-coverage $(SIM_SEED) $(call option,PROFILE,--profile) $(call option,COUNT,--count)
 
 sim-shrink: $(VENV)/.runtime ## shrink a failing simulation to a smaller fault plan | SEED=7 PROFILE=name BREAK=rule
 	@$(RUN) sim-shrink $(SIM_SEED) $(SIM_CHOICE) $(call option,PLAN,--plan)
 
-soak: $(VENV)/.dev ## run many seeds of all profiles and summarize them | COUNT=2000 FRESH=1 (start at a random seed)
+soak: $(VENV)/.dev ## run many seeds of all profiles and summarize them | COUNT=2000 FRESH=1 (start at a random seed) | MINUTES=30 (CPU time for the general search)
 	@$(RUN) sim-many $(SIM_SEED) --profile all --count $(call setting,COUNT,2000) $(call flag,FRESH,--fresh) --keep-going
+	@$(RUN) sim-search --minutes $(call setting,MINUTES,30) --keep-going
 	@SOAK=1 $(PY) -m pytest -o faulthandler_timeout=0 tests/simulation/test_counterexamples.py -k within_two_hundred_seeds
 	@SOAK=1 $(PY) -m pytest -o faulthandler_timeout=0 tests/labs/test_grader.py -k reference
 

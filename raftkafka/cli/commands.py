@@ -20,7 +20,7 @@ from raftkafka.cli.generate_commands import generate
 from raftkafka.cli.help_sections import SectionedGroup
 from raftkafka.cli.lab_commands import lab_group
 from raftkafka.cli.rules import rules
-from raftkafka.cli.sim_commands import profiles, sim, sim_coverage, sim_many, sim_shrink, sim_speed
+from raftkafka.cli.sim_commands import profiles, sim, sim_coverage, sim_many, sim_search, sim_shrink, sim_speed
 from raftkafka.cli.teaching_commands import learn, site
 from raftkafka.cluster.output_files import writable_file
 from raftkafka.tools.registry import TOOLS
@@ -30,7 +30,7 @@ CONTEXT = {"help_option_names": ["-h", "--help"]}
 SECTIONS = {
     "Run a cluster": ("cluster", "broker", "console", "balance"),
     "Learn": ("learn", "lab", "rules", "site"),
-    "Simulate": ("sim", "sim-many", "sim-shrink", "sim-coverage", "sim-speed", "profiles"),
+    "Simulate": ("sim", "sim-many", "sim-search", "sim-shrink", "sim-coverage", "sim-speed", "profiles"),
     "Test and measure": ("chaos", "check", "bench"),
     "Configure and integrate": ("config", "apis", "generate"),
 }
@@ -160,6 +160,7 @@ commands.add_command(profiles)
 commands.add_command(sim)
 commands.add_command(sim_coverage)
 commands.add_command(sim_many)
+commands.add_command(sim_search)
 commands.add_command(sim_shrink)
 commands.add_command(sim_speed)
 for elastic in (scale_out, scale_in, wipe, roll, secure):

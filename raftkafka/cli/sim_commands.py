@@ -1,4 +1,4 @@
-"""The simulator's commands: run one seed, run many seeds, shrink a failure, and measure coverage and speed."""
+"""The simulator's commands: run one seed, run many seeds, search, shrink a failure, and measure coverage and speed."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from raftkafka.cluster.output_files import writable_file
 from raftkafka.operating_system import usable_cpu_count
 
 EXIT_CODES = "Exit codes: 0 success, 1 invariant violation, 2 bad input."
+MAX_SEARCH_MINUTES = 1_000_000
 
 seed_option = click.option("--seed", type=int, help="The random seed. The same seed and profile always give the same run. Default: 1.")
 profile_option = click.option(
@@ -103,7 +104,7 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
     from raftkafka.cli.sim_many import SeedBatch, run_many
 
     if fresh:
-        seed = random.SystemRandom().randrange(1, 1_000_000_000)
+        seed = _fresh_seed()
         click.echo(f"starting at seed {seed}")
     batch = SeedBatch(
         first_seed=seed,
@@ -114,6 +115,55 @@ def sim_many(seed: int, fresh: bool, count: int, profile_name: str | None, broke
         processes=processes or usable_cpu_count(),
     )
     sys.exit(run_many(batch))
+
+
+@click.command("sim-search", epilog=EXIT_CODES)
+@click.option(
+    "--minutes",
+    type=click.FloatRange(min=0, max=MAX_SEARCH_MINUTES, min_open=True),
+    default=5,
+    show_default=True,
+    help="The CPU time to spend, summed over all processes.",
+)
+@click.option("--seed", type=int, help="The first seed. Default: a random one.")
+@break_option
+@click.option("--keep-going", is_flag=True, help="Spend all the time and report every failure.")
+@click.option(
+    "--pairs",
+    "pairs_file",
+    type=click.Path(path_type=Path),
+    callback=writable_file,
+    help="Write every pair that never met to this file.",
+)
+@click.option("--exclusions", is_flag=True, help="List the combinations that the search avoids, with the reasons, and exit.")
+@processes_option
+def sim_search(
+    minutes: float, seed: int | None, broken: str, keep_going: bool, pairs_file: Path | None, exclusions: bool, processes: int | None
+) -> None:
+    """Search for bugs in random combinations of workloads and faults.
+
+    Each seed combines workloads, cluster conditions, faults and held messages. The search ends at the first failure or when its time is
+    spent, and reports the pairs that never met.
+    """
+    from raftkafka.cli.sim_input import rules_of
+    from raftkafka.cli.sim_search import SearchOptions, print_exclusions, search
+
+    if exclusions:
+        print_exclusions()
+        return
+    options = SearchOptions(
+        first_seed=_fresh_seed() if seed is None else seed,
+        cpu_minutes=minutes,
+        broken_rules=rules_of(broken),
+        keep_going=keep_going,
+        pairs_file=pairs_file,
+        processes=processes or usable_cpu_count(),
+    )
+    sys.exit(search(options))
+
+
+def _fresh_seed() -> int:
+    return random.SystemRandom().randrange(1, 1_000_000_000)
 
 
 @click.command("sim-coverage", epilog=EXIT_CODES)

@@ -34,6 +34,15 @@ class RunInput:
     plan: FaultPlan | None = None
     ignored_invariants: tuple[str, ...] = ()
 
+    def without_search(self) -> RunInput:
+        """Returns the same run as changes to the default profile, if it is a seed of the search.
+
+        A plan file of that form keeps its meaning when the search's tables get new rows.
+        """
+        if not profile_of(self.profile_name).is_search:
+            return self
+        return attrs.evolve(self, profile_name=DEFAULT, profile=self.profile.drawn(self.seed))
+
     def script(self, plan: FaultPlan, profile: Profile) -> Script:
         """Returns a script that reproduces this run with the given fault plan and profile."""
         return Script(
@@ -80,6 +89,10 @@ def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_f
     profile = profile_of(name)
     if script is None:
         return RunInput(seed=DEFAULT_SEED if seed is None else seed, profile_name=name, profile=profile, broken_rules=rules_of(broken))
+    if seed is None:
+        seed = DEFAULT_SEED if script.seed is None else script.seed
+    if profile.is_search:
+        profile = profile.drawn(seed)  # The plan's settings must override those of the swarm.
     try:
         profile = with_settings(profile, script.settings)
         # This only checks the broker configs, so that a mistake in them is not reported as a failed run.
@@ -90,9 +103,8 @@ def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_f
     for fault in script.plan.faults:
         if not set(fault.machines) <= set(machines):
             raise click.UsageError(f"{plan_file}: '{fault}' names a machine that this run lacks. Its machines are {', '.join(machines)}.")
-    chosen = seed if seed is not None else script.seed
     return RunInput(
-        seed=DEFAULT_SEED if chosen is None else chosen,
+        seed=seed,
         profile_name=name,
         profile=profile,
         broken_rules=rules_of(broken or ",".join(script.broken_rules)),
@@ -110,12 +122,15 @@ def profile_of(name: str) -> Profile:
 
 
 def profiles_of(name: str | None) -> list[tuple[str, Profile]]:
-    """Returns the profiles to rotate through: the named one, or for `all` every profile that is not expected to fail."""
+    """Returns the profiles to rotate through: the named one, or for `all` every profile that is not expected to fail.
+
+    `all` leaves out the search, which has its own command.
+    """
     if name not in (ALL_PROFILES, ALL_PROFILES + MIXED):
         return [(name or DEFAULT, profile_of(name or DEFAULT))]
     ending = "" if name == ALL_PROFILES else MIXED
     profiles = [(each + ending, profile_of(each + ending)) for each in profile_names()]
-    return [(each, profile) for each, profile in profiles if not profile.must_fail]
+    return [(each, profile) for each, profile in profiles if not profile.must_fail and not profile.is_search]
 
 
 def rules_of(names: str) -> tuple[Rule, ...]:

@@ -1,12 +1,13 @@
 """Runs simulations in worker processes, one per core. Jobs and reports are immutable values.
 
-Invariant: a report depends only on its job, not on the process that ran it or on when it finished.
+Invariant: apart from `cpu_s`, a report depends only on its job, not on the process that ran it or on when it finished.
 """
 
 from __future__ import annotations
 
 import gc
 import multiprocessing
+import time
 import traceback
 from collections import Counter, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -20,6 +21,7 @@ from raftkafka.operating_system import is_linux
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
+from raftkafka.simulation.search.pairs import Meetings
 from raftkafka.simulation.shrink import Case, Failure, failure_of, first_failure
 
 GARBAGE_OBJECTS = 200_000
@@ -46,15 +48,19 @@ class Report:
     events: int = 0
     acknowledged: int = 0
     faults: Mapping[str, int] = attrs.field(factory=dict)
+    meetings: Meetings = attrs.field(factory=Meetings)
+    cpu_s: float = attrs.field(default=0.0, eq=False)
 
 
 def run_job(job: Job) -> Report:
     """Runs a job in the current process."""
+    began_s = time.process_time()
     try:
         result = run_seed(job.seed, profile=job.profile, plan=job.plan, broken_rules=job.broken_rules)
     except Exception as error:  # An exception is reported with its seed, like an invariant violation.
         details = f"{error}\n{traceback.format_exc()}"
-        return Report(job=job, failure=Failure(invariant=f"no exception: {type(error).__name__}", text=details))
+        failure = Failure(invariant=f"no exception: {type(error).__name__}", text=details)
+        return Report(job=job, failure=failure, cpu_s=time.process_time() - began_s)
     return Report(
         job=job,
         failure=first_failure(result),
@@ -62,6 +68,8 @@ def run_job(job: Job) -> Report:
         events=result.events,
         acknowledged=result.acknowledged,
         faults=Counter(fault.kind for fault in result.plan.faults),
+        meetings=result.meetings,
+        cpu_s=time.process_time() - began_s,
     )
 
 

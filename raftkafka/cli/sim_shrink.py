@@ -23,6 +23,7 @@ def shrink_seed(given: RunInput, *, max_tries: int, processes: int, output: Path
     if plan is None:
         plan = run(given).plan
     print(f"seed {given.seed}, profile {given.profile_name}: {len(plan.faults)} faults, {given.profile.duration_ms / 1000:g} s")
+    given = given.without_search()
     with Workers(processes) as workers:
         try:
             shrunk = shrink(

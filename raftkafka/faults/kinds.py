@@ -104,11 +104,14 @@ _STALL = _ms(700, 700, 850, 950, 1_050, 1_200, 1_600, 2_500, 3_200)
 """The choices are close to the default broker session timeout (1 s) and to the one that most profiles use (3 s)."""
 _LEADER_ROLES = (ALL, ALL, "leader", "group-coordinator", "transaction-coordinator", "leader:__share_group_state")
 """`all` is more frequent, because it is sure to include the partitions that the clients use at that moment."""
+_RELEASE_DELAY = Amount("ms", 0, (0, 2, 20, 100, 400))
+"""The time from the event that a hold waits for to the release of its messages."""
 
 _cluster_wide = partial(Kind, target=ALL, is_cluster_wide=True)
 _on_link = partial(Kind, has_peer=True, min_nodes=2)
 _on_partitions = partial(Kind, target="leader", min_nodes=2, roles=_LEADER_ROLES)
 _on_instance = partial(Kind, only=Runtime.APPLICATION, duration_s=(0.5, 2), options=("at",))
+_holding = partial(Kind, only=_SIMULATOR, amount=_RELEASE_DELAY, options=("message", "until", "reset"))
 _refusal = partial(Kind, only=_SIMULATOR, amount=_PORT, min_nodes=2, is_lasting=True)
 
 SECTIONS: Mapping[str, Mapping[str, Kind]] = {
@@ -223,6 +226,10 @@ SECTIONS: Mapping[str, Mapping[str, Kind]] = {
         "refuse-out": _refusal("reset and refuse the connections from a node to all other nodes"),
         "refuse-node": _refusal("reset and refuse the connections between a node and all other nodes"),
     },
+    "Late messages": {
+        "hold-inbound": _holding("hold back a message on its way to a node, and deliver it this long after an event"),
+        "hold-outbound": _holding("hold back a message that a node has sent, and deliver it this long after an event"),
+    },
     "Between clients and brokers": {
         "isolate-client": _cluster_wide("hold back the traffic of one client; the amount 4 means c4", only=_SIMULATOR, amount=_SELECTOR),
         "isolate-clients": Kind("drop the traffic between a broker and all clients", "leader", (3, 8), only=_REAL, needs=_FILE),
@@ -248,7 +255,18 @@ MOMENTS = {
     "rebalance": "during a rebalance",
 }
 """The values of the option `at`, which aims a fault at a step of an instance's work."""
+RELEASE_EVENTS = {
+    "leader-change": "the node has gained or lost the leadership of a partition or of the quorum",
+    "leader-return": "the node has lost a leadership and regained it",
+    "controller-change": "a controller has become active",
+    "isr-change": "a leader has changed an ISR",
+    "unfencing": "the controller has unfenced the node",
+    "restart": "a new process of the node has registered",
+    "disconnect": "the sender has closed the connection, for example after a request timeout",
+}
+"""The values of the option `until`, which names the event after which held messages are released."""
 
+HOLDS = ("hold-inbound", "hold-outbound")
 NETWORK_PARTITIONS = (
     *("isolate", "isolate-in", "isolate-out", "isolate-leader", "isolate-controller", "cut", "cut-one-way", "one-way", "minority"),
     *("halves", "bridge", "ring", "partition"),

@@ -5,6 +5,7 @@
     kill leader:orders:0
     slow-network n1 n2+n3 50 ms
     inject-error all api=Fetch error=NOT_LEADER_OR_FOLLOWER times=3
+    hold-inbound n2 20 ms message=WriteTxnMarkersRequest until=leader-return
 
 Invariant: `parse_fault(str(fault)) == fault`.
 """
@@ -17,7 +18,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.faults.kinds import ALL, KINDS, MOMENTS, InvalidFault, Kind, Runtime, kind_named, kinds_of
+from raftkafka.faults.kinds import ALL, HOLDS, KINDS, MOMENTS, RELEASE_EVENTS, InvalidFault, Kind, Runtime, kind_named, kinds_of
 
 MAX_TEXT_LENGTH = 1_000
 MAX_NODE_ID = 25
@@ -67,6 +68,18 @@ class Requests:
 
 
 @attrs.frozen(kw_only=True)
+class HoldOptions:
+    """Which messages a hold takes, and what releases them."""
+
+    message: str | None = None
+    """One of `message_types.MESSAGE_TYPES`. By default, the simulator picks a type that the node has exchanged recently."""
+    until: str | None = None
+    """One of `RELEASE_EVENTS`. If that event does not happen, or none is named, the end of the fault releases the messages."""
+    reset: bool = False
+    """Whether the sender's connection is reset at once, so that the sender gives up without waiting for its timeout."""
+
+
+@attrs.frozen(kw_only=True)
 class Fault:
     """One fault. An empty `peer` means all other nodes, or any other node where the kind needs only one."""
 
@@ -75,14 +88,14 @@ class Fault:
     peer: str = ""
     amount: int | None = None
     requests: Requests = Requests()
+    hold: HoldOptions = HoldOptions()
     setting: str = ""
     """The `key=value` of a `set` fault."""
 
     def __str__(self) -> str:
         kind = KINDS[self.kind]
         amount = [] if self.amount is None or kind.amount is None else [str(self.amount), kind.amount.unit]
-        given = attrs.asdict(self.requests, filter=lambda field, value: value != field.default)
-        options = [f"{key}={str(value).lower() if isinstance(value, bool) else value}" for key, value in given.items()]
+        options = [*option_words(self.requests), *option_words(self.hold)]
         return " ".join(filter(None, [self.kind, self.target, self.peer, *amount, *options, self.setting]))
 
     @property
@@ -103,6 +116,12 @@ def parse_fault(text: str, runtime: Runtime = Runtime.REAL) -> Fault:
         return _parse_arguments(name, words, runtime)
     except InvalidFault as error:
         raise type(error)(f"{text.strip()!r}: {error}") from None
+
+
+def option_words(options: Requests | HoldOptions) -> list[str]:
+    """Returns `KEY=VALUE` for each option that differs from its default."""
+    given = attrs.asdict(options, filter=lambda field, value: value != field.default)
+    return [f"{key}={str(value).lower() if isinstance(value, bool) else value}" for key, value in given.items()]
 
 
 def node_ids_in(target: str) -> tuple[int, ...]:
@@ -150,8 +169,11 @@ def _parse_arguments(name: str, words: list[str], runtime: Runtime) -> Fault:
         raise InvalidFault(f"the target of {name} must be all.")
     if both := set(node_ids_in(target)) & set(node_ids_in(peer)):
         raise InvalidTarget(f"node {min(both)} is on both sides.")
-    requests = _parse_options(name, [word for word in words if _OPTION.fullmatch(word)])
-    return Fault(kind=name, target=target, peer=peer, amount=amount, requests=requests, setting=setting)
+    options = _checked_options(name, [word for word in words if _OPTION.fullmatch(word)])
+    fault = Fault(kind=name, target=target, peer=peer, amount=amount, setting=setting)
+    if name in HOLDS:
+        return attrs.evolve(fault, hold=_parse_hold_options(options))
+    return attrs.evolve(fault, requests=_parse_request_options(options))
 
 
 def _take_amount(words: list[str], kind: Kind, runtime: Runtime) -> int | None:
@@ -189,13 +211,31 @@ def _checked_instance(word: str) -> str:
     return word
 
 
-def _parse_options(name: str, words: Sequence[str]) -> Requests:
+def _checked_options(name: str, words: Sequence[str]) -> dict[str, str]:
     options = dict(word.split("=", 1) for word in words)
     allowed = KINDS[name].options
     for key in options:
         if key not in allowed:
             hint = f" Its options are: {', '.join(allowed)}." if allowed else ""
             raise InvalidFault(f"{name} has no option {key}.{hint}")
+    return options
+
+
+def _parse_hold_options(options: Mapping[str, str]) -> HoldOptions:
+    from raftkafka.faults.message_types import message_type_named  # It loads the protocols, which most commands do not need.
+
+    if "until" in options and options["until"] not in RELEASE_EVENTS:
+        raise InvalidFault(f"until must be one of: {', '.join(RELEASE_EVENTS)}.")
+    if options.get("reset", "true") not in ("true", "false"):
+        raise InvalidFault("reset must be true or false.")
+    return HoldOptions(
+        message=message_type_named(options["message"]) if "message" in options else None,
+        until=options.get("until"),
+        reset=options.get("reset") == "true",
+    )
+
+
+def _parse_request_options(options: Mapping[str, str]) -> Requests:
     if "api" in options:
         api_key_of(options["api"])
     if "error" in options:

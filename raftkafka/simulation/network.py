@@ -5,6 +5,7 @@ It models these properties of TCP:
 - When a process exits, its connections are closed. When a machine loses power, its peers are not notified.
 - A network partition (`cut`) holds bytes back. When it heals, they are delivered or the connection is reset. After a clog they are always
   delivered.
+- A hold (`holds.py`) delays the rest of one direction of a connection, from a chosen message on.
 - If a client stops reading (`stop_reading`), data builds up in the server's buffers. When these are full, the server stops reading from
   that client.
 
@@ -17,7 +18,7 @@ Invariants
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import permutations
 from math import log
@@ -27,6 +28,7 @@ import attrs
 
 from raftkafka.base.texts import phrase
 from raftkafka.simulation.events import US_PER_MS, Event, EventHeap
+from raftkafka.simulation.holds import Envelope, Holds
 from raftkafka.simulation.trace import Trace
 
 
@@ -113,6 +115,9 @@ class Network:
 
     def __init__(self, heap: EventHeap, trace: Trace, rng: random.Random, settings: NetworkSettings) -> None:
         self.settings = settings
+        self.holds = Holds()
+        self.read_envelopes: Callable[[Side, bytes], Sequence[Envelope]] | None = None
+        """Describes the messages of each write. Without it, no hold can take a message from a connection."""
         self._heap = heap
         self._trace = trace
         self._rng = rng
@@ -145,7 +150,9 @@ class Network:
     def send(self, side: Side, data: bytes) -> None:
         """Sends frames. Does nothing if this end is closed."""
         if side.open:
-            self._put(side, data)
+            envelopes = () if self.read_envelopes is None else self.read_envelopes(side, data)
+            if not (self.holds.active and self.holds.intercept(side, envelopes, partial(self._put, side, data))):
+                self._put(side, data)
 
     def close(self, side: Side) -> None:
         """Closes this end. The peer is notified after it has received all earlier data."""
@@ -154,7 +161,8 @@ class Network:
             self.reset(side)  # closing with unread data resets the connection
         elif side.open:
             self._forget(side)
-            self._put(side, None)
+            if not self.holds.intercept_close(side, partial(self._put, side, None)):
+                self._put(side, None)
 
     def stop_reading(self, side: Side) -> None:
         """Buffers all data that arrives at this end from now on."""
@@ -177,6 +185,13 @@ class Network:
             end._held.clear()
             self._heap.after(self._delay_us(end.peer_machine, end.machine), lambda end=end: self._end(end))  # type: ignore[misc]
 
+    def reset_one_end(self, side: Side) -> None:
+        """Resets a connection only at this end, as a proxy can. The peer still gets what this end has sent, and then sees it close."""
+        if side.open:
+            self.close(side)
+            if side.receiver is not None:
+                side.receiver.closed(side)
+
     def process_ended(self, machine: str) -> None:
         """Closes the connections of a process that has exited, as the kernel does."""
         for side in self._sides_of(machine):
@@ -187,8 +202,14 @@ class Network:
         for side in self._sides_of(machine):
             self._forget(side)
 
-    def send_datagram(self, source: str, target: str, arrive: Callable[[], None], *, in_order: bool) -> None:
+    def send_datagram(self, source: str, target: str, arrive: Callable[[], None], *, in_order: bool, message_type: str) -> None:
         """Sends one message without a connection, as the nodes of the course projects do. A network partition loses it."""
+        transmit = partial(self._put_datagram, source, target, arrive, in_order=in_order)
+        stream = (source, target) if in_order else transmit
+        if not (self.holds.active and self.holds.intercept(stream, [Envelope(source, target, message_type)], transmit)):
+            transmit()
+
+    def _put_datagram(self, source: str, target: str, arrive: Callable[[], None], *, in_order: bool) -> None:
         arrives_us = self._heap.now_us + self._delay_us(source, target)
         if in_order:
             arrives_us = self._datagram_arrivals_us[source, target] = max(arrives_us, self._datagram_arrivals_us.get((source, target), 0))
@@ -226,6 +247,7 @@ class Network:
         self._extra_delay_us.clear()
         self._refusals.clear()
         self._drops.clear()
+        self.holds.release_all()
         self.lengthen_tail(0)
 
     def lengthen_tail(self, tail_us: int) -> None:

@@ -27,10 +27,13 @@ from raftkafka.faults.kinds import GENERAL_KINDS, InvalidFault, Runtime, kind_na
 from raftkafka.simulation.faults.draw import FaultSettings
 from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.preload import PreloadSettings
+from raftkafka.simulation.search.swarm import draw_swarm
 from raftkafka.simulation.workload.settings import WorkloadSettings
 
 DEFAULT = "default"
 """The profile that is used if none is specified."""
+SEARCH = "search"
+"""The profile of the general search."""
 DIRECTORY = CONFIGS / "simulation"
 SUFFIX = ".toml"
 ALL_KINDS = "all"
@@ -82,13 +85,18 @@ class Profile:
     """The time without load-based moves that is required at the end of a run. A value of 0 disables this check (B5)."""
     must_fail: bool = False
     """Marks a negative control, which breaks guarantees deliberately. If none of its runs fails, the checks are too weak."""
+    is_search: bool = False
+    """Whether each seed takes its workloads, conditions and kinds of fault from the tables of `simulation.search`."""
 
     def drawn(self, seed: int) -> Profile:
-        """Returns the profile with one value picked for each of its `choices`."""
+        """Returns the profile with one value picked for each of its `choices`, and for a search with the settings of the seed's swarm."""
         profile: Profile = self
+        if self.is_search:
+            for path, value in draw_swarm(seed).settings.items():
+                profile = _with(profile, path, value)
         for path, values in self.choices.items():
             profile = _with(profile, path, random.Random(f"{seed}/choice/{path}").choice(values))
-        return attrs.evolve(profile, choices={})
+        return attrs.evolve(profile, choices={}, is_search=False)
 
 
 def profile_names() -> list[str]:

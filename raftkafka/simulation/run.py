@@ -17,7 +17,7 @@ from jepsen_like.history import History
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
 from raftkafka.base.texts import joined, named, phrase
 from raftkafka.decisions.table import Replacements
-from raftkafka.faults.kinds import LEADER_MOVES
+from raftkafka.faults.kinds import HOLDS, LEADER_MOVES
 from raftkafka.simulation.checks import violations_of
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.cluster_queries import (
@@ -42,6 +42,8 @@ from raftkafka.simulation.offset_checks import stale_offsets
 from raftkafka.simulation.preload import preload_logs
 from raftkafka.simulation.profiles import DEFAULT, Profile, load_profile
 from raftkafka.simulation.reconfiguration import Reconfiguration
+from raftkafka.simulation.search.episodes import draw_episodes
+from raftkafka.simulation.search.pairs import MeetingRecorder, Meetings
 from raftkafka.simulation.watch import Watcher
 from raftkafka.simulation.workload.clients import Clients
 from raftkafka.simulation.world import MakeNode, Violation, World, WorldSettings
@@ -70,6 +72,7 @@ class Result:
     """The number of acknowledged records that were lost, which `acks=1` permits."""
     last_lines: tuple[str, ...]
     history: History
+    meetings: Meetings = attrs.field(factory=Meetings)
 
 
 def run_seed(
@@ -152,6 +155,11 @@ class Run:
         self.world = World(seed, make_node=make_node or cluster.make_node, settings=settings, sink=sink, detailed=detailed)
         self.world.trace.listeners.append(self._log_restarts.observed)
         self.plan = plan if plan is not None else self._draw_plan()
+        if any(fault.kind in HOLDS for fault in self.plan.faults):
+            self.world.read_traffic()
+        self._nemesis: Nemesis | None = None
+        self._meetings = MeetingRecorder()
+        self.world.trace.listeners.append(self._meetings.observed)
         self.clients = Clients(self.world, profile.workload)
         if any(fault.setting == ACKS_ONE for fault in self.plan.faults):
             self.clients.recording.options["acks"] = "1"  # A history is checked against the weakest `acks` in use.
@@ -195,18 +203,20 @@ class Run:
             profile=self.given_profile,
             digest=self.world.trace.digest(),
             violations=tuple(violations),
-            plan=self.plan,
+            plan=self.plan if self._nemesis is None else self._nemesis.plan,
             events=self.world.heap.event_count,
             virtual_ms=self.world.heap.now_us // US_PER_MS,
             acknowledged=self.clients.recording.acknowledged_count,
             allowed_losses=self._allowed_losses,
             last_lines=tuple(self.world.trace.last_lines),
             history=self.clients.recording.history(),
+            meetings=self._meetings.meetings(envelope.message_type for envelope in self.world.traffic.last_sent_us),
         )
 
     def _draw_plan(self) -> FaultPlan:
         settings = attrs.evolve(self.profile.faults, duration_ms=self.profile.duration_ms)
-        return draw_plan(random.Random(f"{self.world.seed}/faults"), settings, tuple(self.world.machines))
+        draw = draw_episodes if settings.in_episodes else draw_plan
+        return draw(random.Random(f"{self.world.seed}/faults"), settings, tuple(self.world.machines))
 
     # The phases
 
@@ -227,9 +237,15 @@ class Run:
     def _inject_faults(self) -> Nemesis:
         """Injects the plan's faults for the duration of the profile."""
         self.world.start_us = self.world.heap.now_us
-        nemesis = Nemesis(self.world, self.plan, on_change=self._record_fault)
+        self._nemesis = Nemesis(
+            self.world,
+            self.plan,
+            on_change=self._record_fault,
+            listener=self._meetings,
+            protects_last_replica=self.profile.faults.protects_last_replica,
+        )
         self.world.run_for(self.profile.duration_ms)
-        return nemesis
+        return self._nemesis
 
     def _record_fault(self, fault: Fault, phase: str) -> None:
         """Records the start or end of a fault in the history, so that readers can relate client errors to faults."""

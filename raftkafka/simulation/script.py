@@ -38,7 +38,7 @@ class Script:
             lines.append(f"break {', '.join(self.broken_rules)}")
         if self.ignored_invariants:
             lines.append(f"ignore {', '.join(self.ignored_invariants)}")
-        lines.extend(f"set {path} {value}" for path, value in self.settings.items())
+        lines.extend(f"set {path} {str(value).lower() if isinstance(value, bool) else value}" for path, value in self.settings.items())
         return "\n".join([*lines, *map(str, self.plan.faults)]) + "\n"
 
 
@@ -61,7 +61,9 @@ def parse_script(text: str) -> Script:
 
 
 def _value(text: str) -> Value:
-    """Returns the text as a number if possible, and unchanged otherwise."""
+    """Returns the text as a number or a boolean if possible, and unchanged otherwise."""
+    if text in ("true", "false"):
+        return text == "true"
     if re.fullmatch(r"-?\d+", text):
         return int(text)
     return float(text) if re.fullmatch(r"-?\d+\.\d+", text) else text

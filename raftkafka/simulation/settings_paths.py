@@ -4,7 +4,7 @@ An overridden setting is removed from `Profile.choices`, so the seed no longer p
 
 A node property is addressed by its key, as in `properties.broker.session.timeout.ms`.
 
-Invariant: `with_settings(before, changed_settings(before, after)) == after` if the two differ only in numbers and properties.
+Invariant: `with_settings(before, changed_settings(before, after)) == after` if the two differ only in numbers, booleans and properties.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import attrs
 from raftkafka.simulation.profiles import PROPERTIES, Profile
 
 Value = int | float | str
-"""A number, or the text of a property."""
+"""A number, a boolean, or the text of a property."""
 
 
 class UnknownSetting(Exception):
@@ -46,7 +46,7 @@ def with_settings(profile: Profile, changes: Mapping[str, Value]) -> Profile:
 
 
 def changed_settings(before: Profile, after: Profile) -> dict[str, Value]:
-    """Returns the numbers and properties of `after` that differ from `before`, by path."""
+    """Returns the numbers, booleans and properties of `after` that differ from `before`, by path."""
     values = _values(before, "")
     return {
         path: value
@@ -56,10 +56,12 @@ def changed_settings(before: Profile, after: Profile) -> dict[str, Value]:
 
 
 def _number_like(before: object, value: Value, path: str) -> int | float:
-    if type(before) is int and type(value) is int:
+    if isinstance(value, int) and type(before) is type(value):
         return value
     if type(before) is float and type(value) in (int, float):
         return float(value)
+    if type(before) is bool:
+        raise UnknownSetting(f"{path} must be true or false")
     raise UnknownSetting(f"the profile has no {'numeric' if type(before) is float else 'integer'} setting {path}")
 
 
@@ -76,6 +78,6 @@ def _values(part: Any, prefix: str) -> dict[str, Value]:
             found.update(_values(value, f"{prefix}{field.name}."))
         elif field.name == PROPERTIES and not prefix:
             found.update({f"{PROPERTIES}.{key}": text for key, text in value.items()})
-        elif type(value) in (int, float):
+        elif type(value) in (int, float, bool):
             found[prefix + field.name] = value
     return found

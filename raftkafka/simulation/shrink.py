@@ -302,9 +302,7 @@ def _plan_that_fits(plan: FaultPlan, profile: Profile) -> FaultPlan:
 
 
 def _with_fault(case: Case, index: int, fault: Fault) -> Case:
-    faults = case.plan.faults
-    changed = (*faults[:index], fault, *faults[index + 1 :])
-    return attrs.evolve(case, plan=FaultPlan(tuple(sorted(changed, key=lambda each: each.at_ms))))
+    return attrs.evolve(case, plan=FaultPlan.of(case.plan.with_fault(index, fault).faults))
 
 
 def _lower(value: int, smallest: int) -> Iterator[int]:

@@ -29,6 +29,7 @@ from raftkafka.simulation.machine import Machine, MachineContext
 from raftkafka.simulation.network import Network, NetworkSettings
 from raftkafka.simulation.partition_moves import PartitionMoves
 from raftkafka.simulation.trace import Trace
+from raftkafka.simulation.traffic import Traffic
 
 CLIENT_PORT, CONTROLLER_PORT = 9092, 19092
 CLIENT_LISTENER, CONTROLLER_LISTENER = "PLAINTEXT", "CONTROLLER"
@@ -106,7 +107,13 @@ class World:
         self.damage = DamageRecord()
         self.active_faults: list[tuple[str, str]] = []
         """The kind and the machine of each fault that has begun and not ended."""
+        self.traffic = Traffic(self.heap, nodes=self.machines, controller_port=CONTROLLER_PORT)
+        """The types of the messages so far. It stays empty unless `read_traffic` was called."""
         self._client_count = 0
+
+    def read_traffic(self) -> None:
+        """Makes the network read the type of every message, which holds need. Call it before `start`."""
+        self.network.read_envelopes = self.traffic.read
 
     def rng(self, purpose: str) -> random.Random:
         """Returns a random number generator that is seeded for one purpose."""

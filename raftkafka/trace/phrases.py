@@ -65,7 +65,7 @@ def describe(observed: ObservedEvent) -> Description | None:
         return Description(Category.ELECTION, QUORUM, text)
     if not where and (text := _sentence(f"nodes.quorum-log.{kind}", fields)):
         return Description(Category.LOG, QUORUM, text)
-    for what in (Category.LEADER, Category.ISR, Category.TOPIC, Category.BROKER):
+    for what in (Category.LEADER, Category.ISR, Category.TOPIC, Category.BROKER, Category.FAULT):
         if text := _sentence(f"nodes.{what.value}.{kind}", fields):
             return Description(what, where, text)
     if kind.startswith(_GROUP_KINDS):

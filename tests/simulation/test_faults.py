@@ -93,7 +93,7 @@ def test_invalid_plan_is_rejected_with_a_reason(text: str, message: str) -> None
 
 
 def test_small_clusters_get_no_faults_that_need_more_nodes() -> None:
-    kinds = {fault.kind for seed in range(20) for fault in draw_plan(random.Random(seed), ALL, FIVE[:3]).faults}
+    kinds = {fault.kind for seed in range(200) for fault in draw_plan(random.Random(seed), ALL, FIVE[:3]).faults}
     assert not kinds & {"minority", "ring"}
     assert {"bridge", "wipe"} <= kinds
 

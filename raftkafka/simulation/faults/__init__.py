@@ -5,6 +5,7 @@ Read in this order:
 - `draw.py` generates a random plan.
 - `nemesis.py` schedules the faults of a plan and ends them.
 - `machines.py`, `stalls.py`, `network.py`, `disks.py`, `raft.py`, `recovery.py` and `leadership.py` implement the fault kinds.
+- `held_messages.py` makes messages late, and `release_events.py` recognizes the events that release them.
 - `targets.py` finds the partitions that a leadership fault moves.
 - `replica_damage.py` damages a replica with `file_damage.py`, and `repair.py` is the operator who repairs it.
 - `settings.py` validates the config changes of `set` faults.

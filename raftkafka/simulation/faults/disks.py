@@ -14,7 +14,7 @@ from raftkafka.simulation.cluster import LOG_DIR
 from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records, running_nodes
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.events import US_PER_MS
-from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
+from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
 from raftkafka.simulation.machine import RESTART_AFTER_MS
 from raftkafka.simulation.world import World
 from raftkafka.storage.record_batch import CRC_START, batches
@@ -50,7 +50,7 @@ def slow_fsync(world: World, fault: Fault) -> Undo:
 def fail_sync(world: World, fault: Fault) -> Undo:
     """Makes every fsync fail. The page cache is undefined after a failed fsync, so the fault ends with a reboot."""
     if _must_skip(world, fault):
-        return lambda: None
+        return skipped
     machine = world.machines[fault.node]
     machine.may_fail = True
     machine.disk_behaviour.fail_persist = lambda persist: DiskError("a file", "input/output error")
@@ -105,7 +105,7 @@ def fail_directory(world: World, fault: Fault) -> Undo:
     machine = world.machines[fault.node]
     others = [name for name in machine.disk.list_dir("") if name != LOG_DIR and name not in machine.disk.failing]
     if not others:
-        return lambda: None
+        return skipped
     name = others[fault.amount % len(others)]
     world.trace.line(fault.node, f"the directory {name} fails")
     machine.disk.failing = (*machine.disk.failing, name)
@@ -132,7 +132,7 @@ def wipe(world: World, fault: Fault) -> Undo:
     The metadata log, the vote and meta.properties are kept. A voter that has lost its vote must not return with the same identity.
     """
     if _must_skip(world, fault):
-        return lambda: None
+        return skipped
     machine = world.machines[fault.node]
     machine.kill()
     for name in machine.disk.list_dir(LOG_DIR):
@@ -149,10 +149,10 @@ def lose_disk(world: World, fault: Fault) -> Undo:
     The fault is skipped if another voter has already lost its disk, because those two may be the only voters with a committed entry.
     """
     if _must_skip(world, fault):
-        return lambda: None
+        return skipped
     if world.is_changing_voters or not can_lose_disk(world, fault.node):
         world.trace.line(fault.node, phrase("events.skips-needed-voter", kind=fault.kind))
-        return lambda: None
+        return skipped
     machine = world.machines[fault.node]
     machine.kill()
     machine.erase()
@@ -163,7 +163,7 @@ def lose_disk(world: World, fault: Fault) -> Undo:
 def flip_bit(world: World, fault: Fault) -> Undo:
     """Kills the process and flips a bit in the unsynced part of a log. `amount` seeds the choice of log and position."""
     if _must_skip(world, fault):
-        return lambda: None
+        return skipped
     machine = world.machines[fault.node]
     machine.kill()
     rng = random.Random(fault.amount)

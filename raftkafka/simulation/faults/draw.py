@@ -37,6 +37,10 @@ class FaultSettings:
     power_off_distance_ms: int = 12_000
     distance_ms: int = 0
     """The minimum time between the end of one fault and the start of the next. With 0, faults may overlap."""
+    in_episodes: bool = False
+    """Whether `search.episodes` generates the plan. It uses only `kinds` and `duration_ms`."""
+    protects_last_replica: bool = False
+    """Whether a power failure is skipped while a partition has no other in-sync replica, as the other faults that destroy data are."""
 
 
 def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...]) -> FaultPlan:
@@ -52,7 +56,7 @@ def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...
         at_ms += 1 + int(rng.expovariate(1.0) * mean_interval_ms)
         if at_ms >= settings.duration_ms:
             return FaultPlan(tuple(faults))
-        fault = _draw_fault(rng, settings, rng.choice(kinds), nodes, at_ms)
+        fault = draw_fault(rng, settings, rng.choice(kinds), nodes, at_ms)
         if settings.distance_ms and faults and at_ms < faults[-1].end_ms + settings.distance_ms:
             continue
         if fault.kind in UNCLEAN_SHUTDOWN_KINDS:
@@ -65,7 +69,8 @@ def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...
         faults.append(fault)
 
 
-def _draw_fault(rng: random.Random, settings: FaultSettings, kind: str, nodes: tuple[str, ...], at_ms: int) -> Fault:
+def draw_fault(rng: random.Random, settings: FaultSettings, kind: str, nodes: tuple[str, ...], at_ms: int) -> Fault:
+    """Returns a fault of this kind with a random target, amount and duration."""
     traits = KINDS[kind]
     node = rng.choice(nodes)
     peer = rng.choice([each for each in nodes if each != node]) if traits.has_peer else ""

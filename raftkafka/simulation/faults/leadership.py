@@ -31,7 +31,7 @@ from raftkafka.simulation.client import RequestLost
 from raftkafka.simulation.cluster_queries import machine_of, newest_image, running_nodes
 from raftkafka.simulation.events import US_PER_MS, Promise
 from raftkafka.simulation.faults.targets import Partitions, find_target
-from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
+from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
 from raftkafka.simulation.partition_moves import RequestedReplicas
 from raftkafka.simulation.workload.recording import error_name
 from raftkafka.simulation.world import World
@@ -104,7 +104,7 @@ def _begin(world: World, fault: Fault, rng: random.Random, choose: ChooseReplica
             world.heap.spawn(move.run(first, choose, interval_ms=max(1, fault.amount) if fault.kind == "flap-leader" else None))
             return move.end
     world.trace.line(fault.location, phrase("events.skips-no-movable-partition", kind=fault.kind))
-    return lambda: None
+    return skipped
 
 
 def _assignment(world: World, image: MetadataImage, partitions: Partitions, choose: ChooseReplicas) -> Assignment:

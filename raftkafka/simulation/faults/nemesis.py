@@ -10,21 +10,46 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from typing import Protocol
 
 from raftkafka.base.texts import joined, phrase
-from raftkafka.faults.kinds import LEADER_MOVES
+from raftkafka.faults.kinds import DATA_LOSS_KINDS, LEADER_MOVES
+from raftkafka.simulation.cluster_queries import can_lose_records
 from raftkafka.simulation.events import US_PER_MS, Event
 from raftkafka.simulation.faults import disks, leadership, machines, network, raft, recovery, stalls  # noqa: F401  (they register the actions)
+from raftkafka.simulation.faults.held_messages import with_message_type
 from raftkafka.simulation.faults.replica_damage import endangers_intact_replicas
-from raftkafka.simulation.faults.values import ACTIONS, Fault, FaultPlan, Undo
+from raftkafka.simulation.faults.values import ACTIONS, Fault, FaultPlan, Undo, skipped
 from raftkafka.simulation.world import World
 
 
-class Nemesis:
-    """Injects the faults of a plan into a world. `on_change` is called with "begin" or "end" when a fault starts or ends."""
+class InjectionListener(Protocol):
+    """Observes the faults that were not skipped."""
 
-    def __init__(self, world: World, plan: FaultPlan, *, on_change: Callable[[Fault, str], None] = lambda fault, phase: None) -> None:
+    def fault_injected(self, fault: Fault) -> None: ...
+
+    def fault_undone(self, fault: Fault) -> None: ...
+
+
+class Nemesis:
+    """Injects the faults of a plan into a world. `on_change` is called with "begin" or "end" when a fault starts or ends.
+
+    `FaultSettings` explains `protects_last_replica`.
+    """
+
+    def __init__(
+        self,
+        world: World,
+        plan: FaultPlan,
+        *,
+        on_change: Callable[[Fault, str], None] = lambda fault, phase: None,
+        listener: InjectionListener | None = None,
+        protects_last_replica: bool = False,
+    ) -> None:
         self.plan = plan
+        """The plan, in which each hold that has started names its message type."""
+        self._listener = listener
+        self._protects_last_replica = protects_last_replica
         self._world = world
         self._on_change = on_change
         self._active: dict[int, tuple[Fault, Undo]] = {}
@@ -43,18 +68,28 @@ class Nemesis:
                 self._end(number)
 
     def _begin(self, number: int, fault: Fault) -> None:
+        fault = with_message_type(self._world, fault)
+        self.plan = self.plan.with_fault(number, fault)
         self._world.trace.line(fault.location, joined(" ", ["fault", phrase("events.fault-begins", fault=fault)]))
         self._on_change(fault, "begin")
         self._world.active_faults.append((fault.kind, fault.node))
-        if any(not self._world.machines[name].in_service for name in fault.machines):
-            self._world.trace.line(fault.location, phrase("events.skips-out-of-service", kind=fault.kind))
-            self._active[number] = fault, lambda: None
-            return
-        if endangers_intact_replicas(self._world, fault):
-            self._world.trace.line(fault.node, phrase("events.skips-during-damage", kind=fault.kind))
-            self._active[number] = fault, lambda: None
-            return
-        self._active[number] = fault, ACTIONS[fault.kind](self._world, fault)
+        undo = self._inject(fault)
+        self._active[number] = fault, undo
+        if self._listener is not None and undo is not skipped:
+            self._listener.fault_injected(fault)
+
+    def _inject(self, fault: Fault) -> Undo:
+        world = self._world
+        if any(not world.machines[name].in_service for name in fault.machines):
+            world.trace.line(fault.location, phrase("events.skips-out-of-service", kind=fault.kind))
+            return skipped
+        if self._protects_last_replica and fault.kind in DATA_LOSS_KINDS and not can_lose_records(world, fault.node):
+            world.trace.line(fault.location, phrase("events.skips-last-replica", kind=fault.kind))
+            return skipped
+        if endangers_intact_replicas(world, fault):
+            world.trace.line(fault.location, phrase("events.skips-during-damage", kind=fault.kind))
+            return skipped
+        return ACTIONS[fault.kind](world, fault)
 
     def _end(self, number: int) -> None:
         standing = self._active.pop(number, None)
@@ -62,5 +97,7 @@ class Nemesis:
             fault, undo = standing
             self._world.trace.line(fault.location, joined(" ", ["fault", phrase("events.fault-ends", fault=fault)]))
             self._on_change(fault, "end")
+            if self._listener is not None and undo is not skipped:
+                self._listener.fault_undone(fault)
             undo()
             self._world.active_faults.remove((fault.kind, fault.node))

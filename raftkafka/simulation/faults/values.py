@@ -19,7 +19,7 @@ import attrs
 
 from raftkafka.base.texts import joined, named
 from raftkafka.faults.kinds import ALL, KINDS, LEADER_MOVES, Actions, InvalidFault, Runtime
-from raftkafka.faults.parser import InvalidTarget, node_ids_in, parse_fault
+from raftkafka.faults.parser import HoldOptions, InvalidTarget, node_ids_in, option_words, parse_fault
 from raftkafka.faults.plan_format import parse_plan_lines, split_fault_line
 from raftkafka.simulation.faults.settings import setting_error
 from raftkafka.simulation.world import World
@@ -28,6 +28,10 @@ Undo = Callable[[], None]
 
 ACTIONS: Actions[Callable[[World, Fault], Undo]] = Actions()
 """Each action starts a fault, and returns a function that ends it."""
+
+
+def skipped() -> None:
+    """Does nothing. An action returns this function if it has not injected its fault, so that the fault does not count as tested."""
 
 
 @attrs.frozen(kw_only=True)
@@ -44,6 +48,7 @@ class Fault:
     amount: int = 0
     setting: str = ""
     """The `key=value` of a `set` fault."""
+    hold: HoldOptions = attrs.field(factory=HoldOptions)
 
     @property
     def end_ms(self) -> int:
@@ -64,7 +69,8 @@ class Fault:
     def __str__(self) -> str:
         amount = KINDS[self.kind].amount
         amount_words = [str(self.amount), amount.unit] if amount and (self.amount or amount.default) else []
-        what = joined(" ", filter(None, [named(f"faults.{self.kind}", self.kind), self.node, self.peer, *amount_words, self.setting]))
+        arguments = [self.node, self.peer, *amount_words, *option_words(self.hold), self.setting]
+        what = joined(" ", filter(None, [named(f"faults.{self.kind}", self.kind), *arguments]))
         return named("events.named.fault", f"{self.at_ms} ms +{self.duration_ms} {what}", at=self.at_ms, lasts=self.duration_ms, what=what)
 
     @classmethod
@@ -88,6 +94,7 @@ class Fault:
             peer=fault.peer,
             amount=fault.amount or 0,
             setting=fault.setting,
+            hold=fault.hold,
         )
 
 
@@ -112,6 +119,10 @@ class FaultPlan:
         if keyword_lines:
             raise InvalidFault(f"line {keyword_lines[0].number}: expected a fault.")
         return cls.of(faults)
+
+    def with_fault(self, index: int, fault: Fault) -> FaultPlan:
+        """Returns a copy of the plan with another fault at `index`."""
+        return FaultPlan((*self.faults[:index], fault, *self.faults[index + 1 :]))
 
     def without(self, index: int) -> FaultPlan:
         """Returns a copy of the plan without the fault at `index`, for shrinking."""

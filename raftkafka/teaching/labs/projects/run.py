@@ -241,7 +241,8 @@ class ProjectRun:
                 arrived()
 
         network = self.world.network
-        return partial(network.send_datagram, name_of(message.sender), name_of(target), arrive, in_order=self.checker.KEEPS_ORDER)
+        path = name_of(message.sender), name_of(target)
+        return partial(network.send_datagram, *path, arrive, in_order=self.checker.KEEPS_ORDER, message_type=type(message).__name__)
 
     def _fault_changed(self, fault: Fault, phase: str) -> None:
         if (fault.kind, fault.node) == (UNRELIABLE, ALL):

@@ -1,0 +1,34 @@
+"""The table of the message types that a plan can hold back. It is derived from the protocols, so a new message needs no row here.
+
+A type is named after its class, such as `VoteRequest`, `AlterPartitionReply` or `WriteTxnMarkersRequest`. A follower's Fetch has its own
+types, because it has nothing in common with a consumer's but its format.
+"""
+
+from __future__ import annotations
+
+import typing
+
+from raftkafka.broker.quorum.control_frames import ControlMessage, RaftFrame
+from raftkafka.faults.kinds import InvalidFault, suggestion
+from raftkafka.protocol.registry import APIS
+from raftkafka.raft.messages import RaftMessage
+
+REPLICA_FETCH = "ReplicaFetch"
+REQUEST, RESPONSE = "Request", "Response"
+
+RAFT_TYPES = tuple(message_class.__name__ for message_class in typing.get_args(RaftMessage))
+CONTROL_TYPES = tuple(message_class.__name__ for message_class in typing.get_args(ControlMessage) if message_class is not RaftFrame)
+"""The messages between brokers and controllers."""
+KAFKA_TYPES = tuple(name + suffix for name in (REPLICA_FETCH, *(api.name for api in APIS.values())) for suffix in (REQUEST, RESPONSE))
+MESSAGE_TYPES = (*RAFT_TYPES, *CONTROL_TYPES, *KAFKA_TYPES)
+
+
+def message_type_named(word: str) -> str:
+    """Returns the message type with this name, in any letter case. Raises `InvalidFault` with a suggestion."""
+    for message_type in MESSAGE_TYPES:
+        if message_type.lower() == word.lower():
+            return message_type
+    raise InvalidFault(
+        f"there is no message type {word[:200]!r}. {suggestion(word[:200], MESSAGE_TYPES)}The types are the name of an API or "
+        f"{REPLICA_FETCH}, followed by {REQUEST} or {RESPONSE}, and: {', '.join((*RAFT_TYPES, *CONTROL_TYPES))}."
+    )

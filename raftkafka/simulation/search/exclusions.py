@@ -1,0 +1,109 @@
+"""Lists everything that the search avoids, with the reason. `raftkafka sim-search --exclusions` prints it.
+
+An exclusion is justified only if Apache Kafka would not survive the combination either, or if the combination cannot exist. A weakness
+of a checker is named as such.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import attrs
+
+
+@attrs.frozen
+class Exclusion:
+    """No run combines a row of `these` with a different row of `those`. A row is a workload, a condition or a kind of fault."""
+
+    these: tuple[str, ...]
+    those: tuple[str, ...]
+    reason: str
+
+
+_PRODUCER_STYLES = ("plain-producers", "acks-one-producers", "librdkafka-producers")
+
+EXCLUSIONS = (
+    Exclusion(
+        _PRODUCER_STYLES,
+        _PRODUCER_STYLES,
+        "These are alternatives for the same producers, because the history checker applies one set of guarantees to a run.",
+    ),
+    Exclusion(
+        ("transactions-v1",),
+        ("transactions-v2",),
+        "These are alternatives for the same producers. Half of the runs of transactions-v2 mix both protocol versions.",
+    ),
+    Exclusion(
+        ("hanging-transactions",),
+        ("transactions-v1", "transactions-v2", "transformers", "transaction-upgrades", "changelog", "dying-clients"),
+        "A hanging transaction needs leaders that do not verify transactions, and a very short maximum timeout. Without verification, "
+        "Apache Kafka too appends a late batch of the original protocol to the next transaction.",
+    ),
+    Exclusion(
+        ("short-retention",),
+        ("unusual-batches",),
+        "Unusual batches have timestamps far in the past or the future, so retention deletes them at once or never.",
+    ),
+)
+
+REQUIREMENTS: Mapping[str, tuple[str, str]] = {
+    "lose-disk": ("dynamic-quorum", "A static quorum cannot replace a voter that has lost its disk, in Apache Kafka either."),
+    "fail-directory": ("several-log-dirs", "The failure of a node's only log directory is a crash, which other faults cover."),
+    "minority": ("five-nodes", "Two of three nodes are not a minority."),
+    "ring": ("five-nodes", "In a ring of three nodes, every node reaches every other."),
+}
+"""Maps a kind of fault to the condition that each of its runs has, and the reason."""
+
+UNUSED_FAULTS: Mapping[str, str] = {
+    "set": "It needs a config from the plan's author. The conditions and the quota workload vary the configs instead.",
+}
+
+LIMITS: Mapping[str, str] = {
+    "A fault destroys data on a node while one of its partitions has no other running in-sync replica": (
+        "The node may have the only copy of a committed record. The fault is skipped, and does not count as tested."
+    ),
+    "A voter loses its disk while another voter has lost its disk or is being removed": (
+        "Those two may be the only voters with a committed entry."
+    ),
+    "min.insync.replicas=1, one replica, or unclean leader elections": (
+        "One fault then loses acknowledged records by design. The profile canary shows that the checkers notice it."
+    ),
+    "A producer of the original transaction protocol keeps its epoch after an EndTxn request without a response": (
+        "The late request ends its next transaction, and no broker can tell. The profile late-commit shows this."
+    ),
+    "An outage outlasts delete.retention.ms": "A replica that misses a tombstone or a marker diverges, in Apache Kafka too.",
+}
+"""What no run contains, whatever its rows are, and the reason."""
+
+
+def is_excluded(one: str, other: str) -> bool:
+    """Returns whether no run may combine these two rows. It also considers the conditions that they require."""
+    return any(_are_listed(first, second) for first in _with_requirement(one) for second in _with_requirement(other))
+
+
+def describe_exclusions() -> list[tuple[str, str]]:
+    """Returns everything that the search avoids, as pairs of a description and a reason."""
+    rows = [(_describe(exclusion), exclusion.reason) for exclusion in EXCLUSIONS]
+    rows += [(f"{kind} without {condition}", reason) for kind, (condition, reason) in REQUIREMENTS.items()]
+    rows += [(f"The fault {kind}", reason) for kind, reason in UNUSED_FAULTS.items()]
+    rows += LIMITS.items()
+    return rows
+
+
+def _with_requirement(name: str) -> tuple[str, ...]:
+    if name not in REQUIREMENTS:
+        return (name,)
+    condition, _ = REQUIREMENTS[name]
+    return name, condition
+
+
+def _are_listed(one: str, other: str) -> bool:
+    if one == other:
+        return False
+    return any((one in each.these and other in each.those) or (other in each.these and one in each.those) for each in EXCLUSIONS)
+
+
+def _describe(exclusion: Exclusion) -> str:
+    if exclusion.these == exclusion.those:
+        return f"Two of {', '.join(exclusion.these)}"
+    return f"{' or '.join(exclusion.these)} with {' or '.join(exclusion.those)}"

@@ -259,7 +259,7 @@ RELEASE_EVENTS = {
     "leader-change": "the node has gained or lost the leadership of a partition or of the quorum",
     "leader-return": "the node has lost a leadership and regained it",
     "controller-change": "a controller has become active",
-    "isr-change": "a leader has changed an ISR",
+    "isr-change": "the controller has accepted an ISR change from a leader",
     "unfencing": "the controller has unfenced the node",
     "restart": "a new process of the node has registered",
     "disconnect": "the sender has closed the connection, for example after a request timeout",

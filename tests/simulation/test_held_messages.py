@@ -159,7 +159,7 @@ def time_of(lines: list[str], text: str) -> float:
         ("leader-change", "1000 ms +500 elect-leader n1 n2", "n2      became-leader partition=records-0"),
         ("leader-return", "1000 ms +500 elect-leader n1 n2", "n1      became-leader partition=records-0"),
         ("controller-change", "1000 ms +3000 isolate-controller all", "controller-active"),
-        ("isr-change", "1000 ms +500 kill n2", "isr-changed"),
+        ("isr-change", "1000 ms +500 kill n2", "isr-expanded"),
         ("unfencing", "1000 ms +500 kill n1", "broker-unfenced node=1"),
         ("restart", "1000 ms +500 kill n1", "n1      registered"),
     ],

@@ -52,7 +52,7 @@ def _controller_change(world: World, node: str) -> EventTest:
 
 
 def _isr_change(world: World, node: str) -> EventTest:
-    return lambda machine, event: event.kind == "isr-changed"
+    return lambda machine, event: event.kind in ("isr-shrunk", "isr-expanded")
 
 
 def _unfencing(world: World, node: str) -> EventTest:

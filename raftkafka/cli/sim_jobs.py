@@ -19,13 +19,11 @@ import attrs
 from raftkafka.base.rules import Rule
 from raftkafka.operating_system import is_linux
 from raftkafka.simulation.faults import FaultPlan
+from raftkafka.simulation.garbage import THRESHOLDS
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.search.pairs import Meetings
 from raftkafka.simulation.shrink import Case, Failure, failure_of, first_failure
-
-GARBAGE_OBJECTS = 200_000
-"""The number of allocations between two garbage collections, which amounts to a few megabytes."""
 
 
 @attrs.frozen(kw_only=True)
@@ -76,7 +74,7 @@ def run_job(job: Job) -> Report:
 def reduce_gc_frequency() -> None:
     """Makes garbage collections rare. A simulation allocates many objects but few cycles, and imported objects never become garbage."""
     gc.freeze()
-    gc.set_threshold(GARBAGE_OBJECTS, 5, 50)
+    gc.set_threshold(*THRESHOLDS)
 
 
 class Workers:

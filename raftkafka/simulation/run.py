@@ -30,6 +30,7 @@ from raftkafka.simulation.codecs import deterministic_codecs
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults import Fault, FaultPlan, Nemesis, draw_plan
 from raftkafka.simulation.faults.settings import ACKS_ONE, rules_set_by
+from raftkafka.simulation.garbage import rare_collections
 from raftkafka.simulation.invariants import Invariants
 from raftkafka.simulation.invariants.balance import balance_converges
 from raftkafka.simulation.invariants.failure_detection_checker import FailureDetectionChecker
@@ -180,7 +181,11 @@ class Run:
     def run(self) -> Result:
         """Runs all phases and returns the result."""
         later_rules = (rule for fault in self.plan.faults for rule in rules_set_by(fault.setting))
-        with silenced({*restated_by((*self.broken_rules, *later_rules)), *self._ignored_invariants}), deterministic_codecs():
+        with (
+            silenced({*restated_by((*self.broken_rules, *later_rules)), *self._ignored_invariants}),
+            deterministic_codecs(),
+            rare_collections(),
+        ):
             try:
                 return self._run()
             finally:

@@ -15,23 +15,25 @@ from raftkafka.cli.sim_input import profiles_of
 
 pytestmark = pytest.mark.long
 
-SEEDS, SEEDS_PER_TEST = 64, 4
+FIXED_SEEDS = 240
+FIXED_SEEDS_PER_TEST = 8
+RANDOM_SEEDS = 4
 
 
 def test_fixed_seeds_reach_every_profile() -> None:
-    assert len(profiles_of("all")) <= SEEDS
+    assert len(profiles_of("all")) <= FIXED_SEEDS
 
 
-@pytest.mark.parametrize("first_seed", range(1, 1 + SEEDS, SEEDS_PER_TEST))
+@pytest.mark.parametrize("first_seed", range(1, 1 + FIXED_SEEDS, FIXED_SEEDS_PER_TEST))
 def test_fixed_seeds_pass_in_all_profiles(first_seed: int) -> None:
-    check("all+mixed", "--seed", str(first_seed))
+    check("all+mixed", "--seed", str(first_seed), count=FIXED_SEEDS_PER_TEST)
 
 
 def test_random_seeds_pass() -> None:
-    check("all", "--fresh")
+    check("all", "--fresh", count=RANDOM_SEEDS)
 
 
-def check(rotation: str, *first_seed: str) -> None:
-    options = ("--profile", rotation, "--count", str(SEEDS_PER_TEST), "--jobs", "1", *first_seed)
+def check(rotation: str, *first_seed: str, count: int) -> None:
+    options = ("--profile", rotation, "--count", str(count), "--jobs", "1", *first_seed)
     done = subprocess.run([sys.executable, "-m", "raftkafka.cli.main", "sim-many", *options], capture_output=True, text=True, check=False)
     assert done.returncode == 0, f"{done.stdout[-4000:]}\n{done.stderr[-4000:]}"

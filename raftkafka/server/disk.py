@@ -3,7 +3,7 @@
 Invariants
 - `persist` runs in worker threads, several at a time, and opens its own descriptors. Every other method runs in the node's thread.
 - A file is durable only when its directory entry is. So `persist` also syncs each ancestor directory in which an entry was created,
-  renamed or deleted since that directory was last synced.
+  renamed or deleted since that directory was last synced. Only directories that still exist are remembered for that.
 - A failed fsync is never retried, because the page cache may have dropped the data. The caller gets `DiskError`.
 - The kernel may do a short write, for example on a nearly full disk. The rest is then written, or the caller gets `DiskError`. After the
   error, an appended file has its previous size and a replaced file has its old content.
@@ -264,6 +264,7 @@ class PosixDisk:
             raise _disk_error(path, error) from error
         self._entry_changed(path)
         self._entry_changed(new_path)
+        self._directories_renamed(self.absolute(path), self.absolute(new_path))
         self._rename_open_files(path, new_path)
 
     def delete(self, path: str) -> None:
@@ -271,7 +272,9 @@ class PosixDisk:
         absolute = self.absolute(path)
         try:
             if os.path.isdir(absolute) and not os.path.islink(absolute):
+                deleted = _directories_in(absolute)
                 shutil.rmtree(absolute)
+                self._unsynced_directories.difference_update(deleted)
             else:
                 os.unlink(absolute)
         except FileNotFoundError:
@@ -345,6 +348,13 @@ class PosixDisk:
         # Call this only after the change. A concurrent sync then either includes the change or leaves the directory marked as unsynced.
         self._unsynced_directories.add(os.path.dirname(self.absolute(path)))
 
+    def _directories_renamed(self, absolute: str, new_absolute: str) -> None:
+        """Forgets the old paths of a renamed directory and those below it, and marks the new ones as unsynced. Does nothing for a file."""
+        for directory in _directories_in(new_absolute):
+            self._unsynced_directories.discard(absolute + directory.removeprefix(new_absolute))
+            # An old path without a mark proves nothing: a concurrent `persist` may have removed the mark and then not found the directory.
+            self._unsynced_directories.add(directory)
+
     def _rename_open_files(self, path: str, new_path: str) -> None:
         siblings = self._files.get(os.path.dirname(path), {})
         for file in [file for file in siblings if file.path == path]:
@@ -407,6 +417,11 @@ class PosixDisk:
             if directory == self.root or parent == directory:
                 return
             directory = parent
+
+
+def _directories_in(absolute: str) -> list[str]:
+    """Returns a directory and all directories below it, or nothing if the path is not a directory."""
+    return [directory for directory, _, _ in os.walk(absolute)]
 
 
 def _write_fully(descriptor: int, data: memoryview, position: int) -> None:

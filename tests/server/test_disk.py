@@ -221,3 +221,23 @@ def test_injected_failure_affects_only_its_directory(disk: PosixDisk) -> None:
     assert total_bytes >= usable_bytes > 0
     disk.fail([])
     assert bad.read(0, 6) == b"before"
+
+
+def test_deleted_directories_are_not_remembered_as_unsynced(disk: PosixDisk) -> None:
+    for number in range(10):
+        disk.make_dir(f"data/topic-{number}/nested")
+        disk.open(f"data/topic-{number}/nested/log", create=True).close()
+        if number % 2:
+            disk.rename(f"data/topic-{number}", f"data/topic-{number}-delete")
+        disk.delete(f"data/topic-{number}-delete" if number % 2 else f"data/topic-{number}")
+    assert disk._unsynced_directories == {disk.root, disk.absolute("data")}
+
+
+def test_persist_syncs_an_entry_that_was_created_before_its_directory_was_renamed(disk: PosixDisk, monkeypatch: pytest.MonkeyPatch) -> None:
+    synced: list[str] = []
+    before_each_sync(monkeypatch, lambda descriptor: synced.append(path_of(descriptor, Path(disk.root))))
+    disk.make_dir("topic-0-future")
+    disk.open("topic-0-future/log", create=True).close()
+    disk.rename("topic-0-future", "topic-0")
+    disk.persist(Persist(1, syncs=("topic-0/log",)))
+    assert synced == ["topic-0/log", "topic-0", "."]

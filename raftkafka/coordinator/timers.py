@@ -16,6 +16,8 @@ from typing import NamedTuple
 from raftkafka.base.never import NEVER_MS
 
 UNLIMITED = 1 << 62
+MAX_SPARE_ENTRIES = 256
+"""The heap is rebuilt when it has this many entries more than two for each timer."""
 
 
 class Instant(NamedTuple):
@@ -130,4 +132,16 @@ class Timers:
     def _queue(self, key: Hashable, deadline_ms: int) -> None:
         self._sequence += 1
         heapq.heappush(self._heap, (deadline_ms, self._sequence, key))
+        if len(self._heap) > 2 * len(self._timers) + MAX_SPARE_ENTRIES:
+            self._drop_stale_entries()
         self._moved(deadline_ms)
+
+    def _drop_stale_entries(self) -> None:
+        """Keeps only the first entry that would run each timer. A stale entry would stay until its deadline, which may be weeks away."""
+        current: dict[Hashable, tuple[int, int, Hashable]] = {}
+        for entry in sorted(self._heap):
+            queued_ms, _, key = entry
+            timer = self._timers.get(key)
+            if timer is not None and timer.queued_ms == queued_ms:
+                current.setdefault(key, entry)
+        self._heap = list(current.values())  # a sorted list is a heap

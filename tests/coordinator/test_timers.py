@@ -73,3 +73,18 @@ def test_timers_match_the_model(steps: list[Step]) -> None:
                 model = {key: deadline_ms for key, deadline_ms in model.items() if key not in due}
         assert timers.next_deadline_ms() <= min(model.values(), default=NEVER_MS)
         assert len(timers) == len(model)
+
+
+def test_cancelled_timers_do_not_pile_up_until_their_deadlines() -> None:
+    """A client chooses its rebalance timeout, which may be weeks."""
+    timers, ran = Timers(), []
+    timers.schedule("postponed", 10, lambda _: ran.append("too early"))
+    timers.schedule("postponed", 30, lambda _: ran.append("postponed"))
+    timers.schedule("kept", 20, lambda _: ran.append("kept"))
+    for member in range(10_000):
+        timers.schedule(member, 2**31, lambda _: ran.append("cancelled"))
+        timers.cancel(member)
+    assert len(timers._heap) < 1_000
+    timers.run_due(Instant(25, 0))
+    timers.run_due(Instant(2**31, 0))
+    assert ran == ["kept", "postponed"]

@@ -30,6 +30,7 @@ class Plan:
     simulated_seeds: int = 2
     leader_moves: int = 5
     skewed_s: float = 40.0
+    churn_cycles: int = 14_000
 
 
 QUICK = Plan(
@@ -49,4 +50,5 @@ QUICK = Plan(
     simulated_seeds=1,
     leader_moves=2,
     skewed_s=15.0,
+    churn_cycles=140,
 )

@@ -24,7 +24,7 @@ from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.program import program
 from raftkafka.cluster import systems
 from raftkafka.cluster.apache_kafka import KAFKA_VERSION, KafkaUnavailable, kafka_home
-from raftkafka.cluster.bench import groups, loads, measures, operations, rebalance_storms
+from raftkafka.cluster.bench import churn, groups, loads, measures, operations, rebalance_storms
 from raftkafka.cluster.bench.checkouts import Checkout, has_commit
 from raftkafka.cluster.bench.plan import QUICK, Plan
 from raftkafka.cluster.bench.table import Table, log
@@ -84,7 +84,10 @@ _EQUAL_TIMEOUT_STEPS = (
 
 
 def main(*, quick: bool, output: Path | None, only: Collection[str] = (), against: str | None = None, rounds: int | None = None) -> int:
-    """Runs the benchmark, or `only` some parts: load, leaders, transactions, groups, crowds, tls. Returns 1 if a measurement failed."""
+    """Runs the benchmark, or `only` some parts: load, leaders, transactions, groups, crowds, tls, churn.
+
+    Returns 1 if a measurement failed.
+    """
     raise_open_file_limit()  # hundreds of clients need more than the 256 descriptors that macOS allows by default
     plan = QUICK if quick else Plan()
     plan = attrs.evolve(plan, rounds=rounds or plan.rounds)
@@ -144,9 +147,9 @@ def _measure(table: Table, plan: Plan, subjects: Sequence[Subject], directory: P
     has_java = any(subject.program is None for subject in subjects)
     defaults = {**groups.SETTINGS, **rebalance_storms.SETTINGS}
 
-    def run(steps: Sequence[Step], make: Callable[[Maker], Nodes]) -> None:
+    def run(steps: Sequence[Step], make: Callable[[Maker], Nodes], *, rounds: int = plan.rounds) -> None:
         chosen = [step for step in steps if (not only or set(step.parts) & set(only)) and (has_java or not step.needs_java)]
-        for subject, repetitions in _turns(subjects, plan.rounds) if chosen else ():
+        for subject, repetitions in _turns(subjects, rounds) if chosen else ():
             with table.attempt(subject.name, "start"), _stopped_afterwards(make(subject.make), directory) as cluster:
                 measures.start_and_wait(cluster)
                 for step in chosen:
@@ -160,6 +163,8 @@ def _measure(table: Table, plan: Plan, subjects: Sequence[Subject], directory: P
     run([*_STEPS, *storms], lambda make: make(directory, 3, lambda *_: defaults))
     run(_EQUAL_TIMEOUT_STEPS, lambda make: make(directory, 3, _equal_timeouts))
     run([Step(loads.over_tls, ("tls",), is_repeated=False)], lambda make: encrypted(make, directory, 3))
+    # The churn takes minutes, and its result hardly varies, so it has one round.
+    run([Step(churn.memory_under_churn, ("churn",))], lambda make: make(directory, 3, lambda *_: churn.SETTINGS), rounds=1)
     if not only:
         _simulator(table, plan, subjects)
 

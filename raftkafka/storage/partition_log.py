@@ -11,6 +11,7 @@ Sources: Apache Kafka's file formats; KIP-101 (leader epochs), KIP-98 (producer 
 
 from __future__ import annotations
 
+import weakref
 import zlib
 from collections.abc import Callable, Generator, Sequence
 
@@ -102,7 +103,9 @@ class PartitionLog:
         self.is_configured = False
         """Whether `config` is the topic's own. Until the metadata is known it is the broker default, which may retain less."""
         self.producers = ProducerStates()
-        self.epochs = LeaderEpochCache(self._end_offset)
+        # A strong reference would form a cycle, and a deleted log would then wait for the garbage collector.
+        this_log = weakref.proxy(self)
+        self.epochs = LeaderEpochCache(lambda: this_log.log_end_offset)
         self.offline_reason: str | None = None
         self.has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
         """Whether the log may have offset gaps, because it or a leader's log was compacted."""
@@ -601,9 +604,6 @@ class PartitionLog:
     def _identity_paths(self) -> tuple[str, ...]:
         """The paths of the files that identify this log."""
         return f"{self.directory}/{PARTITION_METADATA_FILE}", f"{self.directory}/{GENERATION_FILE}"
-
-    def _end_offset(self) -> int:
-        return self.log_end_offset
 
     def _check_online(self) -> None:
         if self.offline_reason is not None:

@@ -82,6 +82,12 @@ class OneNode:
         self.node.connection_opened(connection)
         return connection
 
+    def disconnect(self, connection: Connection) -> None:
+        """Closes a client connection."""
+        self.node.connection_closed(connection, self.now_ms)
+        self._process_effects()
+        del self._sent[connection]
+
     def run(self, duration_ms: int) -> None:
         """Advances virtual time."""
         end_ms = self.now_ms + duration_ms

@@ -38,6 +38,9 @@ MAX_INLINE_REPLAY_BYTES = 8_000
 MAX_ROLES_AT_ONCE, ROLES_PER_STEP, US_PER_ROLE = 100, 12, 60
 """The number of changed partitions above which roles are applied in steps, the partitions per step, and the cost of one in microseconds."""
 
+MAX_ENTRIES_BETWEEN_SNAPSHOTS = 5_000
+"""The Raft node keeps the entries after its snapshot in memory, where a small entry takes several times its size."""
+
 MetadataEffect = effects.Committed | effects.SnapshotLoaded | effects.LeadershipGained | effects.LeadershipLost
 
 
@@ -64,6 +67,7 @@ class MetadataPublisher:
         self._applied_late: dict[PartitionKey, None] = {}
         """Partitions that changed while logs were still being created. Their directories are known only afterwards."""
         self._bytes_since_snapshot = 0
+        self._entries_since_snapshot = 0
         self._snapshot_ms: int | None = None
         """The time of the last snapshot, or else the time at which the first entry was applied."""
 
@@ -151,6 +155,7 @@ class MetadataPublisher:
             entries, self._entries = self._entries, []
             size_bytes = sum(len(entry.data) for entry in entries)
             self._bytes_since_snapshot += size_bytes
+            self._entries_since_snapshot += len(entries)
             work = self._replay_entries(entries)
         if size_bytes <= MAX_INLINE_REPLAY_BYTES:
             for _ in work:
@@ -235,7 +240,7 @@ class MetadataPublisher:
         return lifecycle is not None and 0 <= lifecycle.broker_epoch <= self._components.services.image.offset
 
     def _maybe_snapshot(self, now_ms: int) -> None:
-        """Starts a snapshot if enough bytes or enough time have accumulated. It runs only after new entries, so an idle log gets no
+        """Starts a snapshot if enough bytes, entries or time have accumulated. It runs only after new entries, so an idle log gets no
         snapshots.
         """
         config = self._components.services.config
@@ -243,12 +248,13 @@ class MetadataPublisher:
             self._snapshot_ms = now_ms
         interval_ms = config.metadata_log_max_snapshot_interval_ms
         is_old = interval_ms > 0 and now_ms - self._snapshot_ms >= interval_ms
-        if self._writing is not None or (
-            self._bytes_since_snapshot < config.metadata_log_max_record_bytes_between_snapshots and not is_old
-        ):
+        is_large = self._bytes_since_snapshot >= config.metadata_log_max_record_bytes_between_snapshots
+        is_long = self._entries_since_snapshot >= MAX_ENTRIES_BETWEEN_SNAPSHOTS
+        if self._writing is not None or not (is_old or is_large or is_long):
             return
         image = self._components.services.image
         self._bytes_since_snapshot = 0
+        self._entries_since_snapshot = 0
         self._snapshot_ms = now_ms
         self._writing = self._components.scheduler.add(self._write_snapshot(image))
 

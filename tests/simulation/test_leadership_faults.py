@@ -7,14 +7,18 @@ import random
 import attrs
 import pytest
 
+from raftkafka.base.ids import NodeId
 from raftkafka.cluster.faults.plans import parse_plan
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.faults.kinds import GENERAL_KINDS, LEADER_MOVES
 from raftkafka.simulation.cluster_queries import newest_image, partitions_of
+from raftkafka.simulation.events import US_PER_SECOND, Task
 from raftkafka.simulation.faults import Fault, FaultPlan, FaultSettings, draw_plan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
+from raftkafka.simulation.workload.admin.replica_mover import ReplicaMover
 from raftkafka.simulation.workload.clients import GROUP, GROUP_PARTITIONS
+from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.world import World
 
@@ -134,15 +138,46 @@ def test_replicas_are_restored_although_all_nodes_are_down_when_the_fault_ends()
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("seed", "spare_count", "workload"),
-    [
-        (1, 0, {"reassign_interval_ms": 500}),
-        (1, 2, {"scale_interval_ms": 300, "death_share": 0.5}),
-        (1, 0, {"admin_interval_ms": 50}),
-    ],
-    ids=["reassigner", "scaler", "topic-admin"],
-)
-def test_checks_hold_beside_other_admin_clients(seed: int, spare_count: int, workload: dict[str, object]) -> None:
-    profile = attrs.evolve(QUIET, duration_ms=4_000, spare_count=spare_count, dynamic_quorum=spare_count > 0, faults=RANDOM)
-    assert run_seed(seed, profile=with_workload(profile, **workload)).violations == ()
+@pytest.mark.parametrize("target", ["all", "any", "controller", "follower:records", "zone:b", "n1+n2"])
+def test_every_target_moves_user_partitions_away_and_back(target: str) -> None:
+    run = Placements(f"500 ms +300 elect-leader {target}", attrs.evolve(QUIET, duration_ms=1_000))
+    assert run.moved
+    for name in run.moved:
+        first, _, last = run.leaders[name]
+        assert first == last and not name.startswith("__")
+
+
+@pytest.mark.slow
+def test_reassigner_accepts_that_a_fault_restores_the_replicas_that_it_has_changed() -> None:
+    run = Placements("10 ms +1490 elect-leader all", with_workload(QUIET, reassign_interval_ms=100))
+    assert any(len(replicas) == 2 and history[-1] == history[0] for history in run.replicas.values() for replicas in history)
+
+
+@pytest.mark.slow
+def test_scaler_finishes_beside_random_leadership_faults() -> None:
+    profile = attrs.evolve(QUIET, duration_ms=4_000, spare_count=2, dynamic_quorum=True, faults=RANDOM)
+    assert run_seed(1, profile=with_workload(profile, scale_interval_ms=300, death_share=0.5)).violations == ()
+
+
+@pytest.mark.slow
+def test_faults_end_although_their_topics_are_deleted() -> None:
+    profile = attrs.evolve(QUIET, duration_ms=4_000, faults=RANDOM)
+    assert run_seed(1, profile=with_workload(profile, admin_interval_ms=50)).violations == ()
+
+
+@pytest.mark.slow
+def test_dead_broker_is_drained_although_a_fault_is_moving_a_replica_back_to_it() -> None:
+    plan = FaultPlan.parse("100 ms +900 reassign n1\n800 ms +9000 kill n1")
+    drains: list[Task] = []
+    drained_while_down = False
+
+    def drain_n1(world: World) -> None:
+        nonlocal drained_while_down
+        if not drains and world.start_us and world.now_us > world.start_us + 5 * US_PER_SECOND:
+            mover = ReplicaMover(world.add_client(), Recording(world.heap, world.trace, {}), world.partition_moves)
+            drains.append(world.heap.spawn(mover.drain(NodeId(1))))
+        drained_while_down |= bool(drains) and drains[0].ended and world.machines["n1"].process is None
+
+    result = run_seed(3, profile=attrs.evolve(QUIET, node_count=4, duration_ms=9_000), plan=plan, observers=(drain_n1,))
+    assert result.violations == ()
+    assert drained_while_down

@@ -83,7 +83,7 @@ def reassign(world: World, fault: Fault) -> Undo:
 
 
 def _rng_of(world: World, fault: Fault) -> random.Random:
-    """Returns the generator of one fault. It ignores the fault's times, so that shrinking can change them without changing its choices."""
+    """Returns the generator of one fault. It depends on the earlier requests and not on the time, which shrinking changes."""
     return world.rng(f"{fault.kind}/{fault.node}/{sum(map(len, world.partition_moves.requested.values()))}")
 
 

@@ -23,7 +23,7 @@ from raftkafka.protocol.api_keys import ApiKey
 SHARE_STATE_TOPIC = "__share_group_state"
 
 NO_EPOCH = -1
-"""The coordinator epoch of a request that carries none."""
+"""The coordinator epoch of a request that carries none, and the leader epoch of a state that no leader has read."""
 NO_START_OFFSET = -1
 """The group has not consumed the share-partition yet. Its first leader determines the start offset."""
 

@@ -15,6 +15,7 @@ import attrs
 
 from raftkafka.base.errors import ErrorCode
 from raftkafka.coordinator.share_states import (
+    NO_EPOCH,
     NO_START_OFFSET,
     DeliveryState,
     ShareStateRequest,
@@ -62,7 +63,7 @@ def _initialize(known: ShareState | None, state_request: ShareStateRequest, wall
         return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, f"The state epoch is older than the current one, {known.state_epoch}.")
     if known is not None and state_request.state_epoch == known.state_epoch:
         return Decision(ShareStateResult(), known)
-    leader_epoch = 0 if known is None else known.leader_epoch
+    leader_epoch = NO_EPOCH if known is None else known.leader_epoch
     state = ShareState(
         state_epoch=state_request.state_epoch,
         leader_epoch=leader_epoch,
@@ -91,6 +92,9 @@ def _write(known: ShareState | None, state_request: ShareStateRequest, wall_ms: 
         return _rejection(known, ErrorCode.FENCED_LEADER_EPOCH, f"The leader epoch is older than the current one, {known.leader_epoch}.")
     if state_request.state_epoch < known.state_epoch:
         return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, f"The state epoch is older than the current one, {known.state_epoch}.")
+    # A leader reads the state before it writes. If it has not read this state, it writes for a deleted group that had the same id.
+    if state_request.share_coordinator_epoch != NO_EPOCH and state_request.leader_epoch != known.leader_epoch:
+        return _rejection(known, ErrorCode.FENCED_STATE_EPOCH, "The state was deleted and initialized again since the leader read it.")
     start_offset = known.start_offset if state_request.start_offset == NO_START_OFFSET else state_request.start_offset
     batches = _merged(start_offset, (*known.state_batches, *state_request.state_batches))
     state = _changed(
@@ -118,7 +122,7 @@ def _merged(start_offset: int, batches: tuple[StateBatch, ...]) -> tuple[StateBa
 def _summary(state: ShareState) -> ShareStateResult:
     return ShareStateResult(
         state_epoch=state.state_epoch,
-        leader_epoch=state.leader_epoch,
+        leader_epoch=max(state.leader_epoch, 0),  # Apache Kafka reports 0 until a leader has read the state.
         start_offset=state.start_offset,
         delivery_complete_count=state.delivery_complete_count,
     )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any
 
-import attrs
 import pytest
 
 from raftkafka.base.errors import ErrorCode, PeerError
@@ -44,6 +43,7 @@ class Coordinator:
         self.key = PartitionKey(TopicId(self.node.create_topic("jobs")), 0)
         Member(self.node, self.key.topic_id, "a").join("jobs")
         self.state_epoch = self.summary().state_epoch
+        self.call(StateApi.READ, ShareStateRequest())
         self.call(StateApi.WRITE, ShareStateRequest(state_epoch=self.state_epoch, start_offset=5))
 
     def prepare(self, api: StateApi, request: ShareStateRequest) -> Any:
@@ -130,13 +130,14 @@ def test_repeated_request_writes_nothing(coordinator: Coordinator, api: StateApi
     assert partition.log.log_end_offset == end_offset
 
 
-def test_recreated_group_accepts_a_write_for_the_old_group(coordinator: Coordinator) -> None:
-    """This is the window that Apache Kafka has too."""
+@covers(ApiKey.WRITE_SHARE_GROUP_STATE)
+def test_recreated_group_rejects_a_write_for_the_old_group(coordinator: Coordinator) -> None:
+    """The new group has the same state epoch, and would skip the records that the old one has consumed."""
     late = coordinator.prepare(StateApi.WRITE, ShareStateRequest(state_epoch=coordinator.state_epoch, start_offset=7))
     coordinator.call(StateApi.DELETE, ShareStateRequest())
     coordinator.call(StateApi.INITIALIZE, ShareStateRequest(state_epoch=coordinator.state_epoch))
-    coordinator.deliver(StateApi.WRITE, late)
-    assert coordinator.summary().start_offset == 7
+    assert coordinator.deliver(StateApi.WRITE, late).error_code == ErrorCode.FENCED_STATE_EPOCH
+    assert (coordinator.summary().start_offset, coordinator.summary().leader_epoch) == (-1, 0)
 
 
 @pytest.mark.parametrize("api", CHANGES)
@@ -161,7 +162,7 @@ def test_broker_sends_the_epochs_and_a_former_group_coordinator_sends_no_deletio
     delete()
     coordinator.elect(OFFSETS_TOPIC, 2)
     delete()
-    assert sent == [attrs.evolve(ShareStateRequest(), share_coordinator_epoch=1, group_coordinator_epoch=0)]
+    assert sent == [ShareStateRequest(share_coordinator_epoch=1, group_coordinator_epoch=0)]
 
 
 @covers(ApiKey.LIST_OFFSETS)

@@ -27,10 +27,10 @@ API_KEYS = tuple(StateApi)
 def handle(services: Services, request: Any, context: RequestContext, respond: Respond) -> None:
     """Responds with a result for each share-partition.
 
-    Late or repeated copy: A summary changes nothing. A read or write from an older leader epoch is rejected, and a read from the current
-    one changes nothing. An initialization, write or deletion is rejected if a coordinator has changed since it was sent
-    (`share_state_fence`), or if its sender has used a newer link (`PeerLinks`). One window remains, as in Apache Kafka. A group that is
-    deleted and created again reuses state epochs, so it can accept a write that the current partition leader made for the old group.
+    Late or repeated copy: A summary changes nothing. A read or write from an older leader epoch is rejected, and a repeated read changes
+    nothing. An initialization, write or deletion is rejected if a coordinator has changed since it was sent (`share_state_fence`), or if
+    its sender has used a newer link (`PeerLinks`). A group that was deleted and created again rejects a write for the old group, because
+    the leader has not read the new state. A recreated topic has a new topic id.
     """
     require_share_groups(services)
     api = StateApi(context.api_key)

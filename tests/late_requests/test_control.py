@@ -44,6 +44,9 @@ from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest
 from tests.broker.one_node import OneNode
 from tests.broker.test_channel import Net
+from tests.broker.test_control_links import TO_2
+from tests.broker.test_control_links import Net as LinksNet
+from tests.broker.test_lifecycle import LifecycleHarness
 from tests.controller.world import World
 from tests.late_requests.coverage import covers
 from tests.late_requests.remote_broker import RemoteBroker, image_of
@@ -196,6 +199,18 @@ def test_registration_of_an_exited_process_does_not_replace_its_successor(cluste
     assert not successor.call(successor.heartbeat_request()).is_fenced
 
 
+@covers(RegisterBroker)
+def test_registration_of_an_exited_process_makes_that_of_its_successor_unclean() -> None:
+    world = World().join(1)
+    world.create("t", [[1]])
+    epoch = world.epoch(1)
+    world.kill(1)
+    world.register(1, previous_epoch=epoch)
+    assert world.partition("t").elr == (1,)
+    assert world.register(1, previous_epoch=epoch).error == ErrorCode.NONE
+    assert world.partition("t").elr == ()
+
+
 @covers(Hello)
 def test_hello_of_an_exited_process_does_not_fence_its_successor(cluster: Cluster) -> None:
     exited = RemoteBroker(cluster.node, 4, says_hello=False)
@@ -296,6 +311,27 @@ def test_only_the_response_to_the_latest_attempt_counts(kind: Callable[..., Cont
     net.channel.reply(latest_id, kind(), 100)
     assert net.responses == [kind()]
     assert latest_id > first_id
+
+
+@covers(BrokerHeartbeatReply)
+def test_lease_of_a_slow_response_starts_when_its_heartbeat_was_sent() -> None:
+    deadlines_ms = []
+    for delay_ms in (0, 400):
+        broker = LifecycleHarness()
+        broker.lifecycle.tick(1_000)
+        broker.lifecycle.tick(1_000 + delay_ms)
+        broker.respond(BrokerHeartbeatReply(is_caught_up=True, is_fenced=False))
+        deadlines_ms.append(broker.lifecycle.session.deadline_ms)
+    assert deadlines_ms == [3_400, 3_400]
+
+
+def test_request_on_the_controllers_own_link_is_attributed_to_its_process() -> None:
+    """A broker uses that link while it has none of its own, and the order of its requests counts across both."""
+    links = LinksNet().links
+    links.link_frame(TO_2, memoryview(encode_control(Hello(cluster_id="c", node_id=NodeId(2), incarnation_id=b"process")))[4:])
+    received = links.link_frame(TO_2, memoryview(encode_control(DELETE_TOPIC, correlation_id=7, controller_epoch=3))[4:])
+    assert received is not None
+    assert (received.incarnation_id, received.correlation_id, received.controller_epoch) == (b"process", 7, 3)
 
 
 def test_broker_sends_its_raft_epoch_with_each_request(cluster: Cluster) -> None:

@@ -36,6 +36,7 @@ class Cluster(ScriptCluster):
         self.script("cluster 3 1 snapshot_chunk_bytes=2", "elect 1", "live 1000", "propose 1 a", "deliver", "propose 1 b", "deliver")
 
     def _deliver(self, source: NodeId, to: NodeId, message: RaftMessage, *, quietly: bool) -> None:
+        assert len(self.history) < 10_000, "the nodes never stop sending messages"
         self.history.append((source, to, message))
         super()._deliver(source, to, message, quietly=quietly)
 
@@ -133,6 +134,20 @@ def test_old_votes_and_pre_votes_do_not_elect_a_candidate_again(cluster: Cluster
     assert isinstance(pre_vote, VoteResponse) and pre_vote.pre_vote and pre_vote.granted
     cluster.redeliver(*old_votes, (source, to, attrs.evolve(pre_vote, request_epoch=state.epoch)))
     assert isinstance(state.role, Candidate)
+
+
+@covers(AppendRequest)
+def test_entry_from_before_the_leader_returned_is_not_appended(cluster: Cluster) -> None:
+    cluster.script("propose 1 lost")
+    late = next(each for each in cluster.queue if each[1] == 3)
+    cluster.script("drop", "isolate 1", "live 5000", "heal", "live 1000")
+    cluster.script(f"transfer {cluster.state(3).leader_id} 1", "deliver", "live 1000")
+    assert isinstance(cluster.state(1).role, Leader)
+    before = cluster.summary()
+
+    cluster.redeliver(late)
+    assert cluster.summary() == before
+    assert cluster.members[NodeId(3)].values == ["a", "b"]
 
 
 @covers(AppendResponse, SnapshotResponse)

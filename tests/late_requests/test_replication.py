@@ -6,7 +6,7 @@ import copy
 
 import pytest
 
-from raftkafka.base.ids import NodeId, PartitionKey, TopicId
+from raftkafka.base.ids import NO_NODE, NodeId, PartitionKey, TopicId
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
 from tests.late_requests.coverage import covers
@@ -81,15 +81,25 @@ def test_follower_replaces_the_session_that_its_old_fetch_has_ended(world: World
 
 @covers(ApiKey.FETCH)
 def test_response_from_before_the_leader_returned_is_not_appended(world: World) -> None:
-    """The leader has lost the record in the meantime, and the follower keeps the link for another partition."""
+    """The leader may have lost the record in the meantime. The follower keeps the link for another partition."""
     world.create_topic(1, 2, key=KEY._replace(partition=1))
     world.advance(SETTLE_MS)
     world.produce(1, "lost")
     ((source, _, deliver_response),) = world.queue
     assert source == NodeId(1)
     world.queue.clear()
-    world.elect(2)
+    world.elect(NO_NODE)
     world.elect(1)
 
     deliver_response()
     assert world[2].values() == ["a"]
+
+
+@covers(ApiKey.FETCH)
+def test_records_in_two_responses_are_appended_once(world: World) -> None:
+    """A new partition makes the follower send a second request before it has received the response to the first."""
+    world.produce(1, "b")
+    world.create_topic(1, 2, key=KEY._replace(partition=1))
+    world.advance(SETTLE_MS)
+    assert world[2].values() == ["a", "b"]
+    assert "fetched-records-rejected" not in world[2].kinds()

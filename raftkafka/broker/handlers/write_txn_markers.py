@@ -33,7 +33,11 @@ API_KEY = ApiKey.WRITE_TXN_MARKERS
 
 
 def handle(services: Services, request: WriteTxnMarkersRequest, context: RequestContext, respond: Respond) -> None:
-    """Responds with a result for each partition."""
+    """Responds with a result for each partition.
+
+    Late or repeated copy: A marker is rejected unless it carries the current leader epoch and a higher position than all that this broker
+    has seen, so it cannot end a later transaction. See the module's docstring.
+    """
     write_markers(services, request, respond, instant=Instant(context.now_ms, context.wall_ms))
 
 

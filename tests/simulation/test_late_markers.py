@@ -21,6 +21,7 @@ from raftkafka.protocol.messages.write_txn_markers import WritableTxnMarker
 from raftkafka.simulation.world import Violation
 from raftkafka.transaction.markers import MarkerBatch, PendingCompletion
 from raftkafka.transaction.values import Transaction, TransactionStatus
+from tests.late_requests.coverage import covers
 from tests.simulation.marker_cluster import OFFSETS, ORDERS, STATE, MarkerCluster
 
 pytestmark = pytest.mark.slow
@@ -137,6 +138,7 @@ def run_path(path: Path, target: TopicPartition, *, first_commits: bool, disable
     return deliver_during_second_transaction(cluster, commits=not first_commits)
 
 
+@covers(ApiKey.WRITE_TXN_MARKERS)
 @each_path
 @each_target
 def test_late_abort_marker_does_not_abort_the_next_transaction(path: Path, target: TopicPartition) -> None:

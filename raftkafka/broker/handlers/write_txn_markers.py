@@ -4,12 +4,6 @@
 - The response is sent when every marker is replicated or rejected.
 - Version 2 carries the transaction version (KIP-1228). If each transaction has its own producer epoch, the marker has the next epoch, so a
   duplicated marker cannot end a later transaction.
-
-A late or repeated copy is harmless, after any delay and also if the leadership has returned. A coordinator stamps each copy with the
-partition's leader epoch and with a position that grows. This broker rejects a copy for another leader epoch, and a copy whose position is
-not higher than all that it has seen. The copy that completes a transaction has the highest stamp of all its copies, so no other copy can
-follow it in the log. `broker.coordinators.marker_stamps` has the proof, and `tests/simulation/test_late_markers.py` tests each path.
-A marker without a stamp (from a tool or from release 0.4.0) is fenced only by its producer epoch and its coordinator epoch.
 """
 
 from __future__ import annotations
@@ -35,8 +29,11 @@ API_KEY = ApiKey.WRITE_TXN_MARKERS
 def handle(services: Services, request: WriteTxnMarkersRequest, context: RequestContext, respond: Respond) -> None:
     """Responds with a result for each partition.
 
-    Late or repeated copy: A marker is rejected unless it carries the current leader epoch and a higher position than all that this broker
-    has seen, so it cannot end a later transaction. See the module's docstring.
+    Late or repeated copy: It is harmless after any delay and also if the leadership has returned. A coordinator stamps each copy with the
+    partition's leader epoch and with a position that grows. This broker rejects a copy for another leader epoch, and a copy whose position
+    is not higher than all that it has seen. The copy that completes a transaction has the highest stamp of all its copies, so no other copy
+    can follow it in the log. `broker.coordinators.marker_stamps` has the proof, and `tests/simulation/test_late_markers.py` tests each
+    path. A marker without a stamp (from a tool or from release 0.4.0) is fenced only by its producer epoch and its coordinator epoch.
     """
     write_markers(services, request, respond, instant=Instant(context.now_ms, context.wall_ms))
 

@@ -46,6 +46,21 @@ def test_fencing_and_unfencing_keep_the_broker_epoch(world: World) -> None:
     assert (world.image.brokers[NodeId(2)].fenced, world.epoch(2)) == (False, epoch)
 
 
+@pytest.mark.parametrize("claimed", ["current", "previous", "zero", "later", "unknown"])
+def test_only_the_last_broker_epoch_counts_as_a_clean_restart(world: World, claimed: str) -> None:
+    """A marker with any other epoch was left by an earlier process, and says nothing about the records written since (KIP-966)."""
+    previous = world.epoch(1)
+    world.kill(1)
+    world.join(1)
+    current = world.epoch(1)
+    world.create("t", [[1, 2]], configs={"min.insync.replicas": "2"})
+    world.kill(1)
+    assert world.partition("t").elr == (1,)
+    epochs = {"current": current, "previous": previous, "zero": 0, "later": current + 1, "unknown": -1}
+    assert world.register(1, previous_epoch=epochs[claimed]).error == ErrorCode.NONE
+    assert world.partition("t").elr == ((1,) if claimed == "current" else ())
+
+
 def test_duplicate_registration_is_rejected_while_session_is_valid(world: World) -> None:
     assert world.register(2).error == ErrorCode.DUPLICATE_BROKER_REGISTRATION
     world.now_ms += SESSION_MS - 1

@@ -58,8 +58,8 @@ from raftkafka.cluster.repair import (
     current_layout,
     locked_cluster,
     locked_unless_scaling,
-    mark_deleted_logs,
     repaired_layout,
+    report_deleted_logs,
     report_emptied_node,
     report_unfinished_roll,
     require_logs,
@@ -152,7 +152,7 @@ def _launch(
     restore_security(layout)
     for node in nodes:
         report_emptied_node(layout, node)
-        mark_deleted_logs(node)
+        report_deleted_logs(node)
         write_node_files(layout, node)
     try:
         layout = with_extra_ports(layout, ports)

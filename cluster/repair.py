@@ -7,7 +7,7 @@
     a node process without its data                 it is killed
     a console without its record                    it is stopped
     missing files in `security/`                    they are restored (`restore_security`)
-    a stopped node without a partition's log        its shutdown counts as unclean (`mark_deleted_logs`)
+    a stopped node without a partition's log        a notice says that the node copies it again (`report_deleted_logs`)
     a running node without a partition's log        `up`, `start` and `status` report it (`deleted_logs_report`)
 
 What cannot be repaired without losing data is reported before a node starts (`start_checks`).
@@ -137,18 +137,10 @@ def restore_security(layout: ClusterLayout) -> None:
     securing.write_credentials(layout)
 
 
-def mark_deleted_logs(node: NodeLayout) -> None:
-    """Makes the last shutdown of a stopped node count as unclean if a partition's log was deleted since.
-
-    Otherwise the node could be elected with its empty log, and the other replicas would truncate theirs.
-    """
-    from raftkafka.storage.checkpoints import CLEAN_SHUTDOWN_FILE
-    from raftkafka.storage.recovery.running_marker import RUNNING_FILE
-
+def report_deleted_logs(node: NodeLayout) -> None:
+    """Prints a notice if a partition's log was deleted from a stopped node. The node finds that out itself when it starts."""
     if deleted := _deleted_logs(node):
         _notice(f"{deleted}. Node {node.node_id} copies it from another replica. Without one, its records are lost.")
-        for name in (RUNNING_FILE, CLEAN_SHUTDOWN_FILE):
-            (node.data_dir / name).unlink(missing_ok=True)
 
 
 def report_emptied_node(layout: ClusterLayout, node: NodeLayout) -> None:

@@ -72,6 +72,8 @@ class PartitionView:
     elr: tuple[int, ...] = ()
     """The eligible leader replicas (KIP-966). They are fetched only for partitions without a leader."""
     last_known_elr: tuple[int, ...] = ()
+    offline: tuple[int, ...] = attrs.field(default=(), metadata=_NOT_IN_JSON)
+    """The replicas whose broker is down or whose log is offline."""
     topic_id: bytes = attrs.field(default=bytes(16), eq=False, metadata=_NOT_IN_JSON)
     adding: tuple[int, ...] = attrs.field(default=(), metadata=_NOT_IN_JSON)
     """The replicas that an ongoing reassignment adds. Only `elastic.describe` fills in this field, `removing` and `size`."""
@@ -99,8 +101,13 @@ class PartitionView:
 
     @property
     def awaited(self) -> tuple[int, ...]:
-        """The replicas of which one must return before this partition can have a leader again."""
+        """The replicas of which one must return before this partition can have a leader again. See also `awaits_log_comparison`."""
         return self.isr or self.elr or self.last_known_elr or self.replicas
+
+    @property
+    def awaits_log_comparison(self) -> bool:
+        """Whether all the `awaited` replicas must return, because the controller elects the one with the best log."""
+        return len(self.last_known_elr) > 1 and not self.isr and not self.elr
 
 
 @attrs.frozen(kw_only=True)
@@ -125,6 +132,15 @@ class ClusterView:
     def on(self, node_id: int) -> tuple[PartitionView, ...]:
         """Returns the partitions that have a replica on a broker, or are being reassigned to it."""
         return tuple(partition for partition in self.partitions if node_id in partition.replicas)
+
+    def offline_logs(self) -> dict[int, list[PartitionView]]:
+        """Returns the partitions whose log is offline on a live broker, by the id of that broker."""
+        found: dict[int, list[PartitionView]] = {}
+        for partition in self.partitions:
+            for node_id in partition.offline:
+                if self.fenced.get(node_id) is False:
+                    found.setdefault(node_id, []).append(partition)
+        return dict(sorted(found.items()))
 
     def as_json(self) -> dict[str, Any]:
         """Returns the `view` field of `cluster status --json`."""
@@ -274,6 +290,7 @@ def parse_partitions(response: MetadataResponse) -> tuple[PartitionView, ...]:
             replicas=tuple(partition.replica_nodes),
             isr=tuple(partition.isr_nodes),
             leader_epoch=partition.leader_epoch,
+            offline=tuple(partition.offline_replicas),
         )
         for topic in sorted(response.topics, key=lambda each: each.name or "")
         for partition in sorted(topic.partitions, key=lambda each: each.partition_index)

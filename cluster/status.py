@@ -21,7 +21,7 @@ from raftkafka.cluster.repair import deleted_logs_report
 from raftkafka.cluster.screen import causes_report, failures_report, nodes_table, quorum_line
 from raftkafka.cluster.securing import security_of
 from raftkafka.cluster.snapshot import ClusterView, all_views, best_view
-from raftkafka.cluster.topics_screen import partitions_report, waiting_report
+from raftkafka.cluster.topics_screen import offline_logs_report, partitions_report, waiting_report
 
 _HANDSHAKE_S = 1.0
 
@@ -46,6 +46,7 @@ def status_of(layout: ClusterLayout, *, everything: bool = False) -> Status:
     else:
         waiting = waiting_report(layout, view.partitions, fenced=view.fenced, running=[node.node_id for node in running_nodes])
         paragraphs += [quorum_line(view), partitions_report(view.partitions, everything=everything), waiting]
+        paragraphs.append(offline_logs_report(layout, view))
     deleted = [f"warning: {problem}" for node in running_nodes if (problem := deleted_logs_report(node))]
     paragraphs += [failures_report(layout, views), *deleted]
     is_healthy = view is not None and view.all_unfenced([node.node_id for node in layout.nodes]) and all(p.healthy for p in view.partitions)

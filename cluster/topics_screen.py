@@ -1,4 +1,4 @@
-"""The topic part of `make cluster-status`: user topics, unhealthy partitions, and the nodes that offline partitions wait for."""
+"""The topic part of `make cluster-status`: user topics, unhealthy partitions, offline logs, and the nodes that partitions wait for."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping, Sequence
 from raftkafka.base.tables import table
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterLayout
-from raftkafka.cluster.snapshot import PartitionView
+from raftkafka.cluster.snapshot import ClusterView, PartitionView
 
 MAX_LINES = 12
 """The maximum number of partitions, or topics, that get a row of their own."""
@@ -43,20 +43,23 @@ def waiting_report(
 
     Returns an empty string if no partition is offline.
     """
-    waiting: dict[tuple[int, ...], list[PartitionView]] = {}
+    waiting: dict[tuple[tuple[int, ...], bool], list[PartitionView]] = {}
     for partition in partitions:
         if partition.leader_id < 0:
-            waiting.setdefault(partition.awaited, []).append(partition)
+            waiting.setdefault((partition.awaited, partition.awaits_log_comparison), []).append(partition)
     if not waiting:
         return ""
     paragraphs = []
-    for awaited, each in sorted(waiting.items()):
+    for (awaited, needs_all), each in sorted(waiting.items()):
         first = f"{each[0].topic}-{each[0].partition}"
         what = f"{first} has no leader and waits" if len(each) == 1 else f"{len(each)} partitions, such as {first}, have no leader and wait"
         nodes = " or ".join(f"node {node_id}" for node_id in awaited)
         why = "is the only replica known to have" if len(awaited) == 1 else "are known to have"
-        ways = [_recovery_hint(layout, node_id, running) for node_id in awaited]
-        paragraphs.append("\n".join([f"{what} for {nodes}, which {why} all committed records:", *(f"  {way}" for way in ways)]))
+        heading = f"{what} for {nodes}, which {why} all committed records:"
+        if needs_all:
+            heading = f"{what} for nodes {_ids(sorted(awaited))}. The last leader's log is incomplete, so all logs must be compared:"
+        ways = [_recovery_hint(layout, node_id, running, fenced=fenced) for node_id in awaited]
+        paragraphs.append("\n".join([heading, *(f"  {way}" for way in ways)]))
     if any(fenced.get(replica) is False for each in waiting.values() for partition in each for replica in partition.replicas):
         live = ",".join(node.address for node in layout.nodes if fenced.get(node.node_id) is False)
         paragraphs.append(
@@ -64,6 +67,28 @@ def waiting_report(
             f"  raftkafka leader-election --bootstrap-server {live} --election-type unclean --all-topic-partitions"
         )
     return "\n".join(paragraphs)
+
+
+def offline_logs_report(layout: ClusterLayout, view: ClusterView) -> str:
+    """Names the logs that are offline on running nodes, and the remedy. Returns an empty string if there are none."""
+    paragraphs = []
+    for node in layout.nodes:
+        if partitions := view.offline_logs().get(node.node_id):
+            stop, start = (advise(layout.name, target, NODE=node.node_id) for target in ("stop", "start"))
+            paragraphs.append(
+                f"{describe_offline_logs(node.node_id, partitions)}. The reason is in {node.log_path}.\n"
+                "Repair the disk if it has failed, and restart the node. It copies a damaged log again from the leader. Without another\n"
+                "replica, it keeps the records that it can still read:\n"
+                f"  {stop}\n  {start}"
+            )
+    return "\n".join(paragraphs)
+
+
+def describe_offline_logs(node_id: int, partitions: Sequence[PartitionView]) -> str:
+    """Says which logs of a node are offline."""
+    first = partitions[0].id
+    what = f"the log of {first} is" if len(partitions) == 1 else f"{len(partitions)} logs, such as {first}, are"
+    return f"{what} offline on node {node_id}"
 
 
 def _short_report(topics: Mapping[str, Sequence[PartitionView]], unhealthy: Sequence[PartitionView]) -> list[str]:
@@ -87,10 +112,12 @@ def _short_report(topics: Mapping[str, Sequence[PartitionView]], unhealthy: Sequ
     return lines
 
 
-def _recovery_hint(layout: ClusterLayout, node_id: int, running: Collection[int]) -> str:
+def _recovery_hint(layout: ClusterLayout, node_id: int, running: Collection[int], *, fenced: Mapping[int, bool]) -> str:
     node = next((node for node in layout.nodes if node.node_id == node_id), None)
     if node is None:
         return f"node {node_id} is no longer part of cluster {layout.name}"
+    if node_id in running and fenced.get(node_id) is False:
+        return f"node {node_id} is running; its log is {node.log_path}"
     if node_id in running:
         return f"node {node_id} is running but not ready yet; its log is {node.log_path}"
     return advise(layout.name, "start", NODE=node_id)

@@ -13,7 +13,7 @@ from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.process_table import end_process
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state, require_started, shut_down
-from raftkafka.cluster.repair import mark_deleted_logs
+from raftkafka.cluster.repair import report_deleted_logs
 from raftkafka.cluster.snapshot import ClusterView
 from raftkafka.cluster.start_checks import require_usable_files
 from raftkafka.cluster.waiting import async_wait_until
@@ -28,7 +28,7 @@ def start(layout: ClusterLayout, node: NodeLayout, ports: Reservation) -> None:
     """Starts a node unless it is running, and creates its missing files."""
     if process_state(node) is ProcessState.STOPPED:
         require_usable_files(layout, [node])
-        mark_deleted_logs(node)
+        report_deleted_logs(node)
         Nodes(layout, ports).start([node.node_id])
 
 

@@ -60,6 +60,12 @@ class DiskFile(Protocol):
     def close(self) -> None: ...
 
 
+class MappedWords(Protocol):
+    """A file in memory, as unsigned 64-bit words in the host's byte order. A store survives a process crash, like an append."""
+
+    def __setitem__(self, index: int, value: int, /) -> None: ...
+
+
 class Disk(Protocol):
     """A node's file system. Every method may raise `DiskError`."""
 
@@ -68,6 +74,9 @@ class Disk(Protocol):
         """An id that changes whenever the host reboots and may therefore have lost unsynced data. It is empty if unknown."""
 
     def open(self, path: str, *, create: bool = False) -> DiskFile: ...
+
+    def map_words(self, path: str) -> MappedWords:
+        """Maps an existing file into memory, at its current size. The mapping ends when nothing refers to it."""
 
     def exists(self, path: str) -> bool: ...
 

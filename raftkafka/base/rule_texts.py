@@ -315,6 +315,18 @@ RULE_TEXTS: Mapping[Rule, RuleText] = {
         "A replica that lost unsynced records in a power failure stays eligible, and is elected without acknowledged records.",
         "KIP-966, which treats every unclean shutdown as a power failure (D9)",
     ),
+    Rule.VERIFY_LOGS: RuleText(
+        Area.STORAGE,
+        "After a restart, a broker verifies that each log has all the records written to it, before the replica can be elected.",
+        "A replica whose files were removed or shortened is elected, and the intact replicas truncate their records to match it.",
+        "KIP-966, unclean recovery (D2)",
+    ),
+    Rule.REPORT_OFFLINE_REPLICAS: RuleText(
+        Area.STORAGE,
+        "A broker reports a log that has gone offline to the controller, which removes the replica from the ISR and elects another leader.",
+        "A leader with one corrupt batch keeps its partition and rejects every request, while the cluster looks healthy.",
+        "KIP-112 and KIP-858, which do this for a whole log directory",
+    ),
     Rule.SCAN_AFTER_CRASH: RuleText(
         Area.STORAGE,
         "After a crash, recovery verifies the checksum of every batch that was not known to be durable.",

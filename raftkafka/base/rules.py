@@ -77,6 +77,8 @@ class Rule(enum.Enum):
     SYNC_BEFORE_MARKER = "fsync-before-clean-shutdown-marker"
     CLEAR_SHUTDOWN_MARKER = "clear-clean-shutdown-marker"
     DETECT_REBOOTS = "detect-reboot-after-crash"
+    VERIFY_LOGS = "verify-logs-before-election"
+    REPORT_OFFLINE_REPLICAS = "report-offline-replicas"
     SCAN_AFTER_CRASH = "check-batches-after-a-crash"
     CLEAN_BELOW_HIGH_WATERMARK = "clean-only-below-the-high-watermark"
     KEEP_TOMBSTONES = "retain-tombstones"

@@ -24,6 +24,7 @@ from raftkafka.broker.effects import CloseConnection, NodeEffect
 from raftkafka.broker.membership.adaptive_timeout import AdaptiveTimeout
 from raftkafka.broker.membership.directory_reports import DirectoryReports
 from raftkafka.broker.membership.lifecycle import BrokerLifecycle, LifecycleSettings
+from raftkafka.broker.membership.log_reports import LogReporter
 from raftkafka.broker.membership.session import ControllerSession
 from raftkafka.broker.membership.stalls import Stalls
 from raftkafka.broker.membership.suspects import Suspects
@@ -100,6 +101,7 @@ class Components:
     controller_host: ControllerHost | None
     lifecycle: BrokerLifecycle | None
     directories: DirectoryReports | None
+    log_reporter: LogReporter
     voter_auto_join: VoterAutoJoin | None
     authenticator: Authenticator | None
     scheduler: CooperativeScheduler
@@ -295,6 +297,7 @@ def build_components(
     )
     groups.send_share_state_requests = services.share.send_state_requests
     groups.fetch_end_offsets = services.share.fetch_end_offsets
+    log_reporter = LogReporter(config.node_id, logs, replicas)
     if config.is_broker:
         lifecycle = BrokerLifecycle(
             _lifecycle_settings(config, meta, incarnation_id, logs),
@@ -305,6 +308,7 @@ def build_components(
             session=_session(config, raft, lambda: services.applied_offset),
             timeout=timeout,
             unreported_failures=lambda: directories.unreported_failures() if directories is not None else (),
+            log_reports=log_reporter.reports,
             followed_epoch=lambda: followed_epoch(raft.state),
             traffic=replica_counts,
         )
@@ -349,6 +353,7 @@ def build_components(
         controller_host=_controller_host(config, controller, raft, meta, failures, services.authorizer) if controller is not None else None,
         lifecycle=lifecycle,
         directories=directories,
+        log_reporter=log_reporter,
         voter_auto_join=VoterAutoJoin(_auto_join_settings(config, meta), raft, channel, ports.emit) if config.is_controller else None,
         authenticator=_authenticator(config, services, rng, ports),
         scheduler=scheduler,

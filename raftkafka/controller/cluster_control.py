@@ -6,7 +6,7 @@ Invariants
 - A newly registered broker stays fenced until it has applied the metadata up to its own registration. Fencing and unfencing do not change
   the broker epoch.
 - A registration without the previous broker epoch is *unclean*: the broker may have lost records, so it leaves every ISR and ELR (KIP-966).
-  A broker sends its previous epoch after a graceful shutdown, or after a crash without a host reboot.
+  A broker sends its previous epoch after a graceful shutdown, or after a crash without a host reboot, if all its logs are complete.
 - A broker that asks to be fenced keeps its leaderships until every broker that could take over has contacted this controller or is fenced.
 - A broker may finish its controlled shutdown only when it leads no partitions and all other live brokers have applied that change.
 
@@ -30,6 +30,7 @@ from raftkafka.controller.decision import Decision
 from raftkafka.controller.directory_control import decide_failed_directories
 from raftkafka.controller.leader_changes import changes_with, changes_without, observe_changes
 from raftkafka.controller.sessions import BrokerSessions
+from raftkafka.controller.unclean_recovery import LogReports, decide_log_reports, observe_incomplete_logs
 from raftkafka.metadata.brokers import BrokerRegistration
 from raftkafka.metadata.control_messages import BrokerHeartbeat, BrokerHeartbeatReply, RegisterBroker, RegisterBrokerReply
 from raftkafka.metadata.image import MetadataImage
@@ -128,10 +129,10 @@ def _registration_record(request: RegisterBroker, *, broker_epoch: int, fenced: 
 
 
 def decide_heartbeat(
-    image: MetadataImage, request: BrokerHeartbeat, sessions: BrokerSessions, settings: BrokerSettings, now_ms: int
+    image: MetadataImage, request: BrokerHeartbeat, sessions: BrokerSessions, logs: LogReports, settings: BrokerSettings, now_ms: int
 ) -> Decision:
-    """Decides a broker's next state: fenced, unfenced, in controlled shutdown or allowed to exit. Handles newly failed
-    directories first.
+    """Decides a broker's next state: fenced, unfenced, in controlled shutdown or allowed to exit. Handles the reported logs and newly
+    failed directories first.
 
     Late or repeated copy: A heartbeat with an old broker epoch is rejected. `request_fence` rejects one from an earlier Raft epoch, or one
     that a later request has overtaken, so an old `want_fence` or load report cannot follow a newer one. The last heartbeat of an exited
@@ -139,11 +140,17 @@ def decide_heartbeat(
     meanwhile.
     """
     broker = image.brokers[request.node_id]
+    if request.logs:
+        recovery = decide_log_reports(image, request, logs, settings)
+        after = image.apply(recovery.records, image.offset, image.epoch)[0] if recovery.records else image
+        rest = decide_heartbeat(after, attrs.evolve(request, logs=()), sessions, logs, settings, now_ms)
+        incomplete = observe_incomplete_logs(image, request) if broker.fenced and not rest.reply.is_fenced else []
+        return attrs.evolve(rest, records=[*recovery.records, *rest.records], observed=[*incomplete, *recovery.observed, *rest.observed])
     if request.offline_directories:
         failed = decide_failed_directories(image, broker, request.offline_directories, settings)
         if failed.records:
             after, _ = image.apply(failed.records, image.offset, image.epoch)
-            rest = decide_heartbeat(after, attrs.evolve(request, offline_directories=()), sessions, settings, now_ms)
+            rest = decide_heartbeat(after, attrs.evolve(request, offline_directories=()), sessions, logs, settings, now_ms)
             return attrs.evolve(rest, records=[*failed.records, *rest.records], observed=[*failed.observed, *rest.observed])
     caught_up = request.applied_offset >= broker.broker_epoch
     if request.want_shutdown:

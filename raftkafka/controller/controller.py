@@ -61,6 +61,7 @@ from raftkafka.controller.topics.creation import decide_create_partitions, decid
 from raftkafka.controller.topics.deletion import decide_delete_topics
 from raftkafka.controller.topics.elect_leaders import decide_elect_leaders
 from raftkafka.controller.topics.reassignment import decide_alter_reassignments, list_reassignments
+from raftkafka.controller.unclean_recovery import LogReports
 from raftkafka.metadata.configs import CLUSTER_DEFAULT, ResourceType
 from raftkafka.metadata.control_messages import (
     AllocateProducerIds,
@@ -150,6 +151,7 @@ class QuorumController:
         self._sessions = BrokerSessions(settings.broker_session_timeout_ms, is_checked_periodically=settings.like_kafka)
         self.elections = ElectionCounts()
         self._load_reports = LoadReports()
+        self._log_reports = LogReports()
         self._balancer = Balancer(settings, self._load_reports)
         self._responses = PendingResponses()
         self._lost: dict[NodeId, tuple[bytes, int]] = {}
@@ -310,7 +312,8 @@ class QuorumController:
                     request.node_id, interval_ms=request.interval_ms, traffic=request.traffic, rest=request.rest, now_ms=now_ms
                 )
                 self._release_applied(now_ms)
-                return decide_heartbeat(self._pending, request, self._sessions, settings, now_ms)
+                self._log_reports.record_heartbeat(request)
+                return decide_heartbeat(self._pending, request, self._sessions, self._log_reports, settings, now_ms)
             case RegisterBroker():
                 self._sessions.registration_attempted(request.node_id, request.incarnation_id, image)
                 return decide_register(image, request, self._sessions, settings, now_ms)

@@ -5,7 +5,7 @@ Invariants
   again if the directory recovers.
 - A directory failure and the resulting partition changes are one decision, as with fencing.
 - If a broker had to recreate a replica's log because none of its directories had it, the replica is empty. It is removed from the ISR and
-  the ELR, and is no longer the last known leader.
+  the ELR, and is no longer the last known leader. The same holds for a replica whose log is corrupt or incomplete.
 
 Sources: KIP-858 (directory ids, assignments, failures), KIP-966 (eligible leader replicas), KIP-1066 (cordoned directories).
 """
@@ -16,7 +16,7 @@ from collections.abc import Sequence
 
 import attrs
 
-from raftkafka.base.ids import NO_DIRECTORY_ID, DirectoryId, PartitionKey, id_to_text
+from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_DIRECTORY_ID, DirectoryId, PartitionKey, id_to_text
 from raftkafka.base.observed import observed
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.decision import Decision
@@ -71,12 +71,17 @@ def decide_assign_replicas(image: MetadataImage, request: AssignReplicas, settin
                 node_id=broker.node_id, broker_epoch=broker.broker_epoch, directories=broker.directories, cordoned=request.cordoned
             )
         )
+    offline: list[str] = []
     assignment = _Assignment(image, broker, settings)
     for replica in {(each.topic_id, each.partition): each for each in request.replicas}.values():
         change = assignment.change(replica)
         if change is not None:
             changes.append(change)
+            if replica.directory == LOST_DIRECTORY_ID:
+                offline.append(f"{image.topics.by_id[replica.topic_id].name}-{replica.partition}")
     events = [observed("replicas-assigned", node=broker.node_id, count=len(changes))] if changes else []
+    if offline:
+        events.append(observed("replicas-offline", node=broker.node_id, count=len(offline), first=offline[0]))
     return Decision(reply=AssignReplicasReply(), records=[*records, *changes], observed=[*events, *observe_changes(image, changes)])
 
 
@@ -125,9 +130,11 @@ class _Assignment:
         """
         broker = self._broker
         made_anew = replica.made_anew and partition.directory(broker.node_id) != NO_DIRECTORY_ID
+        isr = tuple(member for member in partition.isr if member != broker.node_id)
+        if replica.is_incomplete:
+            return PartitionTarget(isr=isr, unclean_shutdown=(broker.node_id,), incomplete=broker.node_id)
         if broker.has_online(replica.directory) and not made_anew:
             return PartitionTarget()
-        isr = tuple(member for member in partition.isr if member != broker.node_id)
         return (
             PartitionTarget(isr=isr, unclean_shutdown=(broker.node_id,), emptied=broker.node_id) if made_anew else PartitionTarget(isr=isr)
         )

@@ -12,7 +12,8 @@
    - the first valid replica in assignment order;
    - the last known leader, if the ISR and the ELR are both empty;
    - any live replica, if unclean election is allowed.
-   If the last known leader has lost its log, the next replica takes its place. An empty leader would make the others truncate everything.
+   A last known leader with an incomplete log would make the others truncate their records. All replicas then become the last known ELR,
+   and the one with the best log is elected (`unclean_recovery.py`).
 4. A leader elected from the ELR becomes the only ISR member. So does an unclean or last known leader, which also starts as RECOVERING.
 5. A leader change, including a change to no leader, bumps the leader epoch. So does removing a replica. An ISR shrink alone does not
    (KAFKA-15021).
@@ -56,7 +57,11 @@ class PartitionTarget:
     unclean_shutdown: NodeIds = ()
     """Replicas that may have lost unflushed records, and therefore cannot be in the ELR."""
     emptied: NodeId | None = None
-    """A replica that has lost its log and is starting with an empty one."""
+    """A replica that has lost its log and is starting with an empty one, on a broker of an older release, which cannot report its log."""
+    incomplete: NodeId | None = None
+    """A replica whose log is known to be damaged, or could not be proven complete."""
+    best_log: NodeId | None = None
+    """The replica that has won the comparison of logs."""
 
 
 def change_partition(
@@ -75,6 +80,7 @@ def change_partition(
     change.complete_reassignment()
     change.update_elr(min_isr, target.unclean_shutdown)
     change.skip_empty_last_known_leader(target.emptied)
+    change.update_last_known_elr(target)
     change.elect(election, may_lead, decisions)
     change.clear_elr_at_min_isr(min_isr)
     return change.to_record(key)
@@ -141,6 +147,14 @@ class _Change:
         if emptied is not None and self.last_known_elr == (emptied,):
             self.last_known_elr = (self.replicas[(self.replicas.index(emptied) + 1) % len(self.replicas)],)
 
+    def update_last_known_elr(self, target: PartitionTarget) -> None:
+        """Starts a comparison of logs if the last known leader's log is incomplete, or ends one (rule 3)."""
+        if target.best_log is not None:
+            self.last_known_elr = (target.best_log,)
+        elif target.incomplete is not None and (self.last_known_elr or (self.old.leader,)) == (target.incomplete,):
+            # A controller of an older release elects the first live member, so the incomplete replica comes last.
+            self.last_known_elr = (*(replica for replica in self.replicas if replica != target.incomplete), target.incomplete)
+
     def elect(self, election: Election, may_lead: Callable[[NodeId], bool], decisions: Decisions) -> None:
         """Elects the leader and updates the ISR and the ELR to match (rules 3 and 4)."""
         leader, unclean = self._winner(election, may_lead, decisions)
@@ -179,7 +193,7 @@ class _Change:
                 if leader is not None:
                     return leader, False
         last_known = [replica for replica in self.last_known_elr if replica in self.replicas and may_lead(replica)]
-        if not self.isr and not self.elr and last_known:
+        if not self.isr and not self.elr and last_known and len(self.last_known_elr) == 1:
             return last_known[0], True
         if election is Election.UNCLEAN:
             for replica in self.replicas:

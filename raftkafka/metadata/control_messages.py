@@ -63,6 +63,23 @@ class PartitionTraffic:
 
 
 @attrs.frozen(kw_only=True)
+class LogReport:
+    """Describes a replica's log for an unclean recovery (KIP-966). The fields after `leader_epoch` are valid only if it is not -1."""
+
+    topic_id: TopicId
+    partition: int
+    is_incomplete: bool = False
+    """Whether the log may lack records that it had before the broker restarted."""
+    leader_epoch: int = -1
+    """The partition's leader epoch that the replica has applied, or -1 if the broker cannot read the log."""
+    is_corrupt: bool = False
+    start_offset: int = 0
+    end_offset: int = 0
+    last_epoch: int = -1
+    """The leader epoch of the last record."""
+
+
+@attrs.frozen(kw_only=True)
 class BrokerHeartbeat:
     """A broker sends this every `broker.heartbeat.interval.ms`, and immediately when the controller needs its new `applied_offset`.
 
@@ -88,6 +105,8 @@ class BrokerHeartbeat:
     """The longer session timeout that the broker needs on a slow host or network, or 0 if the configured one is enough."""
     idle_delay_ms: int = 0
     """How much later than usual the next heartbeat may follow, because the cluster is idle."""
+    logs: tuple[LogReport, ...] = ()
+    """The logs that are incomplete, and those that an election waits for."""
 
 
 @attrs.frozen(kw_only=True)
@@ -166,15 +185,17 @@ class AlterPartitionReply:
 
 @attrs.frozen(kw_only=True)
 class AssignedReplica:
-    """The directory that holds a replica's log, or `LOST_DIRECTORY_ID` if no online directory does.
+    """The directory that holds a replica's log, or `LOST_DIRECTORY_ID` if no online directory does or the log is offline.
 
-    `made_anew` means that the log of an existing replica was missing, so the broker created an empty one.
+    `made_anew` means that the log of an existing replica was missing, so the broker created an empty one. `is_incomplete` means that the
+    log is corrupt or may lack records for any reason. Brokers up to release 0.4.0 send only `made_anew`.
     """
 
     topic_id: TopicId
     partition: int
     directory: DirectoryId
     made_anew: bool = False
+    is_incomplete: bool = False
 
 
 @attrs.frozen(kw_only=True)

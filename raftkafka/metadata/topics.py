@@ -53,6 +53,11 @@ class PartitionRegistration:
         """The replicas that a reassignment is not removing."""
         return tuple(replica for replica in self.replicas if replica not in self.removing_replicas)
 
+    @property
+    def awaits_log_comparison(self) -> bool:
+        """Whether the next leader is the member of the last known ELR with the best log (`controller/unclean_recovery.py`)."""
+        return len(self.last_known_elr) > 1 and not self.isr and not self.elr
+
     def directory(self, node_id: NodeId) -> DirectoryId:
         """Returns the log directory of the replica on this broker, or `NO_DIRECTORY_ID` if it is unknown."""
         if not self.directories or node_id not in self.replicas:

@@ -61,6 +61,12 @@ def record_follower_progress(replicas: Replicas, fetched: FetchedPartition, now_
     # The follower has restarted since it sent this fetch, and may have lost the records that it reports.
     if 0 <= context.replica_epoch < progress.broker_epoch:
         return None
+    if requested.fetch_offset == progress.log_end_offset < progress.last_fetch_leader_end:
+        # The follower has not appended the batch that it could have received last time. It may have rejected it as corrupt.
+        try:
+            partition.log.verify_batch(requested.fetch_offset)
+        except ApiError:
+            return None
     progress.record_fetch(requested.fetch_offset, leader_end_offset=partition.log.log_end_offset, now_ms=now_ms)
     progress.log_start_offset = requested.log_start_offset
     progress.broker_epoch = context.replica_epoch

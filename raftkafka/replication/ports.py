@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping
 from typing import Protocol
 
 from raftkafka.base.ids import DirectoryId, NodeId, PartitionKey
@@ -34,6 +34,12 @@ class Logs(Protocol):
 
         Fails if the replica is not new and its log may be in a failed directory.
         """
+
+    def is_repairable(self, key: PartitionKey) -> bool:
+        """Returns whether a log has been offline since startup, and may be set aside or salvaged."""
+
+    def salvaging(self, key: PartitionKey) -> Generator[int, None, None]:
+        """Brings a repairable log online with the records that are still readable, in steps."""
 
     def delete(self, key: PartitionKey, now_ms: int) -> None:
         """Deletes a log."""

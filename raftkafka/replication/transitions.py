@@ -6,6 +6,8 @@ Invariants
 - A former leader follows the next leader, and so learns the outcome of the appends that producers wait for (see `acknowledgements.py`). A
   replica that a reassignment removes also stays until those requests complete. A deleted partition is removed immediately.
 - A partition belongs to a topic *id*. A new topic never inherits the log of a deleted topic with the same name.
+- A log that was offline at startup is replaced only when another broker leads the partition, and its files are kept. The log of a
+  partition's only replica is salvaged instead.
 - Large changes run in small steps on the cooperative scheduler, because thousands of partitions would otherwise block the node until its
   peers consider it dead. Each step applies the newest metadata, which may be newer than the image that scheduled the step.
 """
@@ -137,6 +139,7 @@ class Transitions:
         """
         replicas = self._replicas
         for key in keys:
+            is_repaired = self._logs.is_repairable(key) and (yield from self._repair(key))
             registration = replicas.image.partition(key)
             partition = replicas.by_key.get(key)
             if registration is None or replicas.node_id not in registration.replicas:
@@ -149,13 +152,29 @@ class Transitions:
             cost_us = ASSUME_ROLE_US
             if partition is None:
                 old = None if before is None else before.partition(key)
-                is_new = before is not None and (old is None or replicas.node_id not in old.replicas)
+                is_new = is_repaired or (before is not None and (old is None or replicas.node_id not in old.replicas))
                 if self._logs.get(key) is None:
                     cost_us += CREATE_US
                 partition = self._host(key, replicas.image, registration, self._now_ms, is_new=is_new)
             if partition is not None:
                 self._update(partition, registration, self._now_ms)
             yield cost_us
+
+    def _repair(self, key: PartitionKey) -> Generator[int, None, bool]:
+        """Sets an offline log aside or salvages it, if that is safe now. Returns whether it did, and the replica must be hosted again."""
+        node_id = self._replicas.node_id
+        registration = self._replicas.image.partition(key)
+        if registration is None or node_id not in registration.replicas:
+            return False
+        if registration.replicas == (node_id,):
+            self._stop_hosting(key)
+            yield from self._logs.salvaging(key)
+            return True
+        if registration.leader in (NO_NODE, node_id):
+            return False
+        self._stop_hosting(key)
+        self._logs.set_aside(key, self._now_ms, why=f"the log is damaged, and is fetched again from broker {registration.leader}")
+        return True
 
     def _remove_topics(self, topics: Mapping[TopicId, TopicImage]) -> Generator[int, None, None]:
         for topic_id, topic in topics.items():
@@ -251,7 +270,7 @@ class Transitions:
             return
         self._resign(partition)
         partition.leader_id = registration.leader
-        if registration.leader == NO_NODE:
+        if registration.leader == NO_NODE or partition.log.is_corrupt:  # A fetch would tell the leader that this log has the records.
             self._fetchers.unassign(partition.key)
             return
         try:
@@ -287,10 +306,17 @@ class Transitions:
         self._remove(partition.key, now_ms)
 
     def _remove(self, key: PartitionKey, now_ms: int) -> None:
+        partition = self._stop_hosting(key)
+        if partition is not None:
+            self._log_event("replica-removed", partition)
+            self._logs.delete(key, now_ms)
+
+    def _stop_hosting(self, key: PartitionKey) -> Partition | None:
+        """Ends the role and the waiting requests of a replica, and returns it. Returns None if it is not hosted."""
         replicas = self._replicas
         partition = replicas.by_key.pop(key, None)
         if partition is None:
-            return
+            return None
         self._fetchers.unassign(key)
         replicas.traffic.reassigned(partition, ())
         partition.leader_id = NO_NODE
@@ -299,8 +325,7 @@ class Transitions:
         partition.state_changed = True
         replicas.mark_dirty(partition)
         replicas.watched.pop(key, None)
-        self._log_event("replica-removed", partition)
-        self._logs.delete(key, now_ms)
+        return partition
 
     def _configure(self, resource_type: int, name: str) -> Generator[int, None, None]:
         """Applies changed configs to one topic's partitions, or to all partitions if a broker config changed."""

@@ -18,6 +18,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import itertools
+import mmap
 import os
 import shutil
 import threading
@@ -26,7 +27,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import attrs
 
-from raftkafka.base.disk import Buffer, FileWrite, Persist
+from raftkafka.base.disk import Buffer, FileWrite, MappedWords, Persist
 from raftkafka.base.errors import DiskError
 from raftkafka.operating_system import boot_id, sync_batch, sync_file, write_buffers
 
@@ -213,6 +214,14 @@ class PosixDisk:
         self._files.setdefault(os.path.dirname(path), {})[file] = None
         self.opened(file)
         return file
+
+    def map_words(self, path: str) -> MappedWords:
+        self.raise_if_failed(path)
+        try:
+            with open(self.absolute(path), "r+b") as file:
+                return memoryview(mmap.mmap(file.fileno(), 0)).cast("Q")
+        except OSError as error:
+            raise _disk_error(path, error) from error
 
     def exists(self, path: str) -> bool:
         return os.path.lexists(self.absolute(path)) and not (self._failing and self._fails(path))

@@ -20,6 +20,9 @@ PEER_LINES_PER_SECOND = 10
 
 LogFormat = Literal["console", "json"]
 
+WARNINGS = frozenset(("log-offline", "log-incomplete", "log-salvaged", "log-segment-salvaged", "replicas-offline", "replicas-incomplete"))
+"""The events of a node that report a damaged replica."""
+
 
 class ServerLog:
     """The log of one process. Event names are in kebab case, like the kinds of `ObservedEvent`."""
@@ -37,6 +40,9 @@ class ServerLog:
         if observed.kind == UNEXPECTED_FAILURE:
             if self.levels.passes(NODE, "ERROR"):
                 self._write("error", observed.kind, observed.fields)
+        elif observed.kind in WARNINGS:
+            if self.levels.passes(NODE, "WARN"):
+                self._write("warning", observed.kind, observed.fields)
         elif self.levels.passes(NODE, "INFO"):
             self._write("info", observed.kind, observed.fields)
 

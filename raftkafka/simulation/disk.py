@@ -24,15 +24,18 @@ from __future__ import annotations
 
 import functools
 import random
+import sys
 from collections.abc import Iterator, Sequence
 
 import attrs
 
-from raftkafka.base.disk import Buffer, DiskFile, Persist
+from raftkafka.base.disk import Buffer, DiskFile, MappedWords, Persist
 from raftkafka.base.errors import DiskError
 
 PENDING_LIMIT = 10_000
 """The maximum number of pending directory changes. Older ones become durable, as they would through kernel writeback."""
+
+WORD_BYTES = 8
 
 FSYNCS_PER_REPLACE = 2
 """Replacing a file atomically takes one fsync of the new file and one of its directory."""
@@ -227,6 +230,21 @@ class _OpenFile:
             self._disk.raise_if_failed(self._path)
 
 
+class _MappedContent:
+    """The `MappedWords` of a `_Content`. A store beyond the end of a file that was shortened is lost."""
+
+    __slots__ = ("_content",)
+
+    def __init__(self, content: _Content) -> None:
+        self._content = content
+
+    def __setitem__(self, index: int, value: int, /) -> None:
+        data = self._content.data
+        end = (index + 1) * WORD_BYTES
+        if end <= len(data):
+            data[end - WORD_BYTES : end] = value.to_bytes(WORD_BYTES, sys.byteorder)
+
+
 class SimDisk:
     """An in-memory `Disk`. `capacity_bytes` is the number of bytes that can still be written, or `None` for no limit."""
 
@@ -266,6 +284,13 @@ class SimDisk:
         if not isinstance(child, _Content):
             raise DiskError(path, "no such file" if child is None else "is a directory")
         return _OpenFile(self, path, child)
+
+    def map_words(self, path: str) -> MappedWords:
+        self.raise_if_failed(path)
+        node = self._find(path)
+        if not isinstance(node, _Content):
+            raise DiskError(path, "no such file")
+        return _MappedContent(node)
 
     def exists(self, path: str) -> bool:
         return self._find(path) is not None and not self._fails(path)

@@ -4,8 +4,8 @@ Invariants
 - Each partition has one directory. A log is identified by topic id, so a recreated topic never sees the records of its predecessor.
 - The clean shutdown marker is durably removed before `ready`. Once a node serves, any exit other than a clean shutdown is unclean (D9).
 - The clean shutdown marker is written only after all logs are durable. Nothing is appended once the shutdown has closed a log.
-- A corrupt log goes offline by itself. A failed disk operation takes the log directory offline with all its logs. If no other directory is
-  left, the process must exit (`failure`).
+- A corrupt log goes offline by itself, and stays offline until the next process replaces or salvages it. A failed disk operation takes the
+  log directory offline with all its logs. If no other directory is left, the process must exit (`failure`).
 - A log that may be in a failed directory is not recreated in another directory.
 - A partition directory without a readable topic id is set aside and never written to.
 - The runtime must execute the effects in the order given.
@@ -55,10 +55,12 @@ from raftkafka.storage.lifecycle.loading import (
     finding_logs,
     finding_replaced,
     opening_found,
+    salvaging_log,
     write_generation,
 )
 from raftkafka.storage.lifecycle.removal import LogRemoval
 from raftkafka.storage.lifecycle.retention import LogRetention
+from raftkafka.storage.lifecycle.verification import LogVerification
 from raftkafka.storage.partition_log import PartitionLog
 from raftkafka.storage.recovery.running_marker import RunningMarker
 
@@ -122,7 +124,15 @@ class LogManager:
             disabled_rules=self._settings.disabled_rules,
         )
         self._running = RunningMarker(disk, self.placement.online, self._settings.disabled_rules)
+        # The verification would find the records that a clean shutdown without an fsync has lost, and so hide that rule's hazard.
+        unsafe_trust_logs = not settings.disabled_rules.isdisjoint((Rule.VERIFY_LOGS, Rule.SYNC_BEFORE_MARKER))
+        self.verification = LogVerification(
+            self._logs, disk=disk, placement=self.placement, observe=self._observe, is_enabled=not unsafe_trust_logs
+        )
+        self._repairable: dict[PartitionKey, None] = {}
+        """The logs that were offline at startup. A log that fails later waits for a restart, so a recurring fault cannot fill the disk."""
         self._withdrawing: dict[LogDirectory, None] = {}
+        self._unsafe_hide_offline_logs = Rule.REPORT_OFFLINE_REPLICAS in settings.disabled_rules
         self._loading = False
         self._loaded = False
         self._stopping = False
@@ -179,6 +189,7 @@ class LogManager:
         self._in_each(lambda directory: directory.load_identity(self._disk))
         if self.placement.online_ids():
             self._in_each(_require_identity)
+        self.verification.was_killed = self._running.is_from_this_boot()
         epochs = list(dict.fromkeys(directory.clean_broker_epoch for directory in self.placement.directories))
         if len(epochs) == 1 and epochs[0] is not None:
             self.previous_broker_epoch = epochs[0]
@@ -206,7 +217,8 @@ class LogManager:
         self.moves.remove_superseded(replaced)
         for directory in list(self.placement.online()):
             yield from self._in_directory(directory, self.moves.restarting_moves(found[directory.path].copies))
-        if any(log.offline_reason is not None for log in self._logs.values()):
+        self.verification.begin_recording()
+        if self.verification.incomplete or any(log.offline_reason is not None for log in self._logs.values()):
             self._note_data_loss()
         self._loading = False
         self._loaded = True
@@ -251,12 +263,19 @@ class LogManager:
         if log is not None:
             log.configure(config)
             return log
+        if not is_new and self.verification.recreating(key, topic):
+            self.lost = True
+        try:
+            return self._create_anywhere(key, topic, config, now_ms, directory_id=directory_id, is_new=is_new)
+        except (ApiError, DiskError):
+            self.placement.lost(key)
+            raise
+
+    def _create_anywhere(
+        self, key: PartitionKey, topic: str, config: LogConfig, now_ms: int, *, directory_id: DirectoryId, is_new: bool
+    ) -> PartitionLog:
         while True:
-            try:
-                directory = self.placement.choose(TopicPartition(topic, key.partition), directory_id, is_new=is_new)
-            except ApiError:
-                self.placement.lost(key)
-                raise
+            directory = self.placement.choose(TopicPartition(topic, key.partition), directory_id, is_new=is_new)
             try:
                 log = self._create_in(directory, key, topic, config, now_ms)
             except DiskError as error:
@@ -269,6 +288,31 @@ class LogManager:
                 self.placement.mark_recreated(key)
             return log
 
+    def is_repairable(self, key: PartitionKey) -> bool:
+        """Returns whether a log has been offline since startup, in a directory that is online."""
+        return key in self._repairable and not self._stopping and self.placement.of(key).offline_reason is None
+
+    def salvaging(self, key: PartitionKey) -> Generator[int, None, None]:
+        """Brings a repairable log online with the records that are still readable, in steps. It stays offline if that fails."""
+        del self._repairable[key]
+        corrupt, directory = self._logs[key], self.placement.of(key)
+        try:
+            log = yield from salvaging_log(self._disk, corrupt, observe=self._observe, disabled_rules=self._settings.disabled_rules)
+            if log.offline_reason is not None or self._stopping or directory.offline_reason is not None:
+                return
+            log.set_durable_before(0)
+            directory.drop(corrupt)
+            self._add(directory, log)
+            self._checkpoints.recovery_point_lowered(log)
+        except DiskError as error:
+            self._observe(_offline_event(corrupt, str(error)))
+            return
+        except Exception as error:
+            self.failures.contain(error, part="recovery", log=corrupt.directory)
+            return
+        self._want_flush(log)
+        self._observe(observed("log-salvaged", topic=log.topic, partition=log.partition, end_offset=log.log_end_offset))
+
     def delete(self, key: PartitionKey, now_ms: int) -> None:
         """Takes a log out of service immediately, and deletes its files after `file.delete.delay.ms`. They stay if the disk fails."""
         found = self._take_out(key)
@@ -277,6 +321,7 @@ class LogManager:
             due_ms = now_ms + log.config.file_delete_delay_ms
             if self._removal.schedule(directory, log.directory, f"{log.topic}-{log.partition}", due_ms=due_ms):
                 self._checkpoints.due_by(now_ms)  # A new topic with the same name must not find these offsets.
+            self.verification.forget(directory, log)
 
     def set_aside(self, key: PartitionKey, now_ms: int, *, why: str) -> None:
         """Takes a stray log out of service. Its files are kept under another name, because no deletion was requested."""
@@ -289,9 +334,11 @@ class LogManager:
                 self._observe(observed("log-not-marked-stray", directory=log.directory, reason=str(error)))
             else:
                 self._checkpoints.due_by(now_ms)
+            self.verification.forget(directory, log)
 
     def _take_out(self, key: PartitionKey) -> tuple[PartitionLog, LogDirectory] | None:
         log = self._logs.pop(key, None)
+        self._repairable.pop(key, None)
         self.moves.forget(key)
         directory = self.placement.get(key)
         self.placement.remove(key)
@@ -300,8 +347,7 @@ class LogManager:
         directory.drop(log)
         self._checkpoints.forget(key)
         self._flushes.forget(key)
-        for segment in log.segments:
-            segment.close()
+        log.close_files()
         return log, directory
 
     def move(self, place: TopicPartition, path: str) -> None:
@@ -440,7 +486,7 @@ class LogManager:
     def _finish_shutdown(self, directory: LogDirectory, broker_epoch: int) -> None:
         for log in self._logs_in(directory):
             self._checkpoints.note(directory, log)
-        writes = [*directory.changed_checkpoints(), _marker(directory, broker_epoch)]
+        writes = [*directory.changed_checkpoints(), self.verification.final_write(directory), _marker(directory, broker_epoch)]
         self._flushes.begin(Flush(directory=directory), writes=writes)
 
     # Loading.
@@ -466,6 +512,7 @@ class LogManager:
 
     def _scan_directory(self, directory: LogDirectory, found: Found) -> Generator[int, None, None]:
         yield from directory.loading_checkpoints(self._disk, self._observe)
+        self.verification.read(directory)
         yield from finding_logs(self._disk, directory, found, self._observe, with_generations=self.placement.several)
         for name in found.without_topic_id:  # Free the name: the log may be in another directory and move here later.
             self._removal.set_aside(directory, name, name, why="its partition.metadata file has no readable topic id")
@@ -474,6 +521,8 @@ class LogManager:
         for each in logs:
             if self._stopping or directory.offline_reason is not None:
                 return
+            key = PartitionKey(each.topic_id, each.place.partition)
+            self.verification.limit_log_start_offset(directory, key, each.place)
             opening = opening_found(
                 self._disk,
                 each,
@@ -481,16 +530,23 @@ class LogManager:
                 observe=self._observe,
                 disabled_rules=self._settings.disabled_rules,
                 nothing_lost=self.previous_broker_epoch != CLEAN_EPOCH_UNKNOWN,
+                needs_scan=self.verification.needs_scan(key),
                 before_loss=self._note_data_loss,
             )
+            is_opened = True
             try:
                 log = yield from progress.watch(each, opening)
             except (DiskError, CorruptRecord):
                 raise
             except Exception as error:
                 self.failures.contain(error, part="recovery", log=each.path)
-                log = self._offline(each, error)
+                log, is_opened = self._offline(each, error), False
             self._add(directory, log)
+            self.verification.verify(directory, log)
+            if log.offline_reason is not None and not self._unsafe_hide_offline_logs:
+                self.placement.lost(key)
+                if is_opened:
+                    self._repairable[key] = None
 
     def _offline(self, found: FoundLog, error: Exception) -> PartitionLog:
         """Returns an offline placeholder for a log that failed to open. Its files stay untouched."""
@@ -502,8 +558,8 @@ class LogManager:
             topic_id=found.topic_id,
             config=self._default_config,
         )
-        log.failed(error)
-        self._report_offline(log, f"{type(error).__name__}: {error}")
+        log.offline_reason = str(error)
+        self._observe(_offline_event(log, f"{type(error).__name__}: {error}"))
         return log
 
     def _withdraw_markers(self) -> None:
@@ -546,14 +602,18 @@ class LogManager:
         log.on_flush_wanted = self._want_flush
         log.on_recovery_point_lowered = self._checkpoints.recovery_point_lowered
         log.on_disk_failure = self._disk_failed
+        log.on_corruption = self._log_corrupted
+        self.verification.record(log)
 
     def _log_replaced(self, directory: LogDirectory, log: PartitionLog) -> None:
         """Switches to the new log object after a move."""
         self._flushes.forget(log.key)
         old = self._logs.get(log.key)
-        if old is not None:
-            self.placement.of(log.key).drop(old)
+        source = self.placement.get(log.key)
         self._add(directory, log)
+        if old is not None and source is not None:
+            source.drop(old)
+            self.verification.forget(source, old)
         self._checkpoints.note(directory, log)
         self._want_flush(log)  # The copy was synced before it received the last records.
         if self.on_replaced is not None:
@@ -587,7 +647,17 @@ class LogManager:
         self._outputs.append(persist)
 
     def _report_offline(self, log: PartitionLog, reason: str) -> None:
-        self._outputs.append(observed("log-offline", topic=log.topic, partition=log.partition, reason=reason))
+        """Logs a disk error that took a log offline. `_log_corrupted` logs all other failures."""
+        if not log.is_corrupt:
+            self._observe(_offline_event(log, reason))
+
+    def _log_corrupted(self, log: PartitionLog) -> None:
+        """Reports a corrupt log to the operator, to the controller and to the next process."""
+        if self._unsafe_hide_offline_logs or log is not self._logs.get(log.key):
+            return
+        self._observe(_offline_event(log, log.offline_reason or ""))
+        self.placement.lost(log.key)
+        self.verification.record(log)
 
     def _disk_failed(self, log: PartitionLog) -> None:
         """Handles a disk failure in a log. A shutdown in progress continues, because the process exits anyway and writes no marker."""
@@ -646,6 +716,10 @@ def _require_identity(directory: LogDirectory) -> None:
     """Rejects a directory without an id when the other directories have one. It is probably an empty mount point."""
     if directory.directory_id == NO_DIRECTORY_ID:
         raise CorruptRecord(f"{directory.path} has no meta.properties")
+
+
+def _offline_event(log: PartitionLog, reason: str) -> ObservedEvent:
+    return observed("log-offline", topic=log.topic, partition=log.partition, reason=reason)
 
 
 def _marker(directory: LogDirectory, broker_epoch: int) -> FileWrite:

@@ -5,6 +5,7 @@ Invariants
 - `log_start_offset <= log_end_offset`. Only the last (active) segment is appended to.
 - All records below `recovery_point` are durable, so recovery need not scan them.
 - After a failed disk operation the state of the files is unknown. The log goes offline and rejects all later operations.
+- `bounds_row` covers an append before the append returns, and is lowered before a file loses records (see `bounds_file.py`).
 
 Sources: Apache Kafka's file formats; KIP-101 (leader epochs), KIP-98 (producer state), KIP-107 (log start offset).
 """
@@ -28,6 +29,7 @@ from raftkafka.decisions.table import STANDARD_DECISIONS
 from raftkafka.storage import producer_snapshots
 from raftkafka.storage.batches.replicated import Portion, portions
 from raftkafka.storage.batches.validation import checked_batch, read_produced_batch
+from raftkafka.storage.bounds_file import BoundsRow, LogBounds
 from raftkafka.storage.checkpoints import GENERATION_FILE, LEADER_EPOCH_FILE, OFFSET_GAPS_FILE, PARTITION_METADATA_FILE
 from raftkafka.storage.cleaner import swap as cleaner_swap
 from raftkafka.storage.flushing import FlushPlan, FlushState
@@ -107,6 +109,9 @@ class PartitionLog:
         this_log = weakref.proxy(self)
         self.epochs = LeaderEpochCache(lambda: this_log.log_end_offset)
         self.offline_reason: str | None = None
+        self.is_corrupt = False
+        """Whether the log is offline because of its content, rather than because of a disk error or a shutdown."""
+        self.bounds_row = BoundsRow()
         self.has_gaps = disk.exists(f"{directory}/{OFFSET_GAPS_FILE}")
         """Whether the log may have offset gaps, because it or a leader's log was compacted."""
         self.on_flush_wanted: Callable[[PartitionLog], None] | None = None
@@ -118,6 +123,8 @@ class PartitionLog:
         self._retired: list[LogSegment] = []
         self.on_disk_failure: Callable[[PartitionLog], None] | None = None
         """Called when a failed disk operation has taken the log offline."""
+        self.on_corruption: Callable[[PartitionLog], None] | None = None
+        """Called when any other failure has taken the log offline."""
         self.decisions = STANDARD_DECISIONS
         self._unsafe_keep_max_timestamp = Rule.SET_MAX_TIMESTAMP in disabled_rules
         self._unsafe_skip_producer_state = Rule.REPLICATE_PRODUCER_STATE in disabled_rules
@@ -171,8 +178,13 @@ class PartitionLog:
     def failed(self, error: Exception) -> None:
         """Takes the log offline, because the content of its files is now unknown."""
         self.offline_reason = str(error)
-        if isinstance(error, DiskError) and self.on_disk_failure is not None:
-            self.on_disk_failure(self)
+        if isinstance(error, DiskError):
+            if self.on_disk_failure is not None:
+                self.on_disk_failure(self)
+        elif not self.is_corrupt:
+            self.is_corrupt = True
+            if self.on_corruption is not None:
+                self.on_corruption(self)
 
     # State.
 
@@ -189,6 +201,13 @@ class PartitionLog:
     def segments(self) -> SegmentList:
         """The segments, oldest first. The last is the active segment."""
         return self._segments
+
+    @property
+    def bounds(self) -> LogBounds:
+        """The offsets and sizes that the next process must find."""
+        sealed_end_offset = self._segments.active.base_offset
+        sealed_bytes = self._segments.bytes_between(start_offset=self.log_start_offset, end_offset=sealed_end_offset)
+        return LogBounds(self.log_start_offset, self.log_end_offset, sealed_end_offset, sealed_bytes)
 
     @property
     def needs_close(self) -> bool:
@@ -309,6 +328,7 @@ class PartitionLog:
             sealed.write_indexes(closing=True)
             producer_snapshots.write(self._disk, self.directory, self.producers, self.log_end_offset)
             self._segments.add(LogSegment(self._disk, self.directory, base_offset))
+        self.bounds_row.write(self.bounds)
         self._flush.rolled(sealed.base_offset)
         self._want_flush()
 
@@ -340,6 +360,11 @@ class PartitionLog:
         if not data:
             return LogRead((), 0, start_offset)
         return LogRead((data,), len(data), next_offset)
+
+    def verify_batch(self, offset: int) -> None:
+        """Takes the log offline and raises KAFKA_STORAGE_ERROR if the batch at `offset` is corrupt. `read` may not notice that."""
+        with _OfflineOnFailure(self):
+            self._segments.at(offset).verify_batch(offset, may_have_gaps=self.has_gaps)
 
     def offset_for_timestamp(self, timestamp: int) -> tuple[int, int] | None:
         """Returns the (timestamp, offset) of the first record whose timestamp is at least `timestamp`, or None."""
@@ -384,6 +409,7 @@ class PartitionLog:
         if offset < self._checkpoint_offset:
             self._remove_checkpoint()
         self._lower_recovery_point(max(segment.base_offset for segment in self._segments if segment.base_offset <= offset))
+        self.bounds_row.write(LogBounds(start_offset=self.log_start_offset))
         with _OfflineOnFailure(self):
             while self._segments.active.base_offset > offset:
                 self._segments.drop_last()
@@ -392,6 +418,7 @@ class PartitionLog:
                 self.truncate_fully_and_start_at(self.log_start_offset)
                 return True
             self.log_end_offset = end_offset
+            self.bounds_row.write(self.bounds)
             self.epochs.truncate_from_end(self.log_end_offset)
             self.clean_end_offset = min(self.clean_end_offset, self.log_end_offset)
             producer_snapshots.delete_after(self._disk, self.directory, self.log_end_offset)
@@ -407,12 +434,14 @@ class PartitionLog:
         self._has_changed = True
         self._remove_checkpoint()
         self._lower_recovery_point(0)
+        self.bounds_row.write(LogBounds(start_offset=max(offset, self.log_start_offset)))
         with _OfflineOnFailure(self):
             self.remove_retired()  # The new segment may have the same name as one of them.
             self.log_start_offset = self.log_end_offset = offset
             self.clean_end_offset = 0
             self._segments.replace_all(LogSegment(self._disk, self.directory, offset))
             self._segments.active.create_file()  # The file name tells the next startup where the log begins.
+            self.bounds_row.write(self.bounds)
             self.epochs.clear()
             self.producers.clear()
             producer_snapshots.delete_all(self._disk, self.directory)
@@ -428,6 +457,7 @@ class PartitionLog:
         if offset <= self.log_start_offset:
             return False
         self.log_start_offset = offset
+        self.bounds_row.write(self.bounds)
         self.epochs.truncate_from_start(offset)
         return True
 
@@ -488,9 +518,11 @@ class PartitionLog:
         if self._checkpoint_offset <= old[-1].next_offset:
             self._remove_checkpoint()
         self.note_gaps()
+        self.bounds_row.write(LogBounds(self.log_start_offset, self.log_end_offset))
         with _OfflineOnFailure(self):
             cleaned = cleaner_swap.swap_in(self._disk, self.directory, old)
             self._segments.replace(old, cleaned)
+            self.bounds_row.write(self.bounds)
             for segment in old[1:]:
                 producer_snapshots.delete(self._disk, self.directory, segment.base_offset)
         return cleaned
@@ -556,9 +588,13 @@ class PartitionLog:
                 if self.log_end_offset > 0:
                     producer_snapshots.write(self._disk, self.directory, self.producers, self.log_end_offset)
                     producer_snapshots.delete_stray(self._disk, self.directory, {segment.base_offset for segment in self._segments})
+        self.close_files()
+        self._is_closed = True
+
+    def close_files(self) -> None:
+        """Closes the segment files without writing anything."""
         for segment in self._segments:
             segment.close()
-        self._is_closed = True
 
     def reload_producers(self) -> None:
         """Runs `reloading_producers` synchronously."""
@@ -635,7 +671,8 @@ class PartitionLog:
         except DiskError as error:
             self.failed(error)
             raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, str(error)) from error
-        self.log_end_offset = active.next_offset
+        row = self.bounds_row
+        self.log_end_offset = row.words[row.end_offset_index] = active.next_offset
         self._bytes_since_checkpoint += len(buffer) + len(extents) * recovery_checkpoint.BATCH_COST_BYTES
         self._has_changed = True
         if self._flush.appended(config):

@@ -5,6 +5,8 @@ Invariants
 - The file is created at the first append and opened on first use, so an idle partition needs neither a file nor a descriptor.
 - `_boundaries` caches the file positions of the batch boundaries of recent appends and reads, by offset. So a sequential reader needs only
   one dictionary lookup and one read.
+- A read verifies the checksums of the batches that this process has neither written nor scanned. Of the others it checks only that they
+  are present and begin with a header.
 
 Sources: Apache Kafka's file formats.
 """
@@ -22,6 +24,7 @@ from raftkafka.storage.record_batch import (
     HEADER,
     HEADER_SIZE,
     LENGTH_OVERHEAD,
+    MAGIC,
     NO_TIMESTAMP,
     BatchHeader,
     check_header,
@@ -37,6 +40,7 @@ SUFFIXES = (LOG_SUFFIX, INDEX_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION_INDEX_SUFFI
 
 KNOWN_BOUNDARIES = 64
 _WALK_CHUNK_BYTES = 8192
+_MAGIC_POSITION = 16
 
 
 class Extent(NamedTuple):
@@ -69,6 +73,8 @@ class LogSegment:
         "_stem",
         "_suffix",
         "_time_index",
+        "_unverified_end",
+        "_unverified_start",
         "base_offset",
         "first_timestamp",
         "log_path",
@@ -92,6 +98,8 @@ class LogSegment:
         self._boundaries: dict[int, int] = {base_offset: 0}
         self._older_boundaries: dict[int, int] = {}
         self._bytes_since_index_entry = 0
+        self._unverified_start = self._unverified_end = 0
+        """The file positions between which the batches were loaded without a scan, and have not been read since."""
         self.log_path = stem + LOG_SUFFIX + suffix
         self.base_offset = base_offset
         self.next_offset = base_offset
@@ -150,11 +158,19 @@ class LogSegment:
         position, _ = self._locate(start_offset)
         limit, next_offset = (self.size_bytes, self.next_offset) if end_offset >= self.next_offset else self._locate(end_offset)
         length = limit - position
+        if length <= 0:
+            return SegmentRead(b"", next_offset)
         if length <= max_bytes:
-            data: Buffer = self._read(position, length) if length > 0 else b""
+            data: Buffer = self._read(position, length)
+            if len(data) != length:
+                raise CorruptRecord(f"{self.log_path}: the file ends before position {limit}")
         else:
             data, next_offset = self._read_limited(position, max_bytes, at_least_one_batch, start_offset)
         if data:
+            if len(data) < HEADER_SIZE or data[_MAGIC_POSITION] != MAGIC:
+                raise CorruptRecord(f"{self.log_path}: no batch at position {position}")
+            if position < self._unverified_end:
+                self._verify_loaded(data, position, next_offset)
             self._remember(next_offset, position + len(data))
         return SegmentRead(data, next_offset)
 
@@ -164,6 +180,28 @@ class LogSegment:
             if header.base_offset + header.last_offset_delta >= offset:
                 return position, header.base_offset
         return self.size_bytes, self.next_offset
+
+    def header_of(self, offset: int) -> BatchHeader | None:
+        """Returns the header of the batch that contains or follows `offset`, or None if there is none."""
+        return next((header for _, header in self._headers(self.offset_index.floor(offset)) if header.last_offset >= offset), None)
+
+    def verify_batch(self, offset: int, *, may_have_gaps: bool) -> None:
+        """Raises `CorruptRecord` unless the batch that a read at `offset` returns first is intact and has that offset."""
+        position, _ = self._locate(offset)
+        if position < self.size_bytes:
+            header = self._header_at(position)
+            validate(self._read(position, min(header.size_bytes, self.size_bytes - position)))
+            if header.last_offset < offset or (header.base_offset > offset and not may_have_gaps):
+                raise CorruptRecord(f"{self.log_path}: the batch at position {position} has offset {header.base_offset}, not {offset}")
+
+    def verified_end_offset(self) -> int:
+        """Returns the end offset of the last batch. Raises `CorruptRecord` if the file does not end with that batch."""
+        end_offset, end = self.base_offset, 0
+        for position, header in self._headers(self.offset_index.last_position()):
+            end_offset, end = header.next_offset, position + header.size_bytes
+        if end != self.size_bytes:
+            raise CorruptRecord(f"{self.log_path}: the batches end at {end}, the file at {self.size_bytes}")
+        return end_offset
 
     def walk(self, position: int = 0) -> Iterator[tuple[int, BatchHeader]]:
         """Yields the position and header of every batch from `position`, which must be the start of a batch.
@@ -182,7 +220,10 @@ class LogSegment:
             inside = 0
             while inside + HEADER_SIZE <= len(chunk):
                 header = BatchHeader._make(HEADER.unpack_from(chunk, inside))
-                check_header(header)
+                try:
+                    check_header(header)
+                except CorruptRecord as error:
+                    raise CorruptRecord(f"{self.log_path} at position {position + inside}: {error}") from None
                 yield position + inside, header
                 inside += header.batch_length + LENGTH_OVERHEAD
             if inside == 0:
@@ -253,10 +294,12 @@ class LogSegment:
             raise CorruptRecord(f"{self.log_path} ends before position {position}")
         self._load_indexes()
         self.transaction_index.load()
+        self._unverified_end = position
         self._end_at(position, end_offset)
 
     def _end_at(self, position: int, end_offset: int) -> None:
         self.size_bytes = position
+        self._unverified_end = min(self._unverified_end, position)
         self.next_offset = end_offset
         self._forget_boundaries()
         self.offset_index.truncate_to_position(position)
@@ -269,7 +312,7 @@ class LogSegment:
         """Finds the segment's end after a clean shutdown, starting at the last index entry. Raises `CorruptRecord` if the
         tail is invalid.
         """
-        self.size_bytes = self._open(create=False).size_bytes
+        self.size_bytes = self._unverified_end = self._open(create=False).size_bytes
         self._load_indexes()
         self.transaction_index.load()
         last = None
@@ -289,7 +332,7 @@ class LogSegment:
 
         If the time index has no timestamp, it is rebuilt from the batches. Otherwise retention could delete the segment too early.
         """
-        self.size_bytes = self._open(create=False).size_bytes
+        self.size_bytes = self._unverified_end = self._open(create=False).size_bytes
         self.next_offset = next_base_offset
         self.transaction_index.load()
         self._load_indexes()
@@ -384,6 +427,23 @@ class LogSegment:
             return b"", start_offset
         header = self._header_at(position)
         return self._read(position, header.size_bytes), header.next_offset
+
+    def _verify_loaded(self, data: Buffer, position: int, next_offset: int) -> None:
+        """Raises `CorruptRecord` unless the batches that were read at `position` are intact, in order, and end by `next_offset`."""
+        end = position + len(data)
+        if end <= self._unverified_start:
+            return
+        inside, end_offset = 0, self.base_offset
+        try:
+            while inside < len(data):
+                header = validate(data, inside)
+                if header.base_offset < end_offset or header.next_offset > next_offset:
+                    raise CorruptRecord(f"offset {header.base_offset} is out of order")
+                inside, end_offset = inside + header.size_bytes, header.next_offset
+        except CorruptRecord as error:
+            raise CorruptRecord(f"{self.log_path} at position {position + inside}: {error}") from None
+        if position <= self._unverified_start:
+            self._unverified_start = min(end, self._unverified_end)
 
     def _header_at(self, position: int) -> BatchHeader:
         for _, header in self._headers(position):

@@ -43,6 +43,10 @@ class SegmentList:
     def size_bytes(self) -> int:
         return sum(segment.size_bytes for segment in self._segments)
 
+    def bytes_between(self, *, start_offset: int, end_offset: int) -> int:
+        """Returns the size of the segments from the one whose range includes `start_offset`, up to those that start at `end_offset`."""
+        return sum(segment.size_bytes for segment in self.from_offset(start_offset) if segment.base_offset < end_offset)
+
     def at(self, offset: int) -> LogSegment:
         """Returns the segment that contains `offset`, or the next one with records if compaction left a gap there."""
         for segment in self.from_offset(offset):

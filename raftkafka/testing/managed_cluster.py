@@ -117,7 +117,16 @@ class ManagedCluster:
         )
 
     def wait_until_healthy(self, *, timeout_s: float) -> None:
-        wait_until(lambda: self._open_nodes.is_healthy(except_for=self._silent), what="every replica to be in sync", timeout_s=timeout_s)
+        from raftkafka.cluster.topics_screen import describe_offline_logs
+
+        nodes = self._open_nodes
+        try:
+            wait_until(lambda: nodes.is_healthy(except_for=self._silent), what="every replica to be in sync", timeout_s=timeout_s)
+        except ClusterError as error:
+            view = nodes.view(except_for=self._silent)
+            offline = {} if view is None else view.offline_logs()
+            remedies = [f"Restart node {node_id}, because {describe_offline_logs(node_id, logs)}." for node_id, logs in offline.items()]
+            raise ClusterError(" ".join([str(error), *remedies])) from None
 
     # --- records
 

@@ -14,6 +14,7 @@ from raftkafka.base.disk import Persist, write_new_file
 from raftkafka.base.ids import PartitionKey, TopicId
 from raftkafka.base.scheduler import run_to_completion
 from raftkafka.config.broker import BrokerSettings
+from raftkafka.storage.bounds_file import BOUNDS_FILE
 from raftkafka.storage.cleaner import log_cleaner as cleaner
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import ControlType
@@ -137,6 +138,7 @@ def test_a_swap_file_of_an_earlier_release_replaces_the_old_segments() -> None:
     for path in cleaned.log.segments[0].paths:
         write_new_file(world.disk, f"{path}.swap", cleaned.disk.read_file(path))
     world.log.note_gaps()
+    world.disk.delete(f"data/{BOUNDS_FILE}")  # Earlier releases did not write it.
     world.restart()
     assert world.log.segments[0].size_bytes == cleaned.log.segments[0].size_bytes
     assert_nothing_is_lost(world)

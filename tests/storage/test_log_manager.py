@@ -179,7 +179,7 @@ def test_partitions_spread_over_the_log_directories() -> None:
     manager.load(0)
     for partition in range(4):
         manager.create(PartitionKey(KEY.topic_id, partition), "events", SMALL, 0)
-    assert len(disk.list_dir("d1")) == len(disk.list_dir("d2")) == 2
+    assert [sum(name.startswith("events-") for name in disk.list_dir(path)) for path in ("d1", "d2")] == [2, 2]
 
 
 def test_checkpoints_use_kafkas_format() -> None:

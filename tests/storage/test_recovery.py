@@ -88,7 +88,7 @@ def test_corruption_above_the_recovery_point_is_truncated() -> None:
     world.restart()
     assert world.log.offline_reason is None
     assert world.values() == expected(segment.base_offset)
-    assert [event.kind for event in world.observed] == ["log-tail-truncated"]
+    assert [event.kind for event in world.observed] == ["log-tail-truncated", "log-incomplete"]
     assert world.append(b"again", epoch=3).base_offset == segment.base_offset
 
 
@@ -118,7 +118,7 @@ def test_last_batch_with_a_corrupt_base_offset_is_truncated() -> None:
     world.restart()
     assert world.log.log_end_offset == 9
     assert world.values() == expected(9)
-    assert [event.kind for event in world.observed] == ["log-tail-truncated"]
+    assert [event.kind for event in world.observed] == ["log-tail-truncated", "log-incomplete"]
 
 
 def test_gaps_from_the_leaders_compaction_survive_a_crash() -> None:

@@ -2,7 +2,8 @@
 
 Invariants
 - The broker reports the difference between its directories and the metadata, and repeats the report until there is no difference.
-- A broker with one directory reports nothing, unless the metadata assigns a replica to a directory that is no longer in use.
+- A replica whose log is offline is reported in `LOST_DIRECTORY_ID`, as if its own directory had failed.
+- A broker with one directory reports only such replicas, and those of partitions for which the metadata already names directories.
 - A broker that cannot report a failed directory within `log.dir.failure.timeout.ms` exits, because the cluster still relies on the replicas
   in that directory.
 
@@ -119,8 +120,15 @@ class DirectoryReports:
             if partition.directory(self._node_id) == directory:
                 self._placement.mark_reported(key)
             else:
-                made_anew = self._placement.is_recreated(key)
-                found.append(AssignedReplica(topic_id=key.topic_id, partition=key.partition, directory=directory, made_anew=made_anew))
+                log = self._logs.get(key)
+                replica = AssignedReplica(
+                    topic_id=key.topic_id,
+                    partition=key.partition,
+                    directory=directory,
+                    made_anew=self._placement.is_recreated(key),
+                    is_incomplete=key in self._logs.verification.incomplete or (log is not None and log.is_corrupt),
+                )
+                found.append(replica)
         return tuple(found)
 
     def _must_report_cordoned(self) -> bool:

@@ -37,6 +37,7 @@ from raftkafka.metadata.control_messages import (
     BrokerHeartbeat,
     BrokerHeartbeatReply,
     ListenerEndpoint,
+    LogReport,
     RegisterBroker,
     RegisterBrokerReply,
 )
@@ -107,6 +108,7 @@ class BrokerLifecycle:
         timeout: AdaptiveTimeout,
         lost: Callable[[], bool] = lambda: False,
         unreported_failures: Callable[[], tuple[DirectoryId, ...]] = tuple,
+        log_reports: Callable[[], tuple[LogReport, ...]] = tuple,
         followed_epoch: Callable[[], int] = lambda: -1,
         traffic: Traffic | None = None,
     ) -> None:
@@ -132,6 +134,7 @@ class BrokerLifecycle:
         self._channel = channel
         self._applied_offset = applied_offset
         self._unreported_failures = unreported_failures
+        self._log_reports = log_reports
         self._traffic: Traffic = traffic or TrafficMeter()
         self._registering = False
         self._heartbeat_in_flight = False
@@ -334,6 +337,7 @@ class BrokerLifecycle:
             rest=counted.rest,
             wanted_timeout_ms=timeout_ms if timeout_ms > self._timeout.minimum_ms else 0,
             idle_delay_ms=self._idle_delay_ms,
+            logs=self._log_reports() if self._ready() else (),
         )
         self._channel.request(request, self._on_heartbeat_reply, deadline_ms=now_ms + timeout_ms, is_timed=not request.want_shutdown)
 

@@ -126,6 +126,8 @@ class MetadataPublisher:
         if self._publishing and not self.serving:
             broker = self._components.services.image.brokers.get(self._components.services.config.node_id)
             self.serving = broker is not None and not broker.fenced
+            if self.serving:
+                self._components.logs.verification.reported()
         services = self._components.services
         if self._publishing and not services.has_assumed_roles and self._has_applied_all:
             services.has_assumed_roles = True
@@ -225,10 +227,12 @@ class MetadataPublisher:
             removed = {topic.name: topic.topic_id for topic in delta.removed_topics.values()}
             components.groups.topics_deleted(removed, now_ms=now_ms, wall_ms=now_ms + components.group_log.wall_offset_ms)
             components.services.share.topics_deleted(removed.values())
+            components.log_reporter.topics_deleted(delta.removed_topics)
 
     def _check_directories(self, keys: Mapping[PartitionKey, None]) -> None:
         if self._components.directories is not None and keys:
             self._components.directories.metadata_changed(keys)
+            self._components.log_reporter.metadata_changed(self._components.services.image, keys)
 
     def _may_control(self, start_offset: int) -> bool:
         services = self._components.services

@@ -144,7 +144,7 @@ def elr_keeps_min_isr(
     Source: KIP-966; Vanlightly's Kafka specification, MinIsrRecoveryQuorum.
     """
     members = {*after.isr, *after.elr}
-    if not members and len(after.last_known_elr) != 1:
+    if not members and not after.last_known_elr:
         return Breach(phrase("violations.none-eligible", name=name), text_of(before), text_of(after))
     one_change = after.partition_epoch == before.partition_epoch + 1
     if not one_change or len(members) >= min(min_isr, len(after.replicas)) or is_unclean(after):

@@ -121,13 +121,24 @@ class CleaningRound:
         for segment in segments:
             if segment.next_offset <= keys.end_offset:
                 continue
-            for batch, header in _batches(segment):
+            for batch, header in self._batches(segment):
                 if header.next_offset <= keys.end_offset:
                     continue
                 if keys.is_full:
                     return
                 yield from gather_keys(batch, header, keys, transactions)
             keys.end_offset = segment.next_offset
+
+    def _batches(self, segment: LogSegment) -> Iterator[tuple[bytes, BatchHeader]]:
+        """Yields the batches of a segment, and takes the log offline if the file is corrupt.
+
+        Unreadable records in an intact batch only end the round, because every replica has them.
+        """
+        try:
+            yield from _validated_batches(segment)
+        except CorruptRecord as error:
+            self.log.failed(CorruptRecord(f"the cleaner cannot read {segment.log_path}: {error}"))
+            raise
 
     def _sync_sources(self, end_offset: int) -> Iterator[Step]:
         """Makes the log durable below `end_offset`, so that a power failure cannot lose both a replaced value and its replacement.
@@ -143,7 +154,7 @@ class CleaningRound:
         output = _Output(self._writing, self.log.config.index_interval_bytes)
         left_bytes = sum(segment.size_bytes for segment in group)
         for segment in group:
-            for batch, header in _batches(segment):
+            for batch, header in self._batches(segment):
                 left_bytes -= len(batch)
                 output.add(batch, (yield from batch_filter.clean(batch, header, transactions, is_last=left_bytes == 0)))
                 if output.waiting_bytes >= WRITE_CHUNK_BYTES:
@@ -220,7 +231,7 @@ class _Output:
         return StepCost(WRITE_COST_US, size_bytes)
 
 
-def _batches(segment: LogSegment) -> Iterator[tuple[bytes, BatchHeader]]:
+def _validated_batches(segment: LogSegment) -> Iterator[tuple[bytes, BatchHeader]]:
     """Yields every batch of a segment as a separate copy, after validating its checksum."""
     position = 0
     wanted_bytes = READ_CHUNK_BYTES

@@ -4,7 +4,7 @@ Invariants
 - A new log goes to the requested or assigned directory, or else to the directory with the fewest logs. It never goes to a failed directory.
   It goes to a cordoned directory only if all are cordoned (the controller does not place replicas on such a broker by itself).
 - The missing log of an existing replica is recreated only if all directories are online, because a failed directory may hold it.
-- `changed` lists the partitions whose directory may differ from the metadata. It stays empty on a broker with one directory.
+- `changed` lists the partitions whose directory may differ from the metadata. With one directory, it lists only lost logs.
 
 Sources: KIP-858 (assignments), KIP-113 (creating a replica in a requested directory), KIP-1066 (cordoned directories).
 """
@@ -74,15 +74,17 @@ class LogPlacement:
 
     def remove(self, key: PartitionKey) -> None:
         """Records that a log no longer exists."""
-        self._lost.pop(key, None)
+        if key in self._lost:
+            del self._lost[key]
+            self.changed[key] = None
         directory = self._of.pop(key, None)
         if directory is not None:
             directory.log_count -= 1
 
     def lost(self, key: PartitionKey) -> None:
-        """Records that an expected log is in none of the online directories."""
+        """Records that an expected log is in none of the online directories, or is offline although its directory is not."""
         self._lost[key] = None
-        self._changed(key)
+        self.changed[key] = None
 
     def mark_recreated(self, key: PartitionKey) -> None:
         """Records that an expected log was missing and has been recreated empty."""

@@ -66,7 +66,7 @@ def opening_log(
     anything other than the one write that the crash interrupted. `before_scan` is called before recovery clears the indexes that it
     rebuilds: if this process exits before the log is open, the next one must recover it too.
     """
-    problem: str | None = None
+    problem: Exception | None = None
     scanned: _Recovery | None = None
     names = disk.list_dir(directory)
     try:
@@ -74,7 +74,7 @@ def opening_log(
             finish_swaps(disk, directory)
             names = disk.list_dir(directory)
     except (CorruptRecord, DiskError) as error:
-        problem = str(error)
+        problem = error
     segments = [LogSegment(disk, directory, base_offset) for base_offset in _find_segments(disk, directory, names)]
     _drop_before(segments, log_start_offset)
     yield OPEN_LOG_US
@@ -93,7 +93,7 @@ def opening_log(
                 scanned.checkpoint = recovery_checkpoint.find(disk, directory)
             yield from scanned.run()
     except (CorruptRecord, DiskError) as error:
-        problem = str(error)
+        problem = error
     log = PartitionLog(
         disk=disk,
         directory=directory,
@@ -109,11 +109,11 @@ def opening_log(
     if problem is None and (segments or start_offset > 0):
         problem = yield from _load_derived(disk, log, segments, scanned, start_offset, epochs)
     if problem is not None:
-        log.offline_reason = problem
+        if log.offline_reason is None:
+            log.failed(problem)
+        observe(observed("log-offline", topic=topic, partition=partition, reason=str(problem)))
     elif clean:
         log.mark_clean()
-    if problem is not None:
-        observe(observed("log-offline", topic=topic, partition=partition, reason=problem))
     return log
 
 
@@ -124,8 +124,8 @@ def _load_derived(
     scanned: _Recovery | None,
     start_offset: int,
     epochs: list[tuple[int, int]] | None,
-) -> Generator[int, None, str | None]:
-    """Loads the leader epochs and the producer state. Returns an error description, or None on success."""
+) -> Generator[int, None, Exception | None]:
+    """Loads the leader epochs and the producer state. Returns the error, or None on success."""
     try:
         if epochs is not None:
             log.epochs.load(epochs)
@@ -150,7 +150,7 @@ def _load_derived(
             log.truncate_fully_and_start_at(start_offset)
         yield OPEN_LOG_US
     except (CorruptRecord, DiskError, ApiError) as error:
-        return str(error)
+        return error
     return None
 
 

@@ -1,0 +1,187 @@
+"""The `log-bounds` file of a log directory. It records how far each log extends, so that the next process can prove that a log is complete.
+
+A log cannot show by itself that it was shortened at a batch boundary, or that a segment is missing. The offset checkpoints are seconds old.
+This file is mapped into memory instead. An append updates it with one store and no system call, before the records are acknowledged, and
+the operating system keeps the update if the process is killed.
+
+Invariants
+- The bounds never claim more than the log's files hold. They are raised after a write, and lowered before records are removed.
+- The bounds are current only during the host boot that the file names, or together with a clean shutdown marker.
+
+Format: rows of eight 64-bit words in the host's byte order. The first row holds `FORMAT`, a hash of the boot id, and whether the file lists
+all logs. Every other row holds a topic id (two words), a partition, a `LogState` and the `LogBounds`. A file in another format counts as
+missing. The file has no checksum, because damage to it can only make an intact log look incomplete.
+"""
+
+from __future__ import annotations
+
+import enum
+import struct
+from collections.abc import Mapping
+from typing import NamedTuple
+
+import attrs
+import xxhash
+
+from raftkafka.base.disk import Disk, MappedWords, write_new_file
+from raftkafka.base.ids import PartitionKey, TopicId
+
+BOUNDS_FILE = "log-bounds"
+FORMAT = int.from_bytes(b"bounds\x00\x01")
+MIN_ROWS = 16
+
+_ROW = struct.Struct("=8Q")
+_TOPIC_ID = struct.Struct("=2Q")
+_WORDS_PER_ROW = 8
+_LISTS_ALL_LOGS_WORD = 2
+_STATE_WORD = 3
+_START_OFFSET_WORD = 4
+_END_OFFSET_WORD = 5
+_SEALED_END_OFFSET_WORD = 6
+_SEALED_BYTES_WORD = 7
+
+
+class LogState(enum.IntEnum):
+    """What the next process must assume about a log, whatever its bounds are."""
+
+    UNUSED = 0
+    """The row is free."""
+    COMPLETE = 1
+    INCOMPLETE = 2
+    """The log may lack records, and the controller may not know that yet."""
+    NEEDS_SCAN = 3
+    """The log went offline while the process ran. The fault may be in data that recovery would not scan."""
+    CORRUPT = 4
+    """The log failed the checks at startup."""
+
+
+class LogBounds(NamedTuple):
+    """The offsets that a log holds. `sealed_bytes` is the size of its segments from `start_offset` up to `sealed_end_offset`."""
+
+    start_offset: int = 0
+    end_offset: int = 0
+    sealed_end_offset: int = 0
+    sealed_bytes: int = 0
+
+
+class RecordedLog(NamedTuple):
+    """The content of one row."""
+
+    state: LogState
+    bounds: LogBounds
+
+
+@attrs.frozen(kw_only=True)
+class RecordedLogs:
+    """The content of a file."""
+
+    logs: Mapping[PartitionKey, RecordedLog]
+    is_from_this_boot: bool
+    lists_all_logs: bool
+    """Whether a partition without a row has never had a log on this broker."""
+
+
+class BoundsRow:
+    """The row of one log. A row without a file records nothing."""
+
+    __slots__ = ("end_offset_index", "number", "words")
+
+    def __init__(self, words: MappedWords | None = None, number: int = 0) -> None:
+        self.words: MappedWords = [0] * _WORDS_PER_ROW if words is None else words
+        self.number = number
+        self.end_offset_index = number * _WORDS_PER_ROW + _END_OFFSET_WORD
+        """The index in `words` at which an append stores the log end offset."""
+
+    def write(self, bounds: LogBounds) -> None:
+        """Records the bounds. If the process is killed between two of the stores, the row claims less."""
+        first = self.number * _WORDS_PER_ROW
+        self.words[first + _SEALED_BYTES_WORD] = 0
+        self.words[first + _START_OFFSET_WORD] = bounds.start_offset
+        self.words[first + _END_OFFSET_WORD] = bounds.end_offset
+        self.words[first + _SEALED_END_OFFSET_WORD] = bounds.sealed_end_offset
+        self.words[first + _SEALED_BYTES_WORD] = bounds.sealed_bytes
+
+    def set_state(self, state: LogState) -> None:
+        self.words[self.number * _WORDS_PER_ROW + _STATE_WORD] = int(state)
+
+
+class BoundsFile:
+    """The mapped file of one log directory."""
+
+    def __init__(self, disk: Disk, path: str, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool) -> None:
+        """Replaces the file with one that holds `logs`, and maps it. Raises `DiskError`."""
+        self._disk = disk
+        self._path = path
+        self._row_count = max(MIN_ROWS, 2 * len(logs))
+        data = encode_bounds(disk, logs, lists_all_logs=lists_all_logs)
+        write_new_file(disk, f"{path}.new", data.ljust(self._row_count * _ROW.size, b"\0"))
+        disk.rename(f"{path}.new", path)
+        self._words = disk.map_words(path)
+        self.rows = {key: BoundsRow(self._words, number) for number, key in enumerate(logs, 1)}
+        self._free_numbers = list(range(self._row_count - 1, len(logs), -1))
+
+    def put(self, key: PartitionKey, recorded: RecordedLog) -> BoundsRow:
+        """Writes and returns the row of a partition. Raises `DiskError` if the file is full and cannot grow."""
+        row = self.rows.get(key)
+        if row is None:
+            if not self._free_numbers:
+                self._grow()
+            row = self.rows[key] = BoundsRow(self._words, self._free_numbers.pop())
+            for index, word in enumerate(_key_words(key), row.number * _WORDS_PER_ROW):
+                self._words[index] = word
+        row.write(recorded.bounds)
+        row.set_state(recorded.state)
+        return row
+
+    def remove(self, key: PartitionKey) -> None:
+        """Frees the row of a partition, if it has one."""
+        row = self.rows.pop(key, None)
+        if row is not None:
+            row.set_state(LogState.UNUSED)
+            self._free_numbers.append(row.number)
+
+    def mark_all_logs_listed(self) -> None:
+        """Records that every log of this directory has a row."""
+        self._words[_LISTS_ALL_LOGS_WORD] = 1
+
+    def _grow(self) -> None:
+        """Doubles the file. The existing rows keep their older mapping, which shows the same pages."""
+        file = self._disk.open(self._path)
+        try:
+            file.append([bytes(2 * self._row_count * _ROW.size - file.size_bytes)])
+        finally:
+            file.close()
+        self._words = self._disk.map_words(self._path)
+        self._free_numbers = list(range(2 * self._row_count - 1, self._row_count - 1, -1))
+        self._row_count *= 2
+
+
+def encode_bounds(disk: Disk, logs: Mapping[PartitionKey, RecordedLog], *, lists_all_logs: bool) -> bytes:
+    """Returns the content of a file for the current boot."""
+    header = _ROW.pack(FORMAT, _boot_hash(disk), lists_all_logs, 0, 0, 0, 0, 0)
+    rows = [_ROW.pack(*_key_words(key), recorded.state, *recorded.bounds) for key, recorded in logs.items()]
+    return header + b"".join(rows)
+
+
+def read_bounds(disk: Disk, path: str) -> RecordedLogs | None:
+    """Returns the content of a file, or None if it is missing or has another format. Raises `DiskError`."""
+    data = disk.read_file(path) if disk.exists(path) else b""
+    rows = list(_ROW.iter_unpack(data[: len(data) - len(data) % _ROW.size]))
+    if not rows or rows[0][0] != FORMAT:
+        return None
+    _, boot_hash, lists_all_logs, *_ = rows[0]
+    logs = {}
+    for id_high, id_low, partition, state, *bounds in rows[1:]:
+        if LogState.UNUSED < state <= LogState.CORRUPT:
+            key = PartitionKey(TopicId(_TOPIC_ID.pack(id_high, id_low)), partition)
+            logs[key] = RecordedLog(LogState(state), LogBounds(*bounds))
+    is_from_this_boot = bool(disk.boot_id) and boot_hash == _boot_hash(disk)
+    return RecordedLogs(logs=logs, is_from_this_boot=is_from_this_boot, lists_all_logs=lists_all_logs == 1)
+
+
+def _key_words(key: PartitionKey) -> tuple[int, ...]:
+    return *_TOPIC_ID.unpack(key.topic_id), key.partition
+
+
+def _boot_hash(disk: Disk) -> int:
+    return xxhash.xxh3_64_intdigest(disk.boot_id.encode())

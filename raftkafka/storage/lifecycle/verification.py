@@ -1,0 +1,249 @@
+"""Verifies at startup that each log still has the records that the previous process wrote, and keeps the evidence for the next process.
+
+Neither a clean shutdown marker nor an unchanged boot id proves that, because files can be removed or damaged at any time. A log that fails
+the check is *incomplete*. If it lacks records before its end, it is also *corrupt* and goes offline, because a follower fetches only after
+its end.
+
+| previous process | a log must reach |
+| --- | --- |
+| left a current `log-bounds` file | its recorded bounds |
+| shut down gracefully without that file, as releases up to 0.4.0 do | its checkpointed high watermark |
+| was killed without that file | nothing proves the log complete |
+| ended with a reboot | its checkpointed recovery point; the broker has left every ISR and ELR anyway |
+
+Invariant: a log stays incomplete, also across restarts, until the controller has unfenced the broker. By then the controller has removed
+the replica from the ISR and the ELR, and will not elect it without comparing logs (`controller/unclean_recovery.py`).
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Mapping
+
+from raftkafka.base.disk import Disk, FileWrite
+from raftkafka.base.errors import CorruptRecord, DiskError
+from raftkafka.base.ids import PartitionKey, TopicPartition
+from raftkafka.base.observed import ObservedEvent, observed
+from raftkafka.storage.bounds_file import (
+    BOUNDS_FILE,
+    BoundsFile,
+    BoundsRow,
+    LogBounds,
+    LogState,
+    RecordedLog,
+    RecordedLogs,
+    encode_bounds,
+    read_bounds,
+)
+from raftkafka.storage.directories.log_directory import LogDirectory
+from raftkafka.storage.directories.placement import LogPlacement
+from raftkafka.storage.partition_log import PartitionLog
+
+
+class LogVerification:
+    """The `log-bounds` files of a node, and the logs that they show to be incomplete."""
+
+    def __init__(
+        self,
+        logs: Mapping[PartitionKey, PartitionLog],
+        *,
+        disk: Disk,
+        placement: LogPlacement,
+        observe: Callable[[ObservedEvent], None],
+        is_enabled: bool,
+    ) -> None:
+        self.incomplete: dict[PartitionKey, None] = {}
+        """The partitions whose logs may lack records, until the controller knows about them."""
+        self.was_killed = False
+        """Whether the previous process left its running marker during this boot."""
+        self._logs = logs
+        self._disk = disk
+        self._placement = placement
+        self._observe = observe
+        self._is_enabled = is_enabled
+        self._previous: dict[LogDirectory, RecordedLogs] = {}
+        self._files: dict[LogDirectory, BoundsFile] = {}
+        self._corrupt_at_startup: dict[PartitionKey, PartitionLog] = {}
+        self._lists_all_logs = False
+
+    # Startup.
+
+    def read(self, directory: LogDirectory) -> None:
+        """Reads the file that the previous process left in a directory. Raises `DiskError`."""
+        previous = read_bounds(self._disk, directory.file(BOUNDS_FILE)) if self._is_enabled else None
+        if previous is not None:
+            self._previous[directory] = previous
+
+    def limit_log_start_offset(self, directory: LogDirectory, key: PartitionKey, place: TopicPartition) -> None:
+        """Lowers a checkpointed log start offset to the recorded one. A corrupt checkpoint would otherwise delete records."""
+        bounds = self._recorded_bounds(directory, key)
+        if bounds is not None and bounds.start_offset < directory.log_start_offsets.get(place, 0):
+            directory.log_start_offsets[place] = bounds.start_offset
+
+    def needs_scan(self, key: PartitionKey) -> bool:
+        """Returns whether the previous process saw a fault in this log that only a scan of all its segments can confirm."""
+        return LogState.NEEDS_SCAN in self._previous_states(key)
+
+    def verify(self, directory: LogDirectory, log: PartitionLog) -> None:
+        """Checks a log that has just been opened. A corrupt log goes offline."""
+        if not self._is_enabled:
+            return
+        try:
+            reason = self._why_incomplete(directory, log) if log.offline_reason is None else None
+        except CorruptRecord as error:
+            log.failed(error)
+            reason = None
+        if log.offline_reason is not None:
+            self.incomplete[log.key] = None
+            if log.is_corrupt:
+                self._corrupt_at_startup[log.key] = log
+        elif reason is not None:
+            self.incomplete[log.key] = None
+            self._observe(observed("log-incomplete", topic=log.topic, partition=log.partition, reason=reason))
+
+    def begin_recording(self) -> None:
+        """Finds the logs that are missing, and replaces the files. Call it when all logs are open."""
+        current = [self._current(directory) for directory in self._placement.directories]
+        self._lists_all_logs = all(previous is not None and previous.lists_all_logs for previous in current)
+        for directory in self._placement.online():
+            previous = self._current(directory)
+            missing = [] if previous is None else [key for key in previous.logs if key not in self._logs]
+            self.incomplete.update(dict.fromkeys(missing))
+        self._previous = {}
+        for directory in self._placement.online():
+            try:
+                file = BoundsFile(self._disk, directory.file(BOUNDS_FILE), self._rows_of(directory), lists_all_logs=self._lists_all_logs)
+            except DiskError as error:
+                self._stop_recording(directory, error)
+                continue
+            self._files[directory] = file
+            for key in self._placement.keys_in(directory):
+                self._logs[key].bounds_row = file.rows[key]
+
+    def recreating(self, key: PartitionKey, topic: str) -> bool:
+        """Handles a replica that is not new but has no log. Returns whether it may have had records."""
+        if not self._is_enabled or (self._lists_all_logs and key not in self.incomplete):
+            return False
+        self.incomplete[key] = None
+        self._observe(observed("log-incomplete", topic=topic, partition=key.partition, reason="the log is missing, and starts empty"))
+        return True
+
+    def reported(self) -> None:
+        """Records that every replica has a log, and that the controller knows about the incomplete ones."""
+        incomplete, self.incomplete = self.incomplete, {}
+        self._lists_all_logs = True
+        for directory, file in self._online_files():
+            for key in incomplete:
+                if self._placement.get(key) is not directory:
+                    file.remove(key)
+                elif key in file.rows:
+                    file.rows[key].set_state(self._state_of(key))
+            file.mark_all_logs_listed()
+
+    # Changes while the node runs.
+
+    def record(self, log: PartitionLog) -> None:
+        """Writes the row of a log that is new, has moved to another directory, or has become corrupt."""
+        directory = self._placement.of(log.key)
+        file = self._files.get(directory)
+        if file is not None and directory.offline_reason is None:
+            try:
+                log.bounds_row = file.put(log.key, RecordedLog(self._state_of(log.key), log.bounds))
+            except DiskError as error:
+                self._stop_recording(directory, error)
+
+    def forget(self, directory: LogDirectory, log: PartitionLog) -> None:
+        """Frees the row of a log that has left a directory. The row of an incomplete log stays until the log is reported."""
+        log.bounds_row = BoundsRow()
+        self._corrupt_at_startup.pop(log.key, None)
+        file = self._files.get(directory)
+        if file is not None and directory.offline_reason is None and log.key not in self.incomplete:
+            file.remove(log.key)
+
+    def final_write(self, directory: LogDirectory) -> FileWrite:
+        """Returns the write that makes the file durable in a graceful shutdown."""
+        data = encode_bounds(self._disk, self._rows_of(directory), lists_all_logs=self._lists_all_logs)
+        return FileWrite(directory.file(BOUNDS_FILE), data)
+
+    def _why_incomplete(self, directory: LogDirectory, log: PartitionLog) -> str | None:
+        """Returns why the log may lack records at its end, or None. Raises `CorruptRecord` if it lacks earlier records."""
+        states = self._previous_states(log.key)
+        if LogState.CORRUPT in states:
+            raise CorruptRecord(f"an earlier process found {log.directory} corrupt")
+        recorded = self._recorded_bounds(directory, log.key)
+        required = recorded or _checkpointed_bounds(directory, log)
+        _require_no_holes(log, required)
+        if log.log_end_offset < required.end_offset:
+            return f"the log ends at offset {log.log_end_offset} instead of {required.end_offset}"
+        if LogState.INCOMPLETE in states or LogState.NEEDS_SCAN in states:
+            return "an earlier process found a fault in the log"
+        if recorded is not None:
+            if directory.clean and log.log_end_offset > recorded.end_offset:
+                raise CorruptRecord(f"{log.directory} ends at offset {log.log_end_offset}, but was closed at {recorded.end_offset}")
+            return None
+        if self._current(directory) is not None:  # A process that is killed while it creates a log leaves it empty and without a row.
+            return f"{BOUNDS_FILE} does not list the log" if log.log_end_offset else None
+        return f"the previous process was killed and left no {BOUNDS_FILE} file" if self.was_killed and not directory.clean else None
+
+    def _previous_states(self, key: PartitionKey) -> list[LogState]:
+        """Returns the states that the previous process recorded for a log. Unlike its bounds, they count after a reboot too."""
+        return [previous.logs[key].state for previous in self._previous.values() if key in previous.logs]
+
+    def _current(self, directory: LogDirectory) -> RecordedLogs | None:
+        """Returns the previous file of a directory, unless a reboot may have undone updates of it."""
+        previous = self._previous.get(directory)
+        return previous if previous is not None and (previous.is_from_this_boot or directory.clean) else None
+
+    def _recorded_bounds(self, directory: LogDirectory, key: PartitionKey) -> LogBounds | None:
+        """Returns the bounds that the previous process recorded. A log that has just moved has its row in its former directory."""
+        for each in (directory, *self._previous):
+            previous = self._current(each)
+            if previous is not None and key in previous.logs:
+                bounds = previous.logs[key].bounds
+                return bounds if each is directory else LogBounds(bounds.start_offset, bounds.end_offset)
+        return None
+
+    def _rows_of(self, directory: LogDirectory) -> dict[PartitionKey, RecordedLog]:
+        rows = {key: RecordedLog(LogState.INCOMPLETE, LogBounds()) for key in self.incomplete if key not in self._logs}
+        for key in self._placement.keys_in(directory):
+            rows[key] = RecordedLog(self._state_of(key), self._logs[key].bounds)
+        return rows
+
+    def _state_of(self, key: PartitionKey) -> LogState:
+        log = self._logs[key]
+        if log.is_corrupt:
+            return LogState.CORRUPT if self._corrupt_at_startup.get(key) is log else LogState.NEEDS_SCAN
+        return LogState.INCOMPLETE if key in self.incomplete else LogState.COMPLETE
+
+    def _online_files(self) -> list[tuple[LogDirectory, BoundsFile]]:
+        return [(directory, file) for directory, file in self._files.items() if directory.offline_reason is None]
+
+    def _stop_recording(self, directory: LogDirectory, error: DiskError) -> None:
+        """Deletes a file that cannot be kept up to date. If this process is killed, the next one cannot prove its logs complete."""
+        self._files.pop(directory, None)
+        self._observe(observed("checkpoint-not-written", path=directory.file(BOUNDS_FILE), reason=str(error)))
+        with contextlib.suppress(DiskError):
+            self._disk.delete(directory.file(BOUNDS_FILE))
+
+
+def _checkpointed_bounds(directory: LogDirectory, log: PartitionLog) -> LogBounds:
+    """Returns the offsets that the checkpoints require of a log. They are up to date only after a clean shutdown."""
+    place = TopicPartition(log.topic, log.partition)
+    start_offset = directory.log_start_offsets.get(place, 0)
+    end_offset = (directory.high_watermarks if directory.clean else directory.recovery_points).get(place, 0)
+    if end_offset <= start_offset:  # The checkpoints know no records, so the log may have restarted at any offset since.
+        return LogBounds(start_offset=log.log_start_offset)
+    return LogBounds(start_offset, end_offset)
+
+
+def _require_no_holes(log: PartitionLog, required: LogBounds) -> None:
+    """Raises `CorruptRecord` if the log lacks records before its end."""
+    if log.log_start_offset > required.start_offset:
+        raise CorruptRecord(f"{log.directory} starts at offset {log.log_start_offset} instead of {required.start_offset}")
+    if log.log_end_offset >= required.sealed_end_offset:
+        size_bytes = log.segments.bytes_between(start_offset=required.start_offset, end_offset=required.sealed_end_offset)
+        if size_bytes < required.sealed_bytes:
+            raise CorruptRecord(
+                f"the segments of {log.directory} before offset {required.sealed_end_offset} have {size_bytes} bytes "
+                f"instead of {required.sealed_bytes}"
+            )

@@ -1,0 +1,119 @@
+"""The controller compares the replicas' logs if the last known leader's log is incomplete (KIP-966, unclean recovery)."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_NODE, NodeId
+from raftkafka.metadata.control_messages import AssignedReplica, AssignReplicas, LogReport
+from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
+from tests.controller.world import World
+
+
+def report(world: World, node_id: int, **fields: Any) -> None:
+    """Sends a heartbeat that describes the broker's log of t-0."""
+    current = {"leader_epoch": world.partition("t").leader_epoch, "last_epoch": 0}
+    world.heartbeat(node_id, logs=(LogReport(topic_id=world.key("t").topic_id, partition=0, **current | fields),))
+
+
+def after_unclean_restarts(replicas: tuple[int, ...] = (1, 2, 3)) -> World:
+    """Returns a cluster whose brokers have all registered again and are fenced. Broker 1 is the last known leader."""
+    world = World(min_insync_replicas=1).join(1, 2, 3)
+    world.create("t", [replicas])
+    for node_id in (3, 2, 1):
+        world.kill(node_id)
+    for node_id in (1, 2, 3):
+        world.register(node_id)
+    return world
+
+
+@pytest.fixture
+def world() -> World:
+    """A cluster in which the last known leader has reported an incomplete log that ends at offset 50."""
+    world = after_unclean_restarts()
+    report(world, 1, is_incomplete=True, end_offset=50)
+    report(world, 1, end_offset=50)
+    return world
+
+
+def test_last_known_leader_with_a_complete_log_waits_for_no_other_replica() -> None:
+    world = after_unclean_restarts()
+    report(world, 2, is_incomplete=True)
+    world.heartbeat(1)
+    assert world.partition("t").leader == 1
+
+
+def test_only_replica_is_elected_with_an_incomplete_log() -> None:
+    world = after_unclean_restarts((1,))
+    report(world, 1, is_incomplete=True)
+    assert world.partition("t").leader == 1
+
+
+def test_election_waits_for_every_replica(world: World) -> None:
+    report(world, 2, end_offset=90)
+    assert (world.partition("t").leader, world.partition("t").last_known_elr) == (NO_NODE, (2, 3, 1))
+    world.heartbeat(3)
+    assert world.partition("t").leader == NO_NODE
+    report(world, 3, end_offset=100)
+    assert (world.partition("t").leader, world.partition("t").isr, world.partition("t").last_known_elr) == (3, (3,), ())
+
+
+@pytest.mark.parametrize(
+    ("second", "third", "leader"),
+    [
+        ({"end_offset": 40}, {"end_offset": 30}, 1),
+        ({"end_offset": 50}, {"end_offset": 30}, 2),
+        ({"end_offset": 90}, {"end_offset": 60, "last_epoch": 1}, 3),
+        ({"end_offset": 90, "is_corrupt": True}, {"end_offset": 60}, 3),
+        ({"end_offset": 60}, {"start_offset": 90, "end_offset": 90, "last_epoch": -1}, 3),
+    ],
+    ids=["incomplete but longest", "tie", "newer epoch", "corrupt", "empty after retention"],
+)
+def test_best_log_is_elected(world: World, second: dict[str, int], third: dict[str, int], leader: int) -> None:
+    world.heartbeat(2)
+    world.heartbeat(3)
+    report(world, 2, **second)
+    report(world, 3, **third)
+    assert world.partition("t").leader == leader
+
+
+def test_election_waits_for_the_best_log_while_its_broker_is_fenced(world: World) -> None:
+    report(world, 3, end_offset=100)
+    world.kill(3)
+    report(world, 2, end_offset=90)
+    report(world, 2, end_offset=90)
+    assert world.partition("t").leader == NO_NODE
+
+
+def test_report_of_an_earlier_process_does_not_count(world: World) -> None:
+    report(world, 3, end_offset=100)
+    world.kill(3)
+    world.join(3)
+    report(world, 2, end_offset=90)
+    report(world, 2, end_offset=90)
+    assert world.partition("t").leader == NO_NODE
+
+
+def test_report_from_an_earlier_leader_epoch_does_not_count(world: World) -> None:
+    report(world, 3, end_offset=10, leader_epoch=world.partition("t").leader_epoch - 1)
+    report(world, 2, end_offset=90)
+    report(world, 2, end_offset=90)
+    assert world.partition("t").leader == NO_NODE
+
+
+def test_election_does_not_wait_for_an_unregistered_broker(world: World) -> None:
+    report(world, 2, end_offset=90)
+    world.call(UnregisterBrokerRequest(broker_id=3))
+    report(world, 2, end_offset=90)
+    assert world.partition("t").leader == 2
+
+
+def test_corrupt_replica_leaves_the_isr_without_entering_the_elr() -> None:
+    world = World(min_insync_replicas=3).join(1, 2, 3)
+    world.create("t")
+    replica = AssignedReplica(topic_id=world.key("t").topic_id, partition=0, directory=LOST_DIRECTORY_ID, is_incomplete=True)
+    world.call(AssignReplicas(node_id=NodeId(1), broker_epoch=world.epoch(1), replicas=(replica,)))
+    partition = world.partition("t")
+    assert (partition.isr, partition.elr) == ((2, 3), ())

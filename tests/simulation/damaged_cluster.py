@@ -1,0 +1,203 @@
+"""A simulated cluster with one partition, whose nodes and files a test controls directly, and the kinds of damage to one replica."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterable, Mapping
+
+from raftkafka.base.errors import ApiError
+from raftkafka.base.ids import PartitionKey
+from raftkafka.broker.components import Components
+from raftkafka.metadata.topics import PartitionRegistration
+from raftkafka.protocol.messages.create_topics import CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
+from raftkafka.simulation.cluster import SimCluster
+from raftkafka.simulation.cluster_queries import all_brokers_are_unfenced, controller_of, newest_image, running_nodes
+from raftkafka.simulation.disk import SimDisk
+from raftkafka.simulation.machine import Machine
+from raftkafka.simulation.world import World
+from raftkafka.storage.checkpoints import encode_leader_epochs
+from raftkafka.storage.partition_log import PartitionLog
+from raftkafka.storage.record_batch import HEADER_SIZE, Record, batches, build_batch, decode_records
+
+NODES = (1, 2, 3)
+DIRECTORY = "data/t-0"
+BATCHES_PER_SEGMENT = 4
+VALUES = [b"record-%02d" % number for number in range(3 * BATCHES_PER_SEGMENT)]
+TIMEOUT_MS = 30_000
+
+
+class DamagedCluster:
+    """Three nodes that have just committed `VALUES` to t-0, in three segments. Node 1 leads, and no checkpoint covers the records yet."""
+
+    def __init__(self, replicas: tuple[int, ...] = NODES, *, min_isr: int = 2, properties: Mapping[str, str] | None = None) -> None:
+        self.lines: list[str] = []
+        overrides = {"auto.leader.rebalance.enable": "false", **(properties or {})}
+        self.world = World(1, make_node=SimCluster(seed=1, node_count=3, overrides=overrides).make_node, sink=self.lines.append)
+        self.world.start()
+        self.wait(lambda: all_brokers_are_unfenced(self.world))
+        self.key = self._create_topic(replicas, min_isr)
+        self.wait_until_healthy()
+        for number, value in enumerate(VALUES):
+            if number % BATCHES_PER_SEGMENT == 0:
+                for node_id in replicas:
+                    self.log(node_id).roll()
+            self.produce(value)
+
+    def machine(self, node_id: int) -> Machine:
+        return self.world.machines[f"n{node_id}"]
+
+    def components(self, node_id: int) -> Components:
+        return dict(running_nodes(self.world))[f"n{node_id}"].components
+
+    def log(self, node_id: int) -> PartitionLog:
+        log = self.components(node_id).logs.get(self.key)
+        assert log is not None
+        return log
+
+    @property
+    def partition(self) -> PartitionRegistration:
+        image = newest_image(self.world)
+        assert image is not None
+        partition = image.partition(self.key)
+        assert partition is not None
+        return partition
+
+    def wait(self, condition: Callable[[], bool]) -> None:
+        assert self.world.run_until(condition, timeout_ms=TIMEOUT_MS), "\n".join(self.lines[-40:])
+
+    def wait_until_healthy(self) -> None:
+        """Waits until every node serves, and knows that all replicas are in sync."""
+
+        def is_healthy(components: Components) -> bool:
+            partition = components.services.image.partition(self.key)
+            is_in_service = components.lifecycle is not None and components.lifecycle.is_in_service
+            return is_in_service and partition is not None and len(partition.isr) == len(partition.replicas)
+
+        self.wait(lambda: all(is_healthy(node.components) for _, node in running_nodes(self.world)))
+
+    def produce(self, value: bytes) -> None:
+        """Appends a record on the leader, and returns as soon as it is committed."""
+        leader = self.partition.leader
+        replicas, end_offset = self.components(leader).replicas, self.log(leader).log_end_offset
+        batch = build_batch([Record(0, 1_000, None, value)])
+        self._deliver(leader, lambda now_ms: replicas.append_local(self.key, batch, wall_ms=1_000, now_ms=now_ms))
+        self.wait(lambda: replicas.high_watermark(self.key) > end_offset)
+
+    def values(self, node_id: int) -> list[bytes | None]:
+        """Reads a replica like a consumer. Raises `ApiError` if the read finds damage."""
+        log = self.log(node_id)
+        found: list[bytes | None] = []
+        offset = log.log_start_offset
+        while offset < log.log_end_offset:
+            read = log.read(offset, max_bytes=1 << 20)
+            assert read.next_offset > offset
+            for buffer in read.records:
+                found += [record.value for position, _ in batches(buffer) for record in decode_records(buffer, position)]
+            offset = read.next_offset
+        return found
+
+    def read_and_report(self, node_id: int) -> bool:
+        """Reads a replica, and lets its node act on what it found. Returns whether the log is still online."""
+
+        def read(now_ms: int) -> None:
+            with contextlib.suppress(ApiError):
+                self.values(node_id)
+
+        self._deliver(node_id, read)
+        self.world.run_for(500)
+        return self.log(node_id).offline_reason is None
+
+    def kill(self, node_ids: Iterable[int]) -> None:
+        for node_id in node_ids:
+            self.machine(node_id).kill()
+
+    def stop(self, node_ids: Iterable[int]) -> None:
+        """Shuts the nodes down gracefully, one after the other."""
+        for machine in map(self.machine, node_ids):
+            machine.stop()
+            self.wait(lambda machine=machine: machine.process is None)  # type: ignore[misc]
+
+    def start(self, *node_ids: int, run_ms: int = 0) -> None:
+        for node_id in node_ids:
+            self.machine(node_id).start()
+        self.world.run_for(run_ms)
+
+    def has_logged(self, node_id: int, text: str) -> bool:
+        return any(f" n{node_id} " in line and text in line for line in self.lines)
+
+    def _deliver(self, node_id: int, event: Callable[[int], object]) -> None:
+        process = self.machine(node_id).process
+        assert process is not None
+        process.deliver(event)  # type: ignore[arg-type]
+
+    def _create_topic(self, replicas: tuple[int, ...], min_isr: int) -> PartitionKey:
+        configs = {"min.insync.replicas": str(min_isr), "retention.ms": "-1"}
+        topic = CreatableTopic(
+            name="t",
+            num_partitions=-1,
+            replication_factor=-1,
+            assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=list(replicas))],
+            configs=[CreatableTopicConfig(name=name, value=value) for name, value in configs.items()],
+        )
+        node_id = int((controller_of(self.world) or "").removeprefix("n"))
+        controller = self.components(node_id).controller
+        assert controller is not None
+        self._deliver(node_id, lambda now_ms: controller.handle(CreateTopicsRequest(topics=[topic]), lambda reply: None, now_ms))
+        self.wait(lambda: "t" in controller.pending.topics.by_name)
+        return PartitionKey(controller.pending.topics.by_name["t"].topic_id, 0)
+
+
+Damage = Callable[[SimDisk], None]
+
+
+def segment(index: int) -> str:
+    return f"{DIRECTORY}/{index * BATCHES_PER_SEGMENT:020}.log"
+
+
+def remove(path: str) -> Damage:
+    return lambda disk: disk.remove_externally(path)
+
+
+def replace(path: str, data: bytes) -> Damage:
+    return lambda disk: disk.replace_file(path, data)
+
+
+def shorten(index: int, *, batches_left: float) -> Damage:
+    return lambda disk: disk.shorten_externally(segment(index), int(batches_left * _batch_bytes(disk, index)))
+
+
+def overwrite(index: int, *, batch: int, position: int, data: bytes) -> Damage:
+    return lambda disk: disk.overwrite_externally(segment(index), batch * _batch_bytes(disk, index) + position, data)
+
+
+def zero(index: int) -> Damage:
+    return lambda disk: disk.overwrite_externally(segment(index), 0, bytes(len(disk.stored_bytes(segment(index)))))
+
+
+def _batch_bytes(disk: SimDisk, index: int) -> int:
+    return len(disk.stored_bytes(segment(index))) // BATCHES_PER_SEGMENT
+
+
+DAMAGES: Mapping[str, Damage] = {
+    "directory removed": remove(DIRECTORY),
+    "first segment removed": remove(segment(0)),
+    "middle segment removed": remove(segment(1)),
+    "last segment removed": remove(segment(2)),
+    "last batch removed": shorten(2, batches_left=3),
+    "last segment cut inside a batch": shorten(2, batches_left=1.9),
+    "middle segment cut between batches": shorten(1, batches_left=2),
+    "first segment zeroed": zero(0),
+    "last segment zeroed": zero(2),
+    "header zeroed": overwrite(1, batch=1, position=0, data=bytes(HEADER_SIZE)),
+    "record corrupt": overwrite(0, batch=1, position=HEADER_SIZE + 8, data=b"?"),
+    "last base offset corrupt": overwrite(2, batch=3, position=7, data=b"\x70"),
+    "partition.metadata removed": remove(f"{DIRECTORY}/partition.metadata"),
+    "partition.metadata corrupt": replace(f"{DIRECTORY}/partition.metadata", b"version: 0\ntopic_id: ?"),
+    "leader epochs removed": remove(f"{DIRECTORY}/leader-epoch-checkpoint"),
+    "leader epochs wrong": replace(f"{DIRECTORY}/leader-epoch-checkpoint", encode_leader_epochs([(0, 0), (1, 5)])),
+    "log start offset too high": replace("data/log-start-offset-checkpoint", b"0\n1\nt 0 9\n"),
+    "high watermarks removed": remove("data/replication-offset-checkpoint"),
+    "recovery point too high": replace("data/recovery-point-offset-checkpoint", b"0\n1\nt 0 99\n"),
+    "log-bounds removed": remove("data/log-bounds"),
+    "disk emptied": SimDisk.erase,
+}

@@ -1,0 +1,216 @@
+"""Damage to one replica never destroys the records of an intact one, and the cluster reports and repairs the damaged replica."""
+
+from __future__ import annotations
+
+import pytest
+
+from raftkafka.base.ids import NO_NODE
+from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
+from raftkafka.storage.record_batch import HEADER_SIZE
+from tests.simulation.damaged_cluster import DAMAGES, DIRECTORY, NODES, VALUES, DamagedCluster, overwrite
+
+pytestmark = pytest.mark.slow
+
+LIKE_KAFKA = {"like.kafka": "true", "broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}
+SHORT_LOGS = ["directory removed", "last batch removed"]
+
+
+def assert_recovers(cluster: DamagedCluster, values: list[bytes] = VALUES) -> None:
+    """Asserts that all replicas end up with the records. Node 1 is restarted if only a read finds its damage."""
+    cluster.wait_until_healthy()
+    if not cluster.read_and_report(1):
+        cluster.stop([1])
+        cluster.start(1)
+        cluster.wait_until_healthy()
+    for node_id in cluster.partition.replicas:
+        assert cluster.values(node_id) == values
+
+
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_damaged_replica_returns_first_after_all_nodes_were_killed(damage: str) -> None:
+    cluster = DamagedCluster((1, 2))
+    cluster.kill(NODES)
+    DAMAGES[damage](cluster.machine(1).disk)
+    cluster.start(1, 3, run_ms=4_000)
+    cluster.start(2)
+    assert_recovers(cluster)
+
+
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_last_leader_is_damaged_after_a_graceful_shutdown(damage: str) -> None:
+    """With min.insync.replicas=1, the last leader is the only eligible replica, so only a comparison of logs finds the records."""
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.stop([2])
+    cluster.stop([1])
+    DAMAGES[damage](cluster.machine(1).disk)
+    cluster.start(1, run_ms=2_000)
+    cluster.start(2)
+    assert_recovers(cluster)
+
+
+@pytest.mark.parametrize("damage", [name for name in DAMAGES if name != "disk emptied"])
+def test_leader_is_damaged_while_it_runs_and_restarts_at_once(damage: str) -> None:
+    cluster = DamagedCluster((1, 2))
+    DAMAGES[damage](cluster.machine(1).disk)
+    cluster.kill([1, 2])
+    cluster.start(1, run_ms=3_000)
+    cluster.start(2)
+    assert_recovers(cluster)
+
+
+@pytest.mark.parametrize("damage", [*SHORT_LOGS, "disk emptied"])
+def test_damaged_replica_returns_last_when_a_kill_counts_as_unclean(damage: str) -> None:
+    cluster = DamagedCluster(properties=LIKE_KAFKA)
+    cluster.kill([2, 3, 1])
+    DAMAGES[damage](cluster.machine(1).disk)
+    cluster.start(2, 3)
+    cluster.wait(lambda: cluster.components(2).services.has_assumed_roles and cluster.components(3).services.has_assumed_roles)
+    cluster.start(1)
+    assert_recovers(cluster)
+
+
+@pytest.mark.parametrize("damage", [*SHORT_LOGS, "first segment removed"])
+@pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])
+@pytest.mark.parametrize("moment", ["logs open", "roles assumed"])
+def test_damaged_node_restarts_again_before_the_controller_knows(damage: str, is_graceful: bool, moment: str) -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    cluster.stop([2])
+    cluster.kill([1])
+    DAMAGES[damage](cluster.machine(1).disk)
+    cluster.machine(1).start()
+    components = cluster.components(1)
+    cluster.wait(lambda: components.logs.ready if moment == "logs open" else components.replicas.partition(cluster.key) is not None)
+    (cluster.stop if is_graceful else cluster.kill)([1])
+    cluster.start(1, run_ms=3_000)
+    cluster.start(2)
+    assert_recovers(cluster)
+
+
+@pytest.mark.parametrize("damage", [None, *SHORT_LOGS])
+@pytest.mark.parametrize("first", [1, 2])
+def test_two_of_three_nodes_recover_after_all_were_killed(damage: str | None, first: int) -> None:
+    cluster = DamagedCluster()
+    cluster.kill(NODES)
+    if damage is not None:
+        DAMAGES[damage](cluster.machine(1).disk)
+    cluster.start(first, run_ms=500)
+    cluster.start(3 - first, run_ms=8_000)
+    cluster.produce(b"new")
+    assert cluster.values(1) == cluster.values(2) == [*VALUES, b"new"]
+
+
+@pytest.mark.parametrize("damage", SHORT_LOGS)
+@pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])
+def test_damage_to_data_of_a_release_without_log_bounds(damage: str, is_graceful: bool) -> None:
+    cluster = DamagedCluster((1, 2), min_isr=1)
+    (cluster.stop if is_graceful else cluster.kill)([2, 1, 3])
+    for node_id in NODES:
+        DAMAGES["log-bounds removed"](cluster.machine(node_id).disk)
+    DAMAGES[damage](cluster.machine(1).disk)
+    cluster.start(1, 3, run_ms=4_000)
+    cluster.start(2)
+    assert_recovers(cluster)
+
+
+def test_segment_is_missing_from_a_log_that_may_have_gaps() -> None:
+    cluster = DamagedCluster((1, 2))
+    cluster.log(1).note_gaps()
+    cluster.stop([1])
+    DAMAGES["middle segment removed"](cluster.machine(1).disk)
+    cluster.start(1)
+    assert_recovers(cluster)
+
+
+@pytest.mark.parametrize("node_id", [1, 2], ids=["leader", "follower"])
+@pytest.mark.parametrize("damage", ["first segment zeroed", "last batch removed"])
+def test_log_that_goes_offline_is_reported_and_copied_again_after_a_restart(node_id: int, damage: str) -> None:
+    cluster = DamagedCluster()
+    DAMAGES[damage](cluster.machine(node_id).disk)
+    assert not cluster.read_and_report(node_id)
+    partition = cluster.partition
+    assert partition.leader != NO_NODE and node_id not in (partition.leader, *partition.isr, *partition.elr)
+    assert cluster.components(3).services.offline_replicas(partition, NODES) == [node_id]
+    assert cluster.has_logged(node_id, "log-offline")
+    cluster.produce(b"new")
+
+    cluster.kill([node_id])
+    cluster.start(node_id)
+    assert_recovers(cluster, [*VALUES, b"new"])
+    assert cluster.components(3).services.offline_replicas(cluster.partition, NODES) == []
+
+
+def test_corrupt_log_is_kept_when_it_is_replaced() -> None:
+    cluster = DamagedCluster()
+    cluster.stop([1])
+    disk = cluster.machine(1).disk
+    DAMAGES["first segment zeroed"](disk)
+    cluster.start(1)
+    assert_recovers(cluster)
+    (stray,) = (name for name in disk.list_dir("data") if name.endswith("-stray"))
+    assert VALUES[-1] in disk.stored_bytes(f"data/{stray}/{8:020}.log")
+
+
+def test_leader_finds_the_corrupt_record_that_a_follower_keeps_rejecting() -> None:
+    cluster = DamagedCluster()
+    cluster.stop([3])
+    cluster.produce(b"record-12")
+    disk = cluster.machine(1).disk
+    path = cluster.log(1).segments.active.log_path
+    disk.overwrite_externally(path, len(disk.stored_bytes(path)) - 2, b"?")
+    cluster.start(3)
+    cluster.wait(lambda: cluster.partition.isr == (2, 3))
+    assert cluster.values(3) == [*VALUES, b"record-12"]
+
+
+@pytest.mark.parametrize(
+    ("damage", "kept"),
+    [
+        ("directory removed", []),
+        ("last batch removed", VALUES[:11]),
+        ("last segment cut inside a batch", VALUES[:9]),
+        ("first segment removed", VALUES[4:]),
+        ("middle segment removed", VALUES[:4] + VALUES[8:]),
+        ("header zeroed", VALUES[:5] + VALUES[8:]),
+        ("record corrupt", VALUES[:1] + VALUES[4:]),
+    ],
+)
+def test_only_replica_comes_back_with_what_it_has_and_says_so(damage: str, kept: list[bytes]) -> None:
+    cluster = DamagedCluster((1,), min_isr=1)
+    cluster.stop([1])
+    DAMAGES[damage](cluster.machine(1).disk)
+    cluster.start(1)
+    assert_recovers(cluster, kept)
+    assert cluster.has_logged(1, "log-incomplete") or cluster.has_logged(1, "log-salvaged")
+    cluster.produce(b"new")
+    for end in (cluster.kill, cluster.stop):
+        end([1])
+        cluster.start(1)
+        assert_recovers(cluster, [*kept, b"new"])
+
+
+def test_salvage_keeps_the_bytes_that_it_removes_from_a_segment() -> None:
+    cluster = DamagedCluster((1,), min_isr=1)
+    cluster.stop([1])
+    disk = cluster.machine(1).disk
+    overwrite(1, batch=1, position=0, data=bytes(HEADER_SIZE))(disk)
+    cluster.start(1)
+    cluster.wait_until_healthy()
+    (path,) = (path for path in disk.files_in(DIRECTORY) if path.endswith(".corrupt"))
+    assert all(value in disk.stored_bytes(path) for value in VALUES[5:8])
+
+
+def test_without_verification_the_intact_replica_loses_its_records() -> None:
+    cluster = DamagedCluster((1, 2), properties={BROKEN_RULES_KEY: Rule.VERIFY_LOGS.value})
+    cluster.kill(NODES)
+    DAMAGES["directory removed"](cluster.machine(1).disk)
+    cluster.start(1, 3, run_ms=4_000)
+    cluster.start(2)
+    cluster.wait_until_healthy()
+    assert cluster.values(2) == []
+
+
+def test_without_reports_an_offline_leader_keeps_its_partition() -> None:
+    cluster = DamagedCluster(properties={BROKEN_RULES_KEY: Rule.REPORT_OFFLINE_REPLICAS.value})
+    DAMAGES["first segment zeroed"](cluster.machine(1).disk)
+    assert not cluster.read_and_report(1)
+    assert (cluster.partition.leader, cluster.partition.isr) == (1, NODES)

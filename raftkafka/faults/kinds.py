@@ -98,6 +98,8 @@ def _on_requests(summary: str, *options: str, amount: Amount | None = None) -> K
 
 _SIMULATOR, _REAL, _FILE = Runtime.SIMULATOR, Runtime.REAL, Needs.FAULT_FILE
 _SELECTOR = Amount("", None, tuple(range(1, 1_000)))
+_CLIENT = Amount("", None, tuple(range(2, 10)))
+"""The number of a simulated client. The first one only creates the topics."""
 _PORT = Amount("", None, (0, 9092, 19092, 19092))
 """The client port or the controller port of a simulated node. 0 means both."""
 _STALL = _ms(700, 700, 850, 950, 1_050, 1_200, 1_600, 2_500, 3_200)
@@ -231,7 +233,7 @@ SECTIONS: Mapping[str, Mapping[str, Kind]] = {
         "hold-outbound": _holding("hold back a message that a node has sent, and deliver it this long after an event"),
     },
     "Between clients and brokers": {
-        "isolate-client": _cluster_wide("hold back the traffic of one client; the amount 4 means c4", only=_SIMULATOR, amount=_SELECTOR),
+        "isolate-client": _cluster_wide("hold back the traffic of one client; the amount 4 means c4", only=_SIMULATOR, amount=_CLIENT),
         "isolate-clients": Kind("drop the traffic between a broker and all clients", "leader", (3, 8), only=_REAL, needs=_FILE),
         "delay-clients": Kind("delay everything that a broker sends to clients", "leader", only=_REAL, amount=_ms(300), needs=_FILE),
         "drop-client-connections": Kind("reset all client connections of a broker", ALL, (1, 2), only=_REAL, needs=_FILE),

@@ -213,7 +213,8 @@ def _typed(value: Any, of_type: Any, path: str) -> Any:
 
 
 def _fields(part: Any) -> dict[str, Any]:
-    return _field_types(type(part))
+    settings_class: type = type(part)
+    return _field_types(settings_class)
 
 
 @functools.cache

@@ -3,6 +3,8 @@
 Each plan first picks a subset of the fault kinds, and a fault rate. This also exercises rare combinations (Groce et al., "Swarm Testing",
 2012).
 
+These are the plans of the profiles. `simulation.search` avoids fewer combinations.
+
 A plan always allows the cluster to recover:
 - Brokers acknowledge records from the page cache, so a node may lose acknowledged records in `DATA_LOSS_KINDS` faults and must fetch
   them from other replicas. No other node shuts down uncleanly within `power_off_distance_ms` of such a fault, because KIP-966 makes no

@@ -85,7 +85,7 @@ class _ActiveHold:
         world, options = self._world, self._fault.hold
         if envelope.message_type != options.message or not _concerns(self._fault, envelope) or envelope in self._held:
             return False
-        if not self._held and options.until in EVENT_TESTS:
+        if not self._held and options.until is not None and options.until != DISCONNECT:
             self._is_awaited_event = EVENT_TESTS[options.until](world, self._fault.node)
         self._held.append(envelope)
         world.trace.observed(self._fault.node, observed(HELD, message=options.message, sender=envelope.source, receiver=envelope.target))

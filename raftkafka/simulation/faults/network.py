@@ -12,7 +12,7 @@ from itertools import pairwise
 
 from raftkafka.simulation.cluster_queries import controller_of, leaders_of
 from raftkafka.simulation.events import US_PER_MS, Event
-from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
+from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
 from raftkafka.simulation.network import Route
 from raftkafka.simulation.world import World
 
@@ -50,13 +50,13 @@ def isolate_out(world: World, fault: Fault) -> Undo:
 def isolate_leader(world: World, fault: Fault) -> Undo:
     """Isolates a partition leader. `amount` selects among the partitions that currently have one."""
     leaders = leaders_of(world)
-    return _isolate(world, [leaders[fault.amount % len(leaders)]] if leaders else [])
+    return _isolate(world, [leaders[fault.amount % len(leaders)]]) if leaders else skipped
 
 
 @ACTIONS.register("isolate-controller")
 def isolate_controller(world: World, fault: Fault) -> Undo:
     controller = controller_of(world)
-    return _isolate(world, [controller] if controller is not None else [])
+    return _isolate(world, [controller]) if controller is not None else skipped
 
 
 @ACTIONS.register("isolate-client")

@@ -530,6 +530,7 @@ class LogManager:
                 observe=self._observe,
                 disabled_rules=self._settings.disabled_rules,
                 nothing_lost=self.previous_broker_epoch != CLEAN_EPOCH_UNKNOWN,
+                sealed_end_offset=self.verification.sealed_end_offset(directory, key),
                 needs_scan=self.verification.needs_scan(key),
                 before_loss=self._note_data_loss,
             )

@@ -170,13 +170,15 @@ def test_leader_finds_the_corrupt_record_that_a_follower_keeps_rejecting() -> No
         ("last segment cut inside a batch", VALUES[:9]),
         ("first segment removed", VALUES[4:]),
         ("middle segment removed", VALUES[:4] + VALUES[8:]),
+        ("first segment zeroed", VALUES[4:]),
         ("header zeroed", VALUES[:5] + VALUES[8:]),
         ("record corrupt", VALUES[:1] + VALUES[4:]),
     ],
 )
-def test_only_replica_comes_back_with_what_it_has_and_says_so(damage: str, kept: list[bytes]) -> None:
+@pytest.mark.parametrize("is_graceful", [False, True], ids=["killed", "stopped"])
+def test_only_replica_comes_back_with_what_it_has_and_says_so(damage: str, kept: list[bytes], is_graceful: bool) -> None:
     cluster = DamagedCluster((1,), min_isr=1)
-    cluster.stop([1])
+    (cluster.stop if is_graceful else cluster.kill)([1])
     DAMAGES[damage](cluster.machine(1).disk)
     cluster.start(1)
     assert_recovers(cluster, kept)

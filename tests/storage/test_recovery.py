@@ -10,6 +10,7 @@ import pytest
 from raftkafka.base.disk import FileWrite, Persist
 from raftkafka.base.errors import ApiError, ErrorCode
 from raftkafka.config.topic import LogConfig
+from raftkafka.storage.bounds_file import BOUNDS_FILE
 from raftkafka.storage.log_manager import LogManager
 from tests.storage.log_world import DIRECTORY, KEY, SMALL, LogWorld, replicated
 
@@ -196,6 +197,7 @@ def test_torn_end_of_an_earlier_segment_drops_later_segments() -> None:
     third = world.log.segments[2]
     world.disk.open(third.log_path).truncate(third.size_bytes - 10)
     end = third.next_offset - 1
+    world.disk.delete(f"data/{BOUNDS_FILE}")  # It does not count after a power failure.
     world.restart()
     assert world.log.offline_reason is None
     assert world.values() == expected(end)

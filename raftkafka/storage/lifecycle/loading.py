@@ -143,6 +143,7 @@ def opening_found(
     disabled_rules: Rules,
     nothing_lost: bool,
     needs_scan: bool,
+    sealed_end_offset: int,
     before_loss: Callable[[], None],
 ) -> Generator[int, None, PartitionLog]:
     """Opens a log with the offsets from its directory's checkpoints. Recovers it unless the directory had a clean shutdown.
@@ -164,6 +165,7 @@ def opening_found(
         observe=observe,
         disabled_rules=disabled_rules,
         nothing_lost=nothing_lost,
+        sealed_end_offset=sealed_end_offset,
         before_loss=before_loss,
         before_scan=lambda: directory.revoke_clean_marker(disk),
     )
@@ -200,7 +202,7 @@ def salvaging_log(
         topic_id=corrupt.topic_id,
         config=corrupt.config,
         log_start_offset=corrupt.log_start_offset,
-        recovery_point=corrupt.segments.active.base_offset,  # Recovery accepts a gap between two segments only below this offset.
+        recovery_point=0,
         clean=False,
         observe=observe,
         disabled_rules=disabled_rules,

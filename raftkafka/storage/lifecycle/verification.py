@@ -80,6 +80,10 @@ class LogVerification:
         if bounds is not None and bounds.start_offset < directory.log_start_offsets.get(place, 0):
             directory.log_start_offsets[place] = bounds.start_offset
 
+    def sealed_end_offset(self, directory: LogDirectory, key: PartitionKey) -> int:
+        """Returns the offset below which the previous process had completed all segments of a log, or 0 if that is unknown."""
+        return (self._recorded_bounds(directory, key) or LogBounds()).sealed_end_offset
+
     def needs_scan(self, key: PartitionKey) -> bool:
         """Returns whether the previous process saw a fault in this log that only a scan of all its segments can confirm."""
         return LogState.NEEDS_SCAN in self._previous_states(key)

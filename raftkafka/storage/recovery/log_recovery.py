@@ -57,6 +57,7 @@ def opening_log(
     observe: Callable[[ObservedEvent], None],
     disabled_rules: Rules = NO_RULES,
     nothing_lost: bool = False,
+    sealed_end_offset: int = 0,
     before_loss: Callable[[], None] = lambda: None,
     before_scan: Callable[[], None] = lambda: None,
 ) -> Generator[int, None, PartitionLog]:
@@ -65,6 +66,8 @@ def opening_log(
     `nothing_lost` means that the previous process was killed and all its writes survive. `before_loss` is called before recovery truncates
     anything other than the one write that the crash interrupted. `before_scan` is called before recovery clears the indexes that it
     rebuilds: if this process exits before the log is open, the next one must recover it too.
+
+    The segments below `sealed_end_offset` are known to have been complete, so a crash cannot explain damage to them.
     """
     problem: Exception | None = None
     scanned: _Recovery | None = None
@@ -88,6 +91,7 @@ def opening_log(
             scanned = _Recovery(disk, directory, segments, recovery_point, observe, config)
             scanned.has_epochs = epochs is not None
             scanned.before_loss = before_loss
+            scanned.sealed_end_offset = sealed_end_offset
             scanned.unsafe_skip_crc = Rule.SCAN_AFTER_CRASH in disabled_rules
             if nothing_lost:
                 scanned.checkpoint = recovery_checkpoint.find(disk, directory)
@@ -213,6 +217,7 @@ class _Recovery:
         self.epochs: list[tuple[int, int]] = []
         self.unsafe_skip_crc = False
         self.before_loss: Callable[[], None] = lambda: None
+        self.sealed_end_offset = 0
         self.has_epochs = True
         """Whether the leader epochs below the recovery point are known. If not, the whole log is scanned."""
         self.start_offset = 0
@@ -294,6 +299,8 @@ class _Recovery:
                 f"durable records are corrupt from offset {found.next_offset}, below the recovery point {self._recovery_point} "
                 f"({segment.log_path} at position {found.end}): {found.problem}"
             )
+        if not is_last and found.next_offset < self.sealed_end_offset:
+            raise CorruptRecord(f"the sealed segment {segment.log_path} is corrupt at position {found.end}: {found.problem}")
         truncated_bytes = segment.file_size_bytes() - found.end
         if not is_last or not _is_unfinished(segment.read_bytes(found.end, HEADER_SIZE), truncated_bytes):
             self.before_loss()
@@ -357,6 +364,8 @@ class _Recovery:
         may be missing.
         """
         end_offset = self._segments[index - 1].next_offset
+        if end_offset < self.sealed_end_offset:
+            raise CorruptRecord(f"records of sealed segments are missing in {self._directory} from offset {end_offset}")
         if end_offset < self._recovery_point:
             raise CorruptRecord(f"durable records are missing in {self._directory} from offset {end_offset}")
         self.before_loss()

@@ -102,7 +102,7 @@ class World:
         self.is_changing_voters = False
         """Whether a voter is being removed. No other voter may lose its disk until that is complete."""
         self.draining: str | None = None
-        """The machine that an operator is decommissioning. No fault may give it a replica."""
+        """The machine that an operator is decommissioning. No fault or workload may give it a replica."""
         self.partition_moves = PartitionMoves()
         self.damage = DamageRecord()
         self.active_faults: list[tuple[str, str]] = []
@@ -142,6 +142,11 @@ class World:
     def members(self) -> tuple[str, ...]:
         """The machines in service."""
         return tuple(name for name, machine in self.machines.items() if machine.in_service)
+
+    @property
+    def staying_members(self) -> tuple[str, ...]:
+        """The machines that are in service and are not being drained."""
+        return tuple(name for name in self.members if name != self.draining)
 
     def take_into_service(self, name: str) -> None:
         """Puts a spare machine into service and starts it."""

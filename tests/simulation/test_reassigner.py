@@ -48,3 +48,15 @@ def test_replica_that_is_not_removed_is_detected(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(Transitions, "_remove", lambda *arguments: None)
     result = run_seed(2, profile=attrs.evolve(fault_free_profile(), liveness_ms=1_000))
     assert any("still has its replica" in str(violation) for violation in result.violations)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2])
+def test_reassigner_and_scaler_finish_beside_each_other(seed: int) -> None:
+    profile = fault_free_profile()
+    workload = attrs.evolve(profile.workload, scale_interval_ms=200, death_share=0.5)
+    profile = attrs.evolve(profile, workload=workload, node_count=3, spare_count=2, dynamic_quorum=True)
+    lines: list[str] = []
+    result = run_seed(seed, profile=attrs.evolve(profile, duration_ms=4_000, liveness_ms=15_000), sink=lines.append)
+    assert result.violations == ()
+    assert any("is decommissioned" in line for line in lines)

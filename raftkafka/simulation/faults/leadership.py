@@ -89,8 +89,7 @@ def _rng_of(world: World, fault: Fault) -> random.Random:
 
 def _staying_brokers(world: World, image: MetadataImage) -> list[NodeId]:
     """Returns the registered brokers that are in service and are not being drained."""
-    staying = [name for name in world.members if name != world.draining]
-    return [node_id for node_id in sorted(image.brokers) if machine_of(node_id) in staying]
+    return [node_id for node_id in sorted(image.brokers) if machine_of(node_id) in world.staying_members]
 
 
 def _begin(world: World, fault: Fault, rng: random.Random, choose: ChooseReplicas) -> Undo:

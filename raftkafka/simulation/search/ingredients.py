@@ -32,7 +32,13 @@ _CLEANER: Choices = {
     "properties.log.roll.ms": ("50", "300"),
     "workload.table_partitions": (1,),
 }
-_SCALING: Choices = {"dynamic_quorum": (True,), "spare_count": (2,), "workload.scale_interval_ms": (200, 500)}
+_SCALING: Choices = {
+    "dynamic_quorum": (True,),
+    "spare_count": (2,),
+    "workload.scale_interval_ms": (200, 500),
+    # A scaling step needs the node that it concerns, so it cannot finish while only a majority of the nodes runs.
+    "core_share": (0.0,),
+}
 
 WORKLOADS: Mapping[str, Ingredient] = {
     # Every run has producers, which are idempotent and behave like the Java client unless one of the next three rows applies.

@@ -456,14 +456,13 @@ class Clients:
 
     def _make_reassigner(self) -> Reassigner:
         return Reassigner(
+            world=self._world,
             client=self._world.add_client(),
             recording=self.recording,
             topic_partitions=self.topic_partitions,
             group_partitions=GROUP_PARTITIONS if self.settings.group_members else 0,
-            node_ids=range(1, len(self._world.machines) + 1),
             min_replicas=self.settings.min_insync_replicas,
             interval_ms=self.settings.reassign_interval_ms,
-            fault_moves=self._world.partition_moves,
         )
 
     def _replication_factor(self) -> int:

@@ -6,7 +6,10 @@ Accepted reassignments must be complete at the end of the run (`check`), and non
 
 Invariant: a partition ends up on the last accepted target, or on a target whose request had an unknown outcome. After a cancellation, or a
 move that the controller started itself, the partition is not checked until another target is accepted. After a cancellation with an unknown
-outcome, it is never checked again. The target of a leadership fault counts too, unless it was accepted before the last target was sent.
+outcome, it is never checked again. A target of a leadership fault or of the scaler counts too, unless it was accepted before the last
+target was sent.
+
+The client never names a broker that is being drained, and never asks for more replicas than the scaler leaves brokers.
 """
 
 from __future__ import annotations
@@ -34,9 +37,10 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
 from raftkafka.protocol.messages.metadata import MetadataRequest, MetadataRequestTopic
 from raftkafka.replication.throttle import FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
 from raftkafka.simulation.client import RequestLost, SimClient
-from raftkafka.simulation.partition_moves import PartitionMoves
+from raftkafka.simulation.cluster_queries import node_id_of
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording, error_name
+from raftkafka.simulation.world import World
 
 TIMEOUT_MS = 3_000
 TIMEOUTS_MS = (20, TIMEOUT_MS)
@@ -64,25 +68,23 @@ class Reassigner:
     def __init__(
         self,
         *,
+        world: World,
         client: SimClient,
         recording: Recording,
         topic_partitions: Sequence[TopicAndPartition],
         group_partitions: int,
-        node_ids: Sequence[int],
         min_replicas: int,
         interval_ms: int,
-        fault_moves: PartitionMoves,
     ) -> None:
         self.running = True
         self.finished = False
+        self._world = world
         self._client = client
         self._recording = recording
         self._topic_partitions = topic_partitions
         self._group_partitions = [(GROUPS_TOPIC, partition) for partition in range(group_partitions)]
-        self._node_ids = node_ids
         self._min_replicas = min_replicas
         self._interval_ms = interval_ms
-        self._fault_moves = fault_moves
         self._accepted: dict[TopicAndPartition, Replicas] = {}
         """The last accepted target of each partition, unless it has since been cancelled."""
         self._sent_us: dict[TopicAndPartition, int] = {}
@@ -100,8 +102,8 @@ class Reassigner:
             if not self.running:
                 break
             await rng.choice((self.reassign, self.reassign, self.reassign, self.reassign, self.cancel, self.elect, self.throttle))()
-        for node_id in self._node_ids:
-            while not await self._set_rate(node_id, None):
+        for name in self._world.members:
+            while name in self._world.members and not await self._set_rate(node_id_of(name), None):
                 await self._client.retry_pause()
         self.finished = True
 
@@ -112,8 +114,9 @@ class Reassigner:
         rng = self._client.rng
         targets: dict[TopicAndPartition, list[int] | None] = {}
         for topic_partition in self._random_partitions():
-            count = rng.randint(self._min_replicas, min(len(self._node_ids), self._min_replicas + 2))
-            targets[topic_partition] = rng.sample(self._node_ids, count)
+            count = rng.randint(self._min_replicas, min(self._world.settings.node_count, self._min_replicas + 2))
+            targets[topic_partition] = rng.sample(self._staying_brokers(), count)
+            self._world.partition_moves.named_by_reassigner.add(TopicPartition(*topic_partition))
         await self._alter("events.reassign", targets)
 
     async def cancel(self) -> None:
@@ -133,7 +136,7 @@ class Reassigner:
     async def throttle(self) -> None:
         """Sets or removes one broker's replication throttle, and marks all replicas of the workload's topics as throttled."""
         rng = self._client.rng
-        await self._set_rate(rng.choice(self._node_ids), rng.choice(RATES))
+        await self._set_rate(rng.choice(self._staying_brokers()), rng.choice(RATES))
 
     async def _set_rate(self, node_id: int, rate: str | None) -> bool:
         """Sets a broker's throttle rate, and returns whether that definitely succeeded. Throttles must be removed at the end, because a
@@ -152,6 +155,9 @@ class Reassigner:
             self._client.name, phrase("events.throttle" if rate else "events.lift-throttle", broker=node_id, rate=rate, errors=text)
         )
         return not any(codes)
+
+    def _staying_brokers(self) -> list[int]:
+        return [node_id_of(name) for name in self._world.staying_members]
 
     def _random_partitions(self) -> list[TopicAndPartition]:
         rng = self._client.rng
@@ -234,8 +240,8 @@ class Reassigner:
                 (topic.name, each.partition_index): frozenset(each.replica_nodes) for topic in response.topics for each in topic.partitions
             }
             for topic_partition, accepted in self._accepted.items():
-                of_faults = self._fault_moves.targets_since(TopicPartition(*topic_partition), self._sent_us[topic_partition])
-                possible = [accepted, *self._late.get(topic_partition, {}), *of_faults]
+                of_others = self._world.partition_moves.targets_since(TopicPartition(*topic_partition), self._sent_us[topic_partition])
+                possible = [accepted, *self._late.get(topic_partition, {}), *of_others]
                 if found.get(topic_partition) not in possible:
                     wanted = " or ".join(str(sorted(each)) for each in possible)
                     self._recording.problem(

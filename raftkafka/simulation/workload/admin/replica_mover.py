@@ -5,8 +5,8 @@ Any request may be lost or rejected while faults are injected. Each step is idem
 
 Invariant: a partition keeps its replication factor. Stale metadata may show a partition in the middle of a reassignment, with extra
 replicas that a plan would then keep. The lowest replica count ever seen is therefore taken as the replication factor, and any other
-placement is read again. A leadership fault may remove a replica for a while. If a fault has moved a partition, the mover plans with the
-replicas that it has, and the controller rejects a plan that would change their number.
+placement is read again. A leadership fault or the reassigner may change the number of replicas. If one of them has moved a partition, the
+mover plans with the replicas that it has, and the controller rejects a plan that would change their number.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import IncrementalAlt
 from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest, OngoingPartitionReassignment
 from raftkafka.protocol.messages.metadata import MetadataRequest
 from raftkafka.simulation.client import Address, RequestLost, SimClient
-from raftkafka.simulation.partition_moves import PartitionMoves
+from raftkafka.simulation.partition_moves import PartitionMoves, RequestedReplicas
 from raftkafka.simulation.workload.admin.reassigner import throttle_resources
 from raftkafka.simulation.workload.recording import Recording, error_name
 from raftkafka.simulation.world import CLIENT_PORT
@@ -65,8 +65,8 @@ class Placement:
 class ReplicaMover:
     """Rebalances and drains brokers on behalf of one admin client."""
 
-    def __init__(self, client: SimClient, recording: Recording, fault_moves: PartitionMoves) -> None:
-        self._fault_moves = fault_moves
+    def __init__(self, client: SimClient, recording: Recording, partition_moves: PartitionMoves) -> None:
+        self._partition_moves = partition_moves
         self._client = client
         self._recording = recording
         self._replica_counts: dict[PartitionKey, int] = {}
@@ -76,16 +76,15 @@ class ReplicaMover:
         while True:
             placement = await self._read_placement()
             counts = self._replica_counts
-            steady = [each for each in placement.partitions if not self._was_moved_by_fault(each)]
+            steady = [each for each in placement.partitions if not self._may_be_resized(each.name)]
             for each in steady:
                 counts[each.key] = min(len(each.replicas), counts.get(each.key, len(each.replicas)))
             if all(len(each.replicas) == counts[each.key] for each in steady):
                 return placement
             await self._client.heap.sleep(POLL_INTERVAL_MS)
 
-    def _was_moved_by_fault(self, partition: PlacedPartition) -> bool:
-        topic = partition.name.rpartition("-")[0]
-        return TopicPartition(topic, partition.key.partition) in self._fault_moves.requested
+    def _may_be_resized(self, name: str) -> bool:
+        return self._partition_moves.may_be_resized(_topic_partition(name))
 
     async def _read_placement(self) -> Placement:
         request = MetadataRequest(topics=None, allow_auto_topic_creation=False)
@@ -123,11 +122,11 @@ class ReplicaMover:
             await self._execute(plan.moves, placement.live)
 
     async def _with_targets(self, partitions: Sequence[PlacedPartition], drained: NodeId) -> Sequence[PlacedPartition]:
-        """Leaves out the replicas that a fault's reassignment is removing from other brokers.
+        """Leaves out the replicas that another client's reassignment is removing from other brokers.
 
         That reassignment never finishes if its target includes a drained broker that has failed, so the plan must replace the target.
         """
-        if not any(map(self._was_moved_by_fault, partitions)):
+        if not any(self._may_be_resized(each.name) for each in partitions):
             return partitions
         removing = {name: set(each.removing_replicas) - {drained} for name, each in (await self._reassignments()).items()}
         return [
@@ -164,14 +163,32 @@ class ReplicaMover:
             by_topic.setdefault(move.name.rpartition("-")[0], []).append(partition)
         topics = [ReassignableTopic(name=topic, partitions=partitions) for topic, partitions in by_topic.items()]
         request = AlterPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, allow_replication_factor_change=False, topics=topics)
-        response = await self.call(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request, done=lambda response: not response.error_code)
+        while (response := await self._try_to_reassign(request, moves)) is None:
+            await self._client.retry_pause()
         codes = [each.error_code for topic in response.responses for each in topic.partitions]
         text = ", ".join(f"{move.name} {list(move.old_replicas)} to {list(move.new_replicas)}" for move in moves)
         self._note(f"move {text}: {' '.join(map(error_name, codes))}")
 
+    async def _try_to_reassign(self, request: AlterPartitionReassignmentsRequest, moves: Sequence[ReplicaMove]) -> Any | None:
+        """Sends the request once and records its targets. Returns the response, or None if the outcome is unknown."""
+        targets = {move.name: RequestedReplicas(replicas=frozenset(move.new_replicas)) for move in moves}
+        for name, target in targets.items():
+            self._partition_moves.requested_by_scaler.setdefault(_topic_partition(name), []).append(target)
+        try:
+            response = await self._client.call_any_broker(ApiKey.ALTER_PARTITION_REASSIGNMENTS, request)
+        except RequestLost:
+            return None
+        if response.error_code:
+            return None
+        for target in targets.values():
+            target.decided_us = self._client.heap.now_us
+        return response
+
     async def _are_moving(self, moves: Sequence[ReplicaMove]) -> bool:
+        """Returns whether a move is in progress. A late request of another client may have replaced it with one that never finishes."""
         reassignments = await self._reassignments()
-        return any(move.name in reassignments for move in moves)
+        ongoing = [(move, reassignments[move.name]) for move in moves if move.name in reassignments]
+        return any(not self._may_be_resized(move.name) or _target_of(each) == set(move.new_replicas) for move, each in ongoing)
 
     async def _reassignments(self) -> dict[str, OngoingPartitionReassignment]:
         """Returns the reassignments in progress, by partition name."""
@@ -209,6 +226,15 @@ class ReplicaMover:
 
     def _note(self, text: str) -> None:
         self._recording.note(self._client.name, text)
+
+
+def _topic_partition(name: str) -> TopicPartition:
+    topic, _, partition = name.rpartition("-")
+    return TopicPartition(topic, int(partition))
+
+
+def _target_of(reassignment: OngoingPartitionReassignment) -> set[int]:
+    return set(reassignment.replicas) - set(reassignment.removing_replicas)
 
 
 def _is_decided(response: Any) -> bool:

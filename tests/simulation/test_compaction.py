@@ -118,6 +118,19 @@ def test_a_restored_changelog_has_the_last_committed_value_or_a_later_one_of_unk
             check_table(PARTITION, {b"w/0": wrong}, {"w": ledger}, 1)
 
 
+def test_retention_excuses_a_missing_key_of_a_changelog_but_not_an_older_or_aborted_value() -> None:
+    ledger = Ledger()
+    for number, outcome in ((1, Outcome.COMMITTED), (2, Outcome.COMMITTED), (3, Outcome.ABORTED)):
+        transaction = ledger.begin("w")
+        transaction.values[PARTITION], transaction.outcome = [number], outcome
+    check_table(PARTITION, {}, {"w": ledger}, 1, has_expired_records=True)
+    with pytest.raises(Violation, match="a consumer reads"):
+        check_table(PARTITION, {}, {"w": ledger}, 1)
+    for wrong in (b"1", b"3"):
+        with pytest.raises(Violation, match="a consumer reads"):
+            check_table(PARTITION, {b"w/0": wrong}, {"w": ledger}, 1, has_expired_records=True)
+
+
 @pytest.mark.slow
 def test_changelogs_and_transactional_offsets_survive_faults_while_they_are_compacted() -> None:
     lines: list[str] = []

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 
 from raftkafka.protocol.messages.create_topics import CreatableTopicConfig
-from raftkafka.simulation.cluster_queries import stable_ends
+from raftkafka.simulation.cluster_queries import log_start_offsets, stable_ends
 from raftkafka.simulation.invariants import compaction
 from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
@@ -31,9 +31,17 @@ def key_and_value(owner: str, key_count: int, number: int) -> tuple[bytes, bytes
 
 
 def check_table(
-    topic_partition: TopicAndPartition, table: Mapping[bytes | None, bytes | None], ledgers: Mapping[str, Ledger], key_count: int
+    topic_partition: TopicAndPartition,
+    table: Mapping[bytes | None, bytes | None],
+    ledgers: Mapping[str, Ledger],
+    key_count: int,
+    *,
+    has_expired_records: bool = False,
 ) -> None:
-    """Raises `Violation` unless each key has its last committed value, or a later one whose commit had no response."""
+    """Raises `Violation` unless each key has its last committed value, or a later one whose commit had no response.
+
+    If retention has deleted records, a key may also be missing, but it must not have an older or an aborted value.
+    """
     allowed: dict[bytes, list[bytes | None]] = {}
     for owner, ledger in ledgers.items():
         for written in ledger.transactions:
@@ -44,6 +52,8 @@ def check_table(
                 if written.outcome in (Outcome.COMMITTED, Outcome.UNKNOWN):
                     values.append(value)
     for key, values in allowed.items():
+        if has_expired_records and key not in table:
+            continue
         found = table.get(key)
         compaction.committed_value_of_each_key(
             partition_name(topic_partition), key, repr(found), " or ".join(map(repr, values)), is_right=found in values
@@ -104,6 +114,11 @@ class ChangelogClients:
         for topic_partition in self.topic_partitions:
             while (end_offset := stable_ends(self._world).get(partition_name(topic_partition))) is None:
                 await client.retry_pause()
-            table = {record.key: record.value for record in await reader.read_all_records(topic_partition, end_offset)}
-            check_table(topic_partition, table, self._ledgers, self._settings.table_keys)
+            log_start_offset = partial(self._log_start_offset, topic_partition)
+            table = {record.key: record.value for record in await reader.read_all_records(topic_partition, end_offset, log_start_offset)}
+            check_table(topic_partition, table, self._ledgers, self._settings.table_keys, has_expired_records=log_start_offset() > 0)
             self._recording.note(client.name, f"restored {partition_name(topic_partition)} to {end_offset}: {len(table)} keys")
+
+    def _log_start_offset(self, topic_partition: TopicAndPartition) -> int:
+        """Returns the partition's log start offset. The invariants of the replicas check that only retention advances it."""
+        return log_start_offsets(self._world).get(partition_name(topic_partition), 0)

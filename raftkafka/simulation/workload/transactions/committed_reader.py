@@ -6,7 +6,7 @@ offset up to its ABORT marker.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.fetch_codec import FetchPartition, FetchRequestData
@@ -68,14 +68,18 @@ class CommittedReader:
         """Returns all committed records up to `end_offset`. Retries until a leader serves them."""
         return _numbers(await self.read_all_records(topic_partition, end_offset))
 
-    async def read_all_records(self, topic_partition: TopicAndPartition, end_offset: int) -> list[Record]:
-        """Like `read_all`, but returns whole records."""
+    async def read_all_records(
+        self, topic_partition: TopicAndPartition, end_offset: int, log_start_offset: Callable[[], int] = lambda: 0
+    ) -> list[Record]:
+        """Like `read_all`, but returns whole records. Starts again at `log_start_offset` if retention deletes unread records."""
         found: list[Record] = []
         position = 0
         while position < end_offset:
             before = position
             more, position = await self._fetch(topic_partition, position)
             found += more
+            if position < log_start_offset():
+                found, position = [], log_start_offset()
             if position == before:  # the broker may be a deposed leader that does not know it yet
                 self._metadata.invalidate(topic_partition)
         return found

@@ -20,7 +20,7 @@ from raftkafka.simulation.profiles import SEARCH, Profile, load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.search import ingredients
 from raftkafka.simulation.search.episodes import draw_episodes
-from raftkafka.simulation.search.exclusions import EXCLUSIONS, REQUIREMENTS, UNUSED_FAULTS, describe_exclusions, is_excluded
+from raftkafka.simulation.search.exclusions import EXCLUSIONS, OVERLOADS, REQUIREMENTS, UNUSED_FAULTS, describe_exclusions, is_excluded
 from raftkafka.simulation.search.ingredients import CONDITIONS, INGREDIENTS, Ingredient
 from raftkafka.simulation.search.pairs import MeetingRecorder, Meetings, coverage_of, pair_of
 from raftkafka.simulation.search.swarm import SEARCHED_KINDS, draw_swarm
@@ -57,6 +57,7 @@ def test_exclusions_name_existing_rows() -> None:
     rows = [*INGREDIENTS, *kinds_of(Runtime.SIMULATOR)]
     assert len(set(rows)) == len(rows)
     assert {name for each in EXCLUSIONS for name in (*each.these, *each.those)} <= set(rows)
+    assert {name for each in OVERLOADS for factor in each.factors for name in factor} <= set(rows)
     assert {condition for condition, _ in REQUIREMENTS.values()} <= set(CONDITIONS)
 
 
@@ -68,6 +69,12 @@ def test_two_rows_share_a_swarm_unless_an_exclusion_forbids_it() -> None:
         together.update(itertools.combinations(sorted((*swarm.kinds, *swarm.ingredients)), 2))
     rows = sorted((*SEARCHED_KINDS, *INGREDIENTS))
     assert together == {pair for pair in itertools.combinations(rows, 2) if not is_excluded(*pair)}
+
+
+@pytest.mark.slow
+def test_no_swarm_overloads_a_slow_disk() -> None:
+    overload = {"slow-disks", "frequent-fsyncs", "small-segments"}
+    assert not any(overload <= set(draw_swarm(seed).ingredients) for seed in range(2_000))
 
 
 def test_new_row_joins_the_search_without_a_profile(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -6,7 +6,7 @@ of a checker is named as such.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 import attrs
 
@@ -46,6 +46,23 @@ EXCLUSIONS = (
     ),
 )
 
+
+@attrs.frozen
+class Overload:
+    """No run has a row of every one of `factors`. Any smaller combination of these rows is searched."""
+
+    factors: tuple[tuple[str, ...], ...]
+    reason: str
+
+
+OVERLOADS = (
+    Overload(
+        (("slow-disks",), ("frequent-fsyncs", "quotas"), ("small-segments", "short-retention", "compacted-table", "changelog")),
+        "Every log rolls several times a second, which needs more fsyncs than the disk can do, and flush.messages makes each "
+        "acknowledgement wait for them. Apache Kafka too syncs every unflushed segment and its indexes before such an append returns.",
+    ),
+)
+
 REQUIREMENTS: Mapping[str, tuple[str, str]] = {
     "lose-disk": ("dynamic-quorum", "A static quorum cannot replace a voter that has lost its disk, in Apache Kafka either."),
     "fail-directory": ("several-log-dirs", "The failure of a node's only log directory is a crash, which other faults cover."),
@@ -81,9 +98,15 @@ def is_excluded(one: str, other: str) -> bool:
     return any(_are_listed(first, second) for first in _with_requirement(one) for second in _with_requirement(other))
 
 
+def is_overload(rows: Collection[str]) -> bool:
+    """Returns whether these rows together ask for more than the simulated hardware can do, even without a fault."""
+    return any(all(any(name in rows for name in factor) for factor in overload.factors) for overload in OVERLOADS)
+
+
 def describe_exclusions() -> list[tuple[str, str]]:
     """Returns everything that the search avoids, as pairs of a description and a reason."""
     rows = [(_describe(exclusion), exclusion.reason) for exclusion in EXCLUSIONS]
+    rows += [(" with ".join(" or ".join(factor) for factor in overload.factors), overload.reason) for overload in OVERLOADS]
     rows += [(f"{kind} without {condition}", reason) for kind, (condition, reason) in REQUIREMENTS.items()]
     rows += [(f"The fault {kind}", reason) for kind, reason in UNUSED_FAULTS.items()]
     rows += LIMITS.items()

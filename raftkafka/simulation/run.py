@@ -269,7 +269,8 @@ class Run:
         else:
             nemesis.end_all()
         clients.stop_writing()
-        self._wait(clients.writing_finished, "a producer or the admin client did not finish after the faults ended")
+        if not self.world.run_until(clients.writing_finished, timeout_ms=self.profile.liveness_ms):
+            raise self._timed_out(f"some clients ({', '.join(clients.unfinished_writers())}) did not finish after the faults ended")
 
     def _require_progress(self, nemesis: Nemesis) -> None:
         """Heals a core of the cluster and then all of it, and requires progress after each step."""
@@ -352,7 +353,10 @@ class Run:
 
     def _wait(self, condition: Callable[[], bool], message: str) -> None:
         if not self.world.run_until(condition, timeout_ms=self.profile.liveness_ms):
-            raise Violation(phrase("violations.timed-out", what=message, ms=self.profile.liveness_ms), invariant="progress")
+            raise self._timed_out(message)
+
+    def _timed_out(self, message: str) -> Violation:
+        return Violation(phrase("violations.timed-out", what=message, ms=self.profile.liveness_ms), invariant="progress")
 
 
 def _violation_of(anomaly: Anomaly) -> Violation:

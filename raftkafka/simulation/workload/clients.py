@@ -357,6 +357,10 @@ class Clients:
         return found
 
     def writing_finished(self) -> bool:
+        return not self.unfinished_writers()
+
+    def unfinished_writers(self) -> list[str]:
+        """Returns the class names of the clients that have not finished since `stop_writing`."""
         changing = (
             self.admin,
             *self.deleters,
@@ -368,9 +372,9 @@ class Clients:
             self.upgrader,
         )
         others = [each for each in (*changing, self.dead_clients) if each is not None]
-        if any(kind is not None and not kind.writing_finished for kind in (self.table, self.changelog, self.ledger)):
-            return False
-        return all(producer.finished for producer in self.producers) and all(other.finished for other in others)
+        groups = [kind for kind in (self.table, self.changelog, self.ledger) if kind is not None and not kind.writing_finished]
+        single = [client for client in (*self.producers, *others) if not client.finished]
+        return [type(client).__name__ for client in (*groups, *single)]
 
     def group_is_stable(self) -> bool:
         """Returns whether each partition is assigned to exactly one member, according to the members."""

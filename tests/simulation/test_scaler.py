@@ -7,6 +7,7 @@ from typing import Any
 import attrs
 import pytest
 
+from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import Profile, load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.workload.admin.scaler import Scaler
@@ -47,3 +48,13 @@ def test_voter_that_is_not_removed_is_detected(monkeypatch: pytest.MonkeyPatch) 
     monkeypatch.setattr(Scaler, "_remove_voter", _does_nothing)
     result = run_seed(3, profile=fault_free_profile())
     assert [violation.invariant for violation in result.violations] == ["E1 nothing-refers-to-a-removed-broker"]
+
+
+@pytest.mark.slow
+def test_dead_clients_are_followed_to_their_removal_although_spare_machines_are_off() -> None:
+    profile = load_profile("default")
+    workload = attrs.evolve(profile.workload, dead_client_interval_ms=5_000, batches_per_second=2, consumers=0, group_members=0)
+    profile = attrs.evolve(profile, workload=workload, spare_count=1, duration_ms=1_000, liveness_ms=15_000)
+    lines: list[str] = []
+    assert run_seed(1, profile=profile, plan=FaultPlan.parse(""), sink=lines.append).violations == ()
+    assert any("group-member-expired" in line for line in lines)

@@ -93,8 +93,14 @@ class DeadClients:
     async def _count_running_time(self) -> None:
         while True:
             await self._world.heap.sleep(CLOCK_STEP_MS)
-            if all(map(self._is_serving, self._world.machines.values())):
+            if all(map(self._is_serving, self._needed_machines())):
                 self._running_ms += CLOCK_STEP_MS
+
+    def _needed_machines(self) -> list[Machine]:
+        """Returns the machines that a coordinator may wait for. One that is out of service stays in its ISRs until it is fenced."""
+        image = newest_image(self._world)
+        unfenced = set() if image is None else {f"n{node_id}" for node_id, broker in image.brokers.items() if not broker.fenced}
+        return [machine for machine in self._world.machines.values() if machine.in_service or machine.name in unfenced]
 
     def _is_serving(self, machine: Machine) -> bool:
         process = machine.process

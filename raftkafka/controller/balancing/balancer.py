@@ -8,6 +8,7 @@ Clients notice every move, so the balancer avoids reacting to noise:
 - It moves leaders for load only after `HOT_ROUNDS` consecutive rounds found a broker overloaded, and only if that load is not already
   dropping.
 - A moved partition gets a cooldown, which is twice as long if the partition moves again soon.
+- It backs off from a hotspot that keeps changing its place (`backoff`).
 - Coordinators (the leaders of the internal topics) never move for load. They return to their preferred replicas only in a periodic check
   of their own, as rarely as in Apache Kafka, because some clients do not recover from a coordinator move.
 - Nothing moves for load while a returning broker is waiting for its preferred leader elections.
@@ -34,8 +35,9 @@ from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.config.broker import BrokerSettings
 from raftkafka.controller.balancing.auto_reassignment import current_auto_move, decide_begin, decide_end
+from raftkafka.controller.balancing.backoff import Backoff
 from raftkafka.controller.balancing.leader_moves import WantedLeader, decide_leader_moves
-from raftkafka.controller.balancing.load_balance import MORE, BalanceLimits, broker_loads, hottest, why_balanced
+from raftkafka.controller.balancing.load_balance import MORE, BalanceLimits, broker_loads, hottest, overloaded_brokers, why_balanced
 from raftkafka.controller.balancing.load_view import Loads, LoadView
 from raftkafka.controller.balancing.preferred_leaders import DisplacedLeader, PreferredLeaderElections, displaced_leaders
 from raftkafka.controller.balancing.round import (
@@ -110,6 +112,9 @@ class Balancer:
         self.preferred_elections = PreferredLeaderElections()
         self.recent: deque[RecentMove] = deque(maxlen=MAX_RECENT)
         self._moved: dict[PartitionKey, _Moved] = {}
+        self._backoff = Backoff(burst_rounds=HOT_ROUNDS)
+        self._is_backing_off = False
+        """Whether the backoff forbids moves for load in the current round."""
         self._hot_rounds = 0
         self._was_always_hot = True
         self._preferred_elections_due = False
@@ -126,6 +131,8 @@ class Balancer:
         self.preferred_elections.clear()
         self.recent.clear()
         self._moved.clear()
+        self._backoff = Backoff(burst_rounds=HOT_ROUNDS)
+        self._is_backing_off = False
         self._hot_rounds = 0
         self._was_always_hot = True
         self._preferred_elections_due = self._check_due = False
@@ -224,6 +231,9 @@ class Balancer:
         is_hot = self._is_hot(view) and view.still_exceeds(self._limits.tolerance)
         self._hot_rounds = self._hot_rounds + 1 if is_hot else 0
         self._was_always_hot = self._was_always_hot and is_hot
+        loads = broker_loads(view.brokers, view.partitions, view.rest)
+        self._backoff.record_round(overloaded_brokers(loads, self._limits))
+        self._is_backing_off = is_hot and not self._backoff.allows_moves(hottest(loads))
         spreads = self._is_lasting and self.preferred_elections.next_due_ms() == NEVER_MS
         if not spreads and not self._preferred_elections_due:
             if not is_hot:
@@ -232,6 +242,8 @@ class Balancer:
             return None
         displaced = self._displaced(view) if self._preferred_elections_due else displaced_with_traffic(view)
         plan = plan_round(view, displaced, self._limits, spreads=spreads)
+        if plan.moves and spreads:
+            self._backoff.record_moves(hottest(loads))
         if plan.moves or not spreads:
             self._stuck_rounds = 0
             return plan
@@ -246,7 +258,7 @@ class Balancer:
     @property
     def _is_lasting(self) -> bool:
         """Whether the overload has lasted long enough to act on."""
-        return self._hot_rounds >= (ALWAYS_HOT_ROUNDS if self._was_always_hot else HOT_ROUNDS)
+        return not self._is_backing_off and self._hot_rounds >= (ALWAYS_HOT_ROUNDS if self._was_always_hot else HOT_ROUNDS)
 
     def _waits_for_cooldown(self, view: LoadView, plan: BalanceRound) -> bool:
         """Returns whether the most loaded broker leads a partition that can move once its cooldown ends."""

@@ -262,6 +262,13 @@ def mean_load(loads: Mapping[NodeId, float]) -> float:
     return sum(loads.values()) / len(loads)
 
 
+def overloaded_brokers(loads: Mapping[NodeId, float], limits: BalanceLimits) -> list[NodeId]:
+    """Returns the brokers whose load is above the tolerance and not negligible."""
+    return [
+        node_id for node_id, load in loads.items() if load >= limits.negligible_load and load > mean_load(loads) * (1 + limits.tolerance)
+    ]
+
+
 def why_balanced(loads: Mapping[NodeId, float], limits: BalanceLimits, tolerance: float) -> str:
     """Returns the reason why no balancing is needed, or "" if it is needed."""
     if len(loads) < 2:

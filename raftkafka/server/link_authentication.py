@@ -10,7 +10,7 @@ from raftkafka.broker.effects import LinkId
 from raftkafka.broker.network.peer_identity import NODE_CLIENT_ID
 from raftkafka.client.login import authenticate
 from raftkafka.security.exchange import AuthenticationError, ClientExchange
-from raftkafka.server.stream import LENGTH_BYTES, StreamSocket
+from raftkafka.server.stream import LENGTH_BYTES, StreamSocket, WaitsForOtherDirection
 
 MAX_RESPONSE_BYTES = 64 * 1024
 
@@ -42,6 +42,9 @@ async def _send(sock: StreamSocket, data: bytes) -> None:
             rest = rest[sock.send(rest) :]
         except BlockingIOError:
             await trio.lowlevel.wait_writable(sock)
+        except WaitsForOtherDirection as interrupted:
+            rest = rest[interrupted.size_bytes :]
+            await trio.lowlevel.wait_readable(sock)
 
 
 async def _receive(sock: StreamSocket, size_bytes: int) -> bytes:
@@ -52,6 +55,10 @@ async def _receive(sock: StreamSocket, size_bytes: int) -> bytes:
             count = sock.recv_into(data[received:])
         except BlockingIOError:
             await trio.lowlevel.wait_readable(sock)
+            continue
+        except WaitsForOtherDirection as interrupted:
+            received += interrupted.size_bytes
+            await trio.lowlevel.wait_writable(sock)
             continue
         if not count:
             raise AuthenticationError("the other node closed the connection during authentication")

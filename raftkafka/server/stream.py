@@ -56,6 +56,16 @@ _TLS_HELLOS = (0x1603, 0x1503)
 SLOW_TURN_MS = 20
 
 
+class WaitsForOtherDirection(Exception):
+    """A receive must be retried when the socket is writable, or a send when it is readable, because TLS exchanges messages of its own.
+
+    `size_bytes` is what the call has received or sent before that.
+    """
+
+    def __init__(self, size_bytes: int) -> None:
+        self.size_bytes = size_bytes
+
+
 class StreamSocket(Protocol):
     """The socket interface that a stream needs. Plain sockets and TLS sockets (`server.tls`) implement it."""
 
@@ -215,6 +225,7 @@ class FrameStream:
         "_nursery",
         "_poller",
         "_pool",
+        "_reversed",
         "_sink",
         "_socket",
         "_unsent",
@@ -254,7 +265,9 @@ class FrameStream:
         self._descriptor = sock.fileno()
         self._poller = poller
         self._events = 0
-        """The events for which the poller watches the socket."""
+        """Whether the stream waits to receive (`READ`) and to send (`WRITE`)."""
+        self._reversed = 0
+        """Those of these two operations that wait for the opposite event of the socket (`WaitsForOtherDirection`)."""
         self._is_queued = False
         """Whether the stream's next turn is already queued, so that it must not take another one when its socket is readable."""
         self._sink: FrameSink
@@ -330,6 +343,9 @@ class FrameStream:
             return self._socket.send(buffers[0]) if len(buffers) == 1 else self._socket.sendmsg(buffers[:MAX_IO_BUFFERS])
         except BlockingIOError:
             return 0
+        except WaitsForOtherDirection as interrupted:
+            self._reverse(self._reversed | WRITE)
+            return interrupted.size_bytes
         except OSError as error:
             self.close(f"cannot send: {_reason(error)}")
             return 0
@@ -415,13 +431,37 @@ class FrameStream:
             del self._sink  # it refers to this stream, and a reference cycle would wait for the garbage collector
 
     def _watch(self, events: int) -> None:
-        if events != self._events:
+        if events == self._events:
+            return
+        self._events = events
+        if not self._reversed:
             self._poller.watch(self._descriptor, events, self._ready)
-            self._events = events
+            return
+        socket_events = events & ~self._reversed
+        if events & self._reversed & READ:
+            socket_events |= WRITE
+        if events & self._reversed & WRITE:
+            socket_events |= READ
+        self._poller.watch(self._descriptor, socket_events, self._retry_reversed)
+
+    def _reverse(self, operations: int) -> None:
+        """Makes exactly these operations wait for the opposite event."""
+        events = self._events
+        self._watch(0)  # the poller takes a new callback only for a descriptor that it does not watch
+        self._reversed = operations
+        self._watch(events)
+
+    def _retry_reversed(self, _socket_events: int) -> None:
+        """Retries both operations. The receive comes first, because it may consume the TLS message for which the send waits."""
+        self._reverse(0)
+        self._ready(READ)
+        self._ready(WRITE)
 
     def _queued_read(self) -> None:
         self._is_queued = False
         if not self.closed:
+            if self._reversed:
+                self._reverse(0)  # this receive may make progress for either operation
             self._watch(self._events | READ)
             self._ready(READ)
 
@@ -529,6 +569,9 @@ class FrameStream:
             count = self._socket.recv_into(room)
         except BlockingIOError:
             return 0
+        except WaitsForOtherDirection as interrupted:
+            self._reverse(self._reversed | READ)
+            return interrupted.size_bytes
         except OSError as error:
             self.close(_reason(error))
             return 0

@@ -3,6 +3,7 @@
 Invariants
 - `TlsSocket` behaves like a non-blocking socket. A receive fills its buffer or returns all data that is available, so after a receive that
   left room, no decrypted data stays in OpenSSL. The end of the connection, or an error, is reported after the data that preceded it.
+- OpenSSL may have to write during a receive, or read during a send. If that would block, the call raises `WaitsForOtherDirection`.
 - When a write is retried, it begins with the same bytes, as OpenSSL requires. The stream keeps the unsent bytes in order.
 - A renewed certificate applies to new connections. If it cannot be read, the old one stays in use and an error is logged.
 - A restarted broker completes no handshake on a client listener before it knows its dynamic configs, which may be stricter than its file.
@@ -30,6 +31,7 @@ from raftkafka.security.exchange import AuthenticationError
 from raftkafka.security.listener_keys import prefix_of
 from raftkafka.security.tls import TlsError, TlsSettings, check_trusts_itself, client_context, server_context
 from raftkafka.server.log import ServerLog
+from raftkafka.server.stream import WaitsForOtherDirection
 
 RECORD_BYTES = 16 * 1024
 """The maximum payload of a TLS record. Smaller buffers are joined up to this size."""
@@ -109,6 +111,8 @@ class TlsSocket:
             if not received:
                 raise BlockingIOError from None
             return received
+        except ssl.SSLWantWriteError:
+            raise WaitsForOtherDirection(received) from None
         except OSError as error:
             if not received:
                 raise
@@ -131,7 +135,9 @@ class TlsSocket:
             while len(rest):
                 try:
                     count = self._socket.send(rest)
-                except (ssl.SSLWantWriteError, ssl.SSLWantReadError, BlockingIOError):
+                except ssl.SSLWantReadError:
+                    raise WaitsForOtherDirection(sent) from None
+                except (ssl.SSLWantWriteError, BlockingIOError):
                     if not sent:
                         raise BlockingIOError from None
                     return sent

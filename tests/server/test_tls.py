@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import itertools
 import os
 import socket
 import ssl
@@ -19,7 +20,9 @@ from raftkafka.cluster.certificates import LOCAL_HOSTS, CertificateAuthority
 from raftkafka.cluster.waiting import async_wait_until
 from raftkafka.security.listener_keys import keys_of_listener
 from raftkafka.security.tls import TlsError, TlsSettings, tls_settings
+from raftkafka.server import link_authentication
 from raftkafka.server.log import ServerLog
+from raftkafka.server.stream import WaitsForOtherDirection
 from raftkafka.server.tls import ListenerTls, TlsSocket, _joined
 
 from .harness import Client, RunningServer, framed, running_server
@@ -294,3 +297,80 @@ async def test_a_broken_connection_does_not_fail_another_one(keys: dict[str, str
         broken.close()
         with pytest.raises(BlockingIOError):
             healthy.recv_into(memoryview(bytearray(1)))
+
+
+@pytest.mark.parametrize("bytes_before", [0, 3])
+async def test_a_read_that_must_write_first_is_retried_when_the_socket_is_writable(
+    tmp_path: Path, keys: dict[str, str], monkeypatch: pytest.MonkeyPatch, bytes_before: int
+) -> None:
+    """OpenSSL may have to send a handshake message during a read. The request is then in its buffer, and the socket is not readable."""
+    receive = ssl.SSLSocket.recv_into
+    calls_with_data = itertools.count()
+    held = bytearray()
+
+    def interrupted_receive(sock: ssl.SSLSocket, room: memoryview) -> int:
+        if not held:
+            held.extend(room[: receive(sock, room)])
+        call = next(calls_with_data)
+        if call == (1 if bytes_before else 0):
+            raise ssl.SSLWantWriteError
+        count = bytes_before if call == 0 else len(held)
+        room[:count] = held[:count]
+        del held[:count]
+        return count
+
+    monkeypatch.setattr(ssl.SSLSocket, "recv_into", interrupted_receive)
+    async with running_server(tmp_path, tls=tls(keys)) as server:
+        client = await connect_tls(server, tmp_path=tmp_path)
+        await server_is_idle()
+        assert await client.round_trip(b"e first") == b"e first"
+        assert await client.round_trip(b"e second") == b"e second"
+
+
+async def test_a_write_that_must_read_first_waits_until_the_socket_is_readable(
+    tmp_path: Path, keys: dict[str, str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The socket is writable all the time, so retrying for that reason would keep a core busy until the peer sends something."""
+    send = ssl.SSLSocket.send
+    failed_sends = 0
+
+    def send_after_second_request(sock: ssl.SSLSocket, data: memoryview) -> int:
+        nonlocal failed_sends
+        if server.node.frame_count < 2:
+            failed_sends += 1
+            raise ssl.SSLWantReadError
+        return send(sock, data)
+
+    monkeypatch.setattr(ssl.SSLSocket, "send", send_after_second_request)
+    async with running_server(tmp_path, tls=tls(keys)) as server:
+        client = await connect_tls(server, tmp_path=tmp_path)
+        await client.send(b"e first")
+        await async_wait_until(lambda: failed_sends)
+        await server_is_idle()
+        assert failed_sends <= 2
+        await client.send(b"e second")
+        assert [await client.receive(), await client.receive()] == [b"e first", b"e second"]
+
+
+async def server_is_idle() -> None:
+    """Gives the server time for many rounds of its event loop."""
+    await trio.sleep(0.05)
+
+
+async def test_link_authentication_waits_for_the_event_that_tls_needs() -> None:
+    """The peer sends nothing, so only a wait for a writable socket can end."""
+    ours, theirs = socket.socketpair()
+
+    class InterruptedSocket:
+        fileno = ours.fileno
+        calls = 0
+
+        def recv_into(self, room: memoryview) -> int:
+            self.calls += 1
+            room[0] = self.calls
+            if self.calls == 1:
+                raise WaitsForOtherDirection(1)
+            return 1
+
+    with ours, theirs:
+        assert await link_authentication._receive(InterruptedSocket(), 2) == bytes([1, 2])

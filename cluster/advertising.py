@@ -15,6 +15,7 @@ import contextlib
 import ipaddress
 from collections.abc import Mapping, Sequence
 
+from raftkafka.base import log_files
 from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout
 from raftkafka.cluster.ports import has_address
 
@@ -98,7 +99,7 @@ def listening_host_of(node: NodeLayout) -> str:
         return node.listening_host
     if not node.listening_host:  # Earlier releases recorded the address only in the log.
         with contextlib.suppress(OSError):
-            if f"{LISTENER}://{node.advertised_host}:{node.advertised_port}".encode() in node.log_path.read_bytes():
+            if f"{LISTENER}://{node.advertised_host}:{node.advertised_port}".encode() in log_files.read_log(node.log_path):
                 return node.advertised_host
     return listening_host(node.advertised_host)
 

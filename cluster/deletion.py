@@ -9,6 +9,7 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+from raftkafka.base import log_files
 from raftkafka.cluster.console_process import CONSOLE_FILE, CONSOLE_LOG, stop_console
 from raftkafka.cluster.layout import (
     CLUSTER_FILE,
@@ -54,9 +55,8 @@ def delete_cluster(directory: Path) -> None:
 def delete_node(node: NodeLayout) -> None:
     """Deletes a node's files, and its directory if that is then empty."""
     delete_data(node)
-    _delete_files(
-        node.directory, NODE_FILE, *(path.name for path in (node.properties_path, node.log_path, node.pid_path, node.shutdown_path))
-    )
+    paths = (node.properties_path, *log_files.rotated_files(node.log_path), node.log_path, node.pid_path, node.shutdown_path)
+    _delete_files(node.directory, NODE_FILE, *(path.name for path in paths))
     _remove_if_empty(node.directory)
 
 

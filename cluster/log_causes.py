@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 
+from raftkafka.base import log_files
 from raftkafka.cluster.layout import NodeLayout
 
 FULL_BYTES = 1024 * 1024
@@ -44,8 +45,8 @@ def cause_of(node: NodeLayout) -> str:
 
 def _tail(node: NodeLayout) -> list[str]:
     try:
-        with node.log_path.open("rb") as log:
-            start = log.seek(max(log.seek(0, 2) - _TAIL_BYTES, 0))
-            return log.read().decode(errors="replace").splitlines()[1 if start else 0 :]
+        tail = log_files.read_tail(node.log_path, _TAIL_BYTES)
     except OSError:
         return []
+    lines = tail.decode(errors="replace").splitlines()
+    return lines if len(tail) < _TAIL_BYTES else lines[1:]  # the first line may be incomplete

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Protocol
 
 from raftkafka import launcher
+from raftkafka.base import log_files
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.base.program import program
 from raftkafka.cluster.advertising import listener_settings
@@ -106,7 +107,7 @@ def require_started(nodes: Iterable[NodeLayout]) -> None:
     node = next((node for node in nodes if pid_of(node) is None), None)
     if node is None:
         return
-    lines = node.log_path.read_text(errors="replace").splitlines() if node.log_path.exists() else []
+    lines = log_files.read_log(node.log_path).decode(errors="replace").splitlines()
     shown = "\n".join(f"  {line}" for line in lines[-_LOG_LINES_SHOWN:]) or "  (it is empty)"
     left_bytes = shutil.disk_usage(node.directory).free
     full = f"\nIts disk is full: {left_bytes // 1024} KB are left. Free some space and start it again." if left_bytes < _FULL_BYTES else ""
@@ -143,7 +144,7 @@ def start_process(
     The node inherits its listening sockets, which are reserved now unless `ports` has them. A node that is given a control socket exits
     when the other end of that socket closes.
     """
-    command = broker_command(node) if foreign is None else foreign(node.properties_path)
+    command = [*broker_command(node), f"--log-file={node.log_path}"] if foreign is None else foreign(node.properties_path)
     with contextlib.ExitStack() as stack:
         ports = ports or stack.enter_context(Reservation())
         addresses, http_addresses = listener_addresses(node), _http_addresses(node)
@@ -242,9 +243,9 @@ def request_shutdown(node: NodeLayout) -> None:
         return
     if offset is None:
         with contextlib.suppress(OSError):  # A node must be able to stop on a full disk.
-            node.shutdown_path.write_text(f"{pid} {_log_bytes(node)}\n")
+            node.shutdown_path.write_text(f"{pid} {log_files.end_position(node.log_path)}\n")
     try:
-        if offset is None or b"stopping" not in _log_from(node, offset):
+        if offset is None or b"stopping" not in log_files.read_log(node.log_path, offset):
             send_signal(node, signal.SIGTERM)
         send_signal(node, signal.SIGCONT)  # A paused process must be resumed to handle SIGTERM. A running one ignores this.
     except ClusterError:
@@ -268,7 +269,7 @@ def finish_shutdowns(nodes: Sequence[NodeLayout]) -> None:
 
 
 def _shutdown_offset(node: NodeLayout) -> int | None:
-    """Returns the size that the log had when the running process was told to shut down, or None if it was not."""
+    """Returns the end position that the log had when the running process was told to shut down, or None if it was not."""
     try:
         pid, offset = map(int, node.shutdown_path.read_text().split())
     except (OSError, ValueError):
@@ -288,7 +289,7 @@ def wait_until_exited(node: NodeLayout, *, timeout_s: float) -> bool:
 def wait_until_stopped(node: NodeLayout) -> bool:
     """Waits for a graceful shutdown to finish. Returns false if the node's log does not grow for `SHUTDOWN_STALL_S`."""
     output = -1
-    while (says := _log_bytes(node)) != output:
+    while (says := log_files.end_position(node.log_path)) != output:
         output = says
         if wait_until_exited(node, timeout_s=SHUTDOWN_STALL_S):
             return True
@@ -297,18 +298,5 @@ def wait_until_stopped(node: NodeLayout) -> bool:
 
 def opening_progress(node: NodeLayout) -> bytes:
     """Returns the node's latest log line about its progress in loading its logs. It writes one about every second."""
-    lines = [line for line in _log_from(node, max(_log_bytes(node) - PROGRESS_BYTES, 0)).splitlines() if b" opening-logs " in line]
+    lines = [line for line in log_files.read_tail(node.log_path, PROGRESS_BYTES).splitlines() if b" opening-logs " in line]
     return lines[-1] if lines else b""
-
-
-def _log_from(node: NodeLayout, offset: int) -> bytes:
-    try:
-        with node.log_path.open("rb") as log:
-            log.seek(offset)
-            return log.read()
-    except FileNotFoundError:
-        return b""
-
-
-def _log_bytes(node: NodeLayout) -> int:
-    return node.log_path.stat().st_size if node.log_path.exists() else 0

@@ -16,7 +16,6 @@ Invariants
 from __future__ import annotations
 
 import contextlib
-import shutil
 import signal
 import tempfile
 import threading
@@ -46,6 +45,7 @@ from jepsen_like.checker.availability import fault_spans
 from jepsen_like.checker.operations import index_history
 from jepsen_like.checker.outages import outages
 from jepsen_like.history import read_history
+from raftkafka.base import log_files
 from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.apache_kafka import KafkaUnavailable
 from raftkafka.cluster.faults.injector import require_supported
@@ -133,7 +133,7 @@ def run_chaos(options: Options) -> RunResult:
             cluster = running or _make(options, scratch)
             if running is None:
                 cluster.on_launch = reaper.watch
-            log_starts = {node.node_id: node.log_path.stat().st_size for node in cluster.layout.nodes if node.log_path.exists()}
+            log_starts = {node.node_id: log_files.end_position(node.log_path) for node in cluster.layout.nodes}
             report = Report(
                 options=_options_as_text(options, len(cluster.node_ids)),
                 version=version_of(cluster),
@@ -382,7 +382,7 @@ def _watch(
 
 def _note_events(options: Options, cluster: Nodes, directory: Path, recording: Recording, report: Report) -> None:
     """Collects the fencings, elections and session lapses from the nodes' logs."""
-    logs = [node.log_path.read_text(errors="replace") for node in cluster.layout.nodes if node.log_path.exists()]
+    logs = [log_files.read_log(node.log_path).decode(errors="replace") for node in cluster.layout.nodes]
     events = node_events((line for log in logs for line in log.splitlines()), start_epoch_s=recording.start_epoch_s)
     write_atomically(directory / "events.txt", "".join(f"{event}\n" for event in events))
     report.notes.append(event_counts(events))
@@ -422,9 +422,8 @@ def keep_logs(cluster: Nodes, directory: Path, log_starts: Mapping[int, int]) ->
     """Copies what the nodes have logged since the start of the run into the report directory."""
     for node in cluster.layout.nodes:
         if node.log_path.exists():
-            with node.log_path.open("rb") as log, (directory / f"node{node.node_id}.log").open("wb") as kept:
-                log.seek(log_starts.get(node.node_id, 0))
-                shutil.copyfileobj(log, kept)
+            logged = log_files.read_log(node.log_path, log_starts.get(node.node_id, 0))
+            (directory / f"node{node.node_id}.log").write_bytes(logged)
 
 
 def _options_as_text(options: Options, node_count: int) -> dict[str, str]:

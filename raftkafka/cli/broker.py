@@ -23,6 +23,8 @@ Usage: raftkafka broker CONFIG.properties [--override KEY=VALUE]...
 CONTROL_SOCKET_OPTION = "--leash="
 LISTEN_OPTION = "--listen-fd="
 """`raftkafka cluster` passes each listening socket that it has reserved for the node this way."""
+LOG_FILE_OPTION = "--log-file="
+"""A command that redirects the node's output to a file names that file this way, so that the node rotates it."""
 LAB_OPTION = "--lab-solutions="
 """`raftkafka lab cluster` passes a file with students' code this way. It is not a config, so that no config can make a node run code."""
 
@@ -41,8 +43,10 @@ def run_broker_command(arguments: Sequence[str]) -> int:
         control_fd, arguments = int(arguments[-1].removeprefix(CONTROL_SOCKET_OPTION)), arguments[:-1]
     lab_files = [argument.removeprefix(LAB_OPTION) for argument in arguments if argument.startswith(LAB_OPTION)]
     listen_fds = [int(argument.removeprefix(LISTEN_OPTION)) for argument in arguments if argument.startswith(LISTEN_OPTION)]
+    log_files = [argument.removeprefix(LOG_FILE_OPTION) for argument in arguments if argument.startswith(LOG_FILE_OPTION)]
+    internal_options = (LAB_OPTION, LISTEN_OPTION, LOG_FILE_OPTION)
     try:
-        path, overrides = parse_arguments([argument for argument in arguments if not argument.startswith((LAB_OPTION, LISTEN_OPTION))])
+        path, overrides = parse_arguments([argument for argument in arguments if not argument.startswith(internal_options)])
     except UsageError as error:
         print(f"{_usage()}\nError: {error}", file=sys.stderr)
         return 2
@@ -67,7 +71,7 @@ def run_broker_command(arguments: Sequence[str]) -> int:
 
     gc.freeze()  # Otherwise the first collections would scan every imported object.
     gc.enable()
-    return run_broker(config, control_socket=control_fd, listen_fds=listen_fds)
+    return run_broker(config, control_socket=control_fd, listen_fds=listen_fds, log_file=log_files[-1] if log_files else None)
 
 
 def _usage() -> str:

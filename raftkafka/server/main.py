@@ -18,6 +18,7 @@ import time
 import traceback
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import attrs
@@ -45,6 +46,7 @@ from raftkafka.server.disk import PosixDisk
 from raftkafka.server.driver import NodeDriver, NodeHalted
 from raftkafka.server.listeners import ListenError
 from raftkafka.server.log import ServerLog
+from raftkafka.server.log_rotation import LogRotation
 from raftkafka.server.poller import Poller
 from raftkafka.server.recent_events import RecentEvents
 from raftkafka.server.server import ShutdownTimedOut, run_server
@@ -85,17 +87,20 @@ EXPECTED = (
 """The exceptions that may stop the process without being a bug."""
 
 
-def run_broker(config: BrokerConfig, *, control_socket: int | None = None, listen_fds: Sequence[int] = ()) -> int:
+def run_broker(
+    config: BrokerConfig, *, control_socket: int | None = None, listen_fds: Sequence[int] = (), log_file: str | None = None
+) -> int:
     """Runs the node until it stops, and returns the exit code.
 
     `control_socket` (`server.control_socket`) and `listen_fds`, which listen on addresses of the config, are inherited descriptors.
+    `log_file` is the file that receives the node's stdout and stderr, if the node must rotate it.
     """
     signal.signal(signal.SIGUSR1, signal.SIG_IGN)  # ignore it until the server handles it, because its default action kills the process
     log = ServerLog(node_id=config.node_id, log_format="json" if os.environ.get(LOG_FORMAT_VARIABLE) == "json" else "console")
     for notice in config.notices:
         log.info("configuration", notice=notice)
     try:
-        _run(config, log, control_socket, _inherited(listen_fds, config.socket_listen_backlog_size))
+        _run(config, log, control_socket, _inherited(listen_fds, config.socket_listen_backlog_size), log_file)
     except EXPECTED as error:
         return _give_up(log, [error])
     except BaseExceptionGroup as group:
@@ -150,7 +155,13 @@ def _require_files(directory: str) -> None:
             raise NodeHalted(f"{os.path.join(directory, name)} was deleted or moved while the node was running")
 
 
-def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None, inherited: Mapping[tuple[str, int], socket.socket]) -> None:
+def _run(
+    config: BrokerConfig,
+    log: ServerLog,
+    control_descriptor: int | None,
+    inherited: Mapping[tuple[str, int], socket.socket],
+    log_file: str | None,
+) -> None:
     config = with_absolute_directories(config)
     identity, failed = required_identity(config)
     for path, reason in failed.items():
@@ -184,6 +195,8 @@ def _run(config: BrokerConfig, log: ServerLog, control_descriptor: int | None, i
             def listening(addresses: Sequence[ListenerAddress]) -> None:
                 log.info("listening", addresses=",".join(map(str, addresses)))
                 poller.every(FILES_CHECK_MS, partial(_require_files, config.metadata_log_dir))
+                if log_file is not None:
+                    poller.every(FILES_CHECK_MS, LogRotation(Path(log_file), log).check)
 
             await run_server(
                 node=_captured(node if control_socket is None else control_socket.node, node),

@@ -16,6 +16,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Concatenate, ParamSpec, TypeVar
 
+from raftkafka.base import log_files
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.settings import broker_settings
 from raftkafka.operating_system import WINDOWS_MESSAGE, is_windows
@@ -180,9 +181,8 @@ class Cluster:
         return self._log_paths[node_id]
 
     def log_of(self, node_id: int) -> str:
-        """Everything that a node has logged since the cluster started."""
-        path = self.log_path(node_id)
-        return path.read_text(errors="replace") if path.exists() else ""
+        """What a node has logged since the cluster started, including its rotated files. These keep at least the last 40 MiB."""
+        return log_files.read_log(self.log_path(node_id)).decode(errors="replace")
 
     # --- records
 

@@ -16,6 +16,7 @@ from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from raftkafka.base import log_files
 from raftkafka.cluster.control_sockets import ControlSockets
 from raftkafka.cluster.faults.command import failover_s
 from raftkafka.cluster.faults.network_faults import link_faults
@@ -261,7 +262,7 @@ class ManagedCluster:
         if not layout.formed:
             nodes = list(layout.nodes)  # At the first start, a node that has exited already is a failure too.
         if len(nodes) > len(layout.nodes) // 2 and not self._open_nodes.wait_until_ready(nodes, timeout_s=READY_TIMEOUT_S):
-            end_of_log = nodes[0].log_path.read_text(errors="replace")[-2000:]
+            end_of_log = log_files.read_tail(nodes[0].log_path, 2000).decode(errors="replace")
             raise ClusterError(f"the cluster is not ready after {READY_TIMEOUT_S:.0f} s. Node {nodes[0].node_id} logged:\n{end_of_log}")
 
     def _target(self, node_ids: Sequence[int], *, running: bool = False) -> str:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from raftkafka.base import log_files
 from raftkafka.testing.cluster import Cluster
 
 LINES_SHOWN = 20
@@ -36,13 +37,13 @@ class ClusterHooks:
         self._cluster = cluster
         self._fixture_name = fixture_name
         self._began_s = 0.0
-        self._log_sizes: dict[int, int] = {}
+        self._log_starts: dict[int, int] = {}
 
     @pytest.hookimpl(hookwrapper=True)
     def pytest_runtest_setup(self, item: pytest.Item) -> Generator[None, None, None]:
         if self._applies_to(item):
             self._began_s = self._cluster._call("now_s")
-            self._log_sizes = {node_id: self._cluster.log_path(node_id).stat().st_size for node_id in self._cluster.node_ids}
+            self._log_starts = {node_id: log_files.end_position(self._cluster.log_path(node_id)) for node_id in self._cluster.node_ids}
         yield
 
     @pytest.hookimpl(hookwrapper=True)
@@ -67,7 +68,7 @@ class ClusterHooks:
         try:
             folder = _report_folder(item, subfolder="" if self._fixture_name == "kafka_cluster" else self._fixture_name)
             for node_id in self._cluster.node_ids:
-                log = self._cluster.log_path(node_id).read_bytes()[self._log_sizes.get(node_id, 0) :]
+                log = log_files.read_log(self._cluster.log_path(node_id), self._log_starts.get(node_id, 0))
                 (folder / f"node{node_id}.log").write_bytes(log)
                 lines = _without_repeats(log.decode(errors="replace").splitlines())
                 shown += [f"node {node_id}: {'the last lines of its log' if lines else 'nothing in its log'}", *lines[-LINES_SHOWN:]]

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from raftkafka.base import log_files
 from raftkafka.cluster import commands
 from raftkafka.cluster.elastic import commands as elastic
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, existing_layout, load_layout
@@ -195,7 +196,7 @@ class RealCluster:
 
     def log_of(self, node_id: int) -> str:
         """Returns the text that a node has logged so far."""
-        return self.node(node_id).log_path.read_text(errors="replace")
+        return log_files.read_log(self.node(node_id).log_path).decode(errors="replace")
 
     @contextlib.contextmanager
     def _as_home(self) -> Iterator[None]:

@@ -13,9 +13,10 @@ import psutil
 import pytest
 from confluent_kafka import Consumer, Producer
 
-from raftkafka.cluster.process_table import command_line_of
+from raftkafka.cluster.process_table import command_line_of, writes_output_to
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.operating_system import can_fork_brokers
+from raftkafka.server.log_rotation import MAX_FILE_BYTES
 from raftkafka.testing import Cluster, ClusterError
 from raftkafka.testing.plugin import Kafka
 from raftkafka.tools.librdkafka.clients import records_of
@@ -226,3 +227,18 @@ def test_a_node_that_cannot_start_says_why(tmp_path: Path, monkeypatch: pytest.M
     ):
         pass
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.slow
+def test_a_rotated_log_is_read_as_one_and_receives_the_last_words_of_a_node() -> None:
+    with Cluster(nodes=1) as cluster:
+        path = cluster.log_path(1)
+        with path.open("ab") as log:
+            log.write(b" filler\n" * (MAX_FILE_BYTES // 8))
+        wait_until(lambda: "log-rotated" in cluster.log_of(1), what="the rotation")
+        assert " listening " in cluster.log_of(1)
+        assert path.stat().st_size < 10_000
+        assert writes_output_to(pid_of(cluster, 1), path)
+        (path.parent / "data" / "meta.properties").unlink()
+        wait_until(lambda: "raftkafka: " in path.read_text(), what="the error that the node writes directly to stderr")
+    assert not path.parent.exists()

@@ -59,6 +59,7 @@ def parse_arguments(arguments: Sequence[str]) -> tuple[str, list[str]]:
 def _start_in_background(path: str, overrides: Sequence[str]) -> None:
     log_dir = Path(os.environ.get("LOG_DIR") or "logs")
     log_dir.mkdir(parents=True, exist_ok=True)
-    command = program("broker", path, *(f"--override={each}" for each in overrides))
-    with (log_dir / "kafkaServer.out").open("ab") as output:
+    log_path = log_dir.absolute() / "kafkaServer.out"
+    command = program("broker", path, *(f"--override={each}" for each in overrides), f"--log-file={log_path}")
+    with log_path.open("ab") as output:
         detach(launch(command, output=output.fileno()))

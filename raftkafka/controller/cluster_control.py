@@ -137,7 +137,7 @@ def decide_heartbeat(
     Late or repeated copy: A heartbeat with an old broker epoch is rejected. `request_fence` rejects one from an earlier Raft epoch, or one
     that a later request has overtaken, so an old `want_fence` or load report cannot follow a newer one. The last heartbeat of an exited
     process can still unfence it, as in Apache Kafka. The broker is fenced again after one session timeout, and acknowledges nothing
-    meanwhile.
+    meanwhile. A log report counts only while its broker epoch and its leader epoch are current (`unclean_recovery`).
     """
     broker = image.brokers[request.node_id]
     if request.logs:

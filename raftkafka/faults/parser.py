@@ -72,7 +72,7 @@ class HoldOptions:
     """Which messages a hold takes, and what releases them."""
 
     message: str | None = None
-    """One of `message_types.MESSAGE_TYPES`. By default, the simulator picks a type that the node has exchanged recently."""
+    """One of `message_types.MESSAGE_TYPES`. For one of `PROTOCOLS`, or by default, the simulator picks a type in recent use."""
     until: str | None = None
     """One of `RELEASE_EVENTS`. If that event does not happen, or none is named, the end of the fault releases the messages."""
     reset: bool = False

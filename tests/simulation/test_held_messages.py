@@ -178,6 +178,12 @@ def test_sender_disconnects_after_its_request_timeout_or_a_reset(reset: str, hel
 
 
 @pytest.mark.slow
+def test_hold_of_a_protocol_picks_only_its_types() -> None:
+    result, _ = run_plan("\n".join(f"{500 * number} ms +100 hold-inbound n1 message=replication" for number in range(1, 6)))
+    assert {fault.hold.message for fault in result.plan.faults} == {"ReplicaFetchRequest"}
+
+
+@pytest.mark.slow
 def test_hold_without_a_type_picks_one_and_the_resulting_plan_repeats_the_run() -> None:
     first, lines = run_plan("\n".join(f"{500 * number} ms +400 hold-inbound n1" for number in range(1, 13)))
     picked = {fault.hold.message for fault in first.plan.faults}

@@ -15,6 +15,7 @@ import attrs
 
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.faults.kinds import HOLDS
+from raftkafka.faults.message_types import PROTOCOLS, protocol_of
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.release_events import DISCONNECT, EVENT_TESTS, EventTest
 from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
@@ -27,33 +28,36 @@ HELD, RELEASED = "message-held", "messages-released"
 END_OF_FAULT = "end"
 RECENT_MS = 2_000
 """A type that was not sent for this long is unlikely to be sent during a hold."""
-BETWEEN_NODES_SHARE = 0.75
-"""How often a fault without a type picks a message between nodes. Clients have more types, but the nodes' protocols are our subject."""
 
 
 def with_message_type(world: World, fault: Fault) -> Fault:
     """Gives a hold that names no message type one of the types in its node's recent traffic. Returns any other fault unchanged.
 
-    Every type is equally likely, however many messages it has. Otherwise nearly all holds would take a fetch or a heartbeat.
+    If the hold names a protocol that is in use, the type belongs to that protocol. Every type is equally likely, however many messages
+    it has. Otherwise nearly all holds would take a fetch or a heartbeat.
     """
-    if fault.kind not in HOLDS or fault.hold.message is not None:
+    if fault.kind not in HOLDS or fault.hold.message not in (None, *PROTOCOLS):
         return fault
     since_us = world.now_us - RECENT_MS * US_PER_MS
     recent = [envelope for envelope, sent_us in world.traffic.last_sent_us.items() if sent_us >= since_us and _concerns(fault, envelope)]
-    between_nodes = [envelope for envelope in recent if envelope.source in world.machines and envelope.target in world.machines]
-    rng = world.rng(str(fault))
-    candidates = between_nodes if between_nodes and rng.random() < BETWEEN_NODES_SHARE else recent
-    if not candidates:
+    in_protocol = [envelope for envelope in recent if _protocol_of(world, envelope) == fault.hold.message]
+    message_types = sorted({envelope.message_type for envelope in in_protocol or recent})
+    if not message_types:
         return fault
-    message_type = rng.choice(sorted({envelope.message_type for envelope in candidates}))
+    message_type = world.rng(str(fault)).choice(message_types)
     return attrs.evolve(fault, hold=attrs.evolve(fault.hold, message=message_type))
 
 
 @ACTIONS.register(*HOLDS)
 def hold_messages(world: World, fault: Fault) -> Undo:
-    if fault.hold.message is None:
+    if fault.hold.message in (None, *PROTOCOLS):
         return skipped
     return partial(_ActiveHold(world, fault).release, END_OF_FAULT)
+
+
+def _protocol_of(world: World, envelope: Envelope) -> str:
+    is_between_nodes = envelope.source in world.machines and envelope.target in world.machines
+    return protocol_of(envelope.message_type, is_between_nodes=is_between_nodes)
 
 
 def _concerns(fault: Fault, envelope: Envelope) -> bool:

@@ -11,19 +11,24 @@ picks a node, injects overlapping faults that mostly aim at it, and holds some o
 from __future__ import annotations
 
 import random
+from collections.abc import Sequence
 
 import attrs
 
-from raftkafka.faults.kinds import ALL, HOLDS, KINDS, RELEASE_EVENTS
-from raftkafka.faults.message_types import CONTROL_TYPES, RAFT_TYPES
+from raftkafka.faults.kinds import ALL, HOLDS, KINDS, LEADER_MOVES, RELEASE_EVENTS, UNCLEAN_SHUTDOWN_KINDS
+from raftkafka.faults.message_types import CONTROL, CONTROL_TYPES, COORDINATION, PROTOCOLS, RAFT, RAFT_TYPES
 from raftkafka.faults.parser import HoldOptions
 from raftkafka.simulation.faults.draw import FaultSettings, draw_fault
 from raftkafka.simulation.faults.values import Fault, FaultPlan
 
 FAULT_COUNTS = (1, 1, 2, 3)
 """The number of faults in an episode."""
-MAX_HOLD_COUNTS = (0, 2, 3, 5)
-"""The largest number of holds in an episode. Each plan picks one of these."""
+HOLD_COUNTS = (0, 1, 2, 2, 4)
+"""The number of holds in an episode. Each plan picks one of these."""
+HELD_PROTOCOLS = (*PROTOCOLS, COORDINATION, None)
+"""Each plan holds the messages of one of these, and None means all. Holding a heartbeat or a fetch often stops the very changes that
+would make another late message harmful, so most plans keep to one protocol. Only some workloads use `coordination`, so it counts twice.
+"""
 DURATION_RANGES_MS = ((20, 400), (20, 1_500), (1_100, 3_500))
 """The durations of faults: too short to be detected, mixed, and longer than a session. Each plan picks one range."""
 MEAN_PAUSES_MS = (50, 300, 800)
@@ -34,9 +39,12 @@ MAX_LEAD_MS = 200
 """A hold starts up to this long before its episode's first fault, so that it can take a message that the fault would prevent."""
 MAX_OVERRUN_MS = 800
 """A hold ends up to this long after its episode's last fault, so that the cluster can recover before the message arrives."""
-NAMED_TYPE_SHARE = 0.2
-"""The fraction of the holds that name a type. The others pick from the recent traffic, which lacks the types that only a fault causes."""
-RESET_SHARE = 0.3
+NAMED_TYPES = {RAFT: RAFT_TYPES, CONTROL: CONTROL_TYPES}
+NAMED_TYPE_SHARE = 0.5
+"""How often a hold of these protocols names its type. The others pick from recent traffic, which lacks the types that a fault causes."""
+RESET_SHARE = 0.25
+LIKELY_EVENT_SHARE = 0.8
+"""How often a hold waits for an event that a fault of its episode is likely to cause."""
 
 
 def draw_episodes(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...]) -> FaultPlan:
@@ -45,7 +53,8 @@ def draw_episodes(rng: random.Random, settings: FaultSettings, nodes: tuple[str,
     if not kinds:
         return FaultPlan()
     duration_range_ms = rng.choice(DURATION_RANGES_MS)
-    max_hold_count = rng.choice(MAX_HOLD_COUNTS)
+    hold_count = rng.choice(HOLD_COUNTS)
+    protocol = rng.choice(HELD_PROTOCOLS)
     mean_pause_ms = rng.choice(MEAN_PAUSES_MS)
     plan: list[Fault] = []
     start_ms = MAX_LEAD_MS + rng.randrange(500)
@@ -58,10 +67,9 @@ def draw_episodes(rng: random.Random, settings: FaultSettings, nodes: tuple[str,
             fault = attrs.evolve(fault, duration_ms=rng.randint(*duration_range_ms))
             faults.append(_aimed_at(node, fault) if rng.random() < AIMED_SHARE else fault)
             at_ms += rng.randint(1, fault.duration_ms)
-        end_ms = max(fault.end_ms for fault in faults)
-        holds = [_draw_hold(rng, node, start_ms=start_ms, end_ms=end_ms) for _ in range(rng.randint(0, max_hold_count))]
+        holds = [_draw_hold(rng, node, protocol, faults) for _ in range(hold_count)]
         plan += [*holds, *faults]
-        start_ms = end_ms + 1 + int(rng.expovariate(1.0) * mean_pause_ms)
+        start_ms = _end_of(faults) + 1 + int(rng.expovariate(1.0) * mean_pause_ms)
     return FaultPlan.of(fault for fault in plan if fault.at_ms < settings.duration_ms)
 
 
@@ -74,15 +82,29 @@ def _aimed_at(node: str, fault: Fault) -> Fault:
     return attrs.evolve(fault, node=node)
 
 
-def _draw_hold(rng: random.Random, node: str, *, start_ms: int, end_ms: int) -> Fault:
+def _end_of(faults: Sequence[Fault]) -> int:
+    return max(fault.end_ms for fault in faults)
+
+
+def _likely_events(fault: Fault) -> tuple[str, ...]:
+    """Returns the release events that a fault is likely to cause."""
+    if fault.kind in LEADER_MOVES:
+        return "leader-change", "leader-return", "leader-return"
+    if fault.kind in (*UNCLEAN_SHUTDOWN_KINDS, "stop", "rolling-restart"):
+        return "restart", "unfencing", "leader-change", "controller-change", "isr-change"
+    return "disconnect", "unfencing", "leader-change", "controller-change", "isr-change"
+
+
+def _draw_hold(rng: random.Random, node: str, protocol: str | None, faults: Sequence[Fault]) -> Fault:
+    """Returns a hold that spans the faults of an episode."""
     kind = rng.choice(HOLDS)
     release_delay = KINDS[kind].amount
     assert release_delay is not None
-    options = HoldOptions(
-        message=rng.choice((*RAFT_TYPES, *CONTROL_TYPES)) if rng.random() < NAMED_TYPE_SHARE else None,
-        until=rng.choice(list(RELEASE_EVENTS)),
-        reset=rng.random() < RESET_SHARE,
-    )
-    at_ms = start_ms - rng.randint(1, MAX_LEAD_MS)
-    duration_ms = end_ms + rng.randrange(MAX_OVERRUN_MS) - at_ms
+    message = protocol
+    if protocol is not None and protocol in NAMED_TYPES and rng.random() < NAMED_TYPE_SHARE:
+        message = rng.choice(NAMED_TYPES[protocol])
+    events = _likely_events(rng.choice(faults)) if rng.random() < LIKELY_EVENT_SHARE else tuple(RELEASE_EVENTS)
+    options = HoldOptions(message=message, until=rng.choice(events), reset=rng.random() < RESET_SHARE)
+    at_ms = faults[0].at_ms - rng.randint(1, MAX_LEAD_MS)
+    duration_ms = _end_of(faults) + rng.randrange(MAX_OVERRUN_MS) - at_ms
     return Fault(at_ms=at_ms, duration_ms=duration_ms, kind=kind, node=node, amount=rng.choice(release_delay.choices), hold=options)

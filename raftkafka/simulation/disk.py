@@ -359,9 +359,9 @@ class SimDisk:
 
     def delete(self, path: str) -> None:
         self.raise_if_failed(path)
-        parent, name = self._parent(path)
-        node = parent.children.get(name)
+        node = self._find(path)
         if node is not None:
+            parent, name = self._parent(path)
             self.count_change(path)
             self._change(_Entry(parent, name, node, None))
 

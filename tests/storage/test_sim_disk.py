@@ -24,6 +24,14 @@ def test_is_a_disk() -> None:
     assert disk.list_dir("nowhere") == []
 
 
+def test_deleting_a_file_of_a_renamed_directory_does_nothing() -> None:
+    disk = make_disk()
+    disk.open("data/t-0/log", create=True).close()
+    disk.rename("data/t-0", "data/t-0-delete")
+    disk.delete("data/t-0/log")
+    assert disk.exists("data/t-0-delete/log")
+
+
 def test_kill_loses_nothing_but_closes_files() -> None:
     disk = make_disk()
     file = disk.open("data/t-0/log", create=True)

@@ -234,6 +234,7 @@ def _is_previous_data_dir(paths: Sequence[Path], node: NodeLayout) -> bool:
 
 
 def _format(layout: ClusterLayout, node: NodeLayout) -> None:
+    from raftkafka.raft.checkpoint import CHECKPOINT_FILE
     from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 
     voters = _first_voters(layout) if not layout.formed and not node.properties_path.exists() else {}
@@ -245,6 +246,7 @@ def _format(layout: ClusterLayout, node: NodeLayout) -> None:
     elif node.is_controller and not has_static_voters(node):
         directory = node.data_dir / METADATA_DIRECTORY
         directory.mkdir(exist_ok=True)
+        (node.data_dir / CHECKPOINT_FILE).unlink(missing_ok=True)  # It describes the metadata log of the node's former identity.
         write_atomically(directory / INITIAL_VOTERS_FILE, encode_initial_voters(voters))
     meta = MetaProperties(
         node_id=NodeId(node.node_id),

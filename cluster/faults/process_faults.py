@@ -11,6 +11,7 @@ from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
 from raftkafka.cluster.faults.conditions import Conditions, both_ways
 from raftkafka.cluster.faults.targets import Target, nodes_text
 from raftkafka.cluster.layout import ClusterError, NodeLayout
+from raftkafka.raft.checkpoint import CHECKPOINT_FILE
 from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE, METADATA_DIRECTORY
 
 _WIPE_CHECK = threading.Lock()
@@ -129,7 +130,7 @@ def _require_other_replicas(fault: ActiveFault, node_ids: Sequence[int]) -> None
 
 def _delete_partition_logs(node: NodeLayout) -> None:
     for path in node.data_dir.iterdir():
-        if path.name in (METADATA_DIRECTORY, META_PROPERTIES_FILE) or path.name.startswith(node.faults_path.name):
+        if path.name in (METADATA_DIRECTORY, CHECKPOINT_FILE, META_PROPERTIES_FILE) or path.name.startswith(node.faults_path.name):
             continue
         if path.is_dir() and not path.is_symlink():
             shutil.rmtree(path)

@@ -9,8 +9,8 @@ Read the modules in this order:
 2. `roles` and `state`: the data that a node keeps. `effects`: the output of a node.
 3. `node`: the entry point, which dispatches every message and timeout.
 4. `election`, `replication` (the leader's side) and `following` (the follower's side): the core algorithm.
-5. `snapshots`, `voters`, `membership`, `transfer` and `lease`: the extensions.
-6. `driver`: connects the state machine to its files (`store`, `recovery`, `frames`). The application uses this interface.
+5. `snapshots`, `voters`, `membership`, `transfer`, `lease` and `rejoining`: the extensions.
+6. `driver`: connects the state machine to its files (`store`, `recovery`, `checkpoint`, `frames`). The application uses this interface.
 
 The scripts in tests/raft/scripts show each case message by message.
 

@@ -23,15 +23,17 @@ from typing import TypeAlias
 import attrs
 
 from raftkafka.base.disk import Disk, Persist
-from raftkafka.base.errors import DiskError
+from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import observed
 from raftkafka.base.rules import Rule
+from raftkafka.raft.checkpoint import checkpoint_path
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.effects import (
     ApplicationEffect,
     Barrier,
     DriverEffect,
+    EndRejoining,
     NodeEffect,
     SendAtOnce,
     SendMessage,
@@ -43,7 +45,7 @@ from raftkafka.raft.messages import RaftMessage
 from raftkafka.raft.node import RaftNode
 from raftkafka.raft.roles import Leader
 from raftkafka.raft.status import RaftStatus, status_of
-from raftkafka.raft.store import RaftStore
+from raftkafka.raft.store import LoadedState, LostVote, RaftStore
 from raftkafka.raft.voters import Voter, VoterSet
 
 
@@ -79,6 +81,7 @@ class RaftDriver:
         """The node's state. Callers must not modify it."""
         self.next_deadline_ms = self._node.next_deadline_ms
         self._store = RaftStore(disk, directory, unsafe_rename_before_fsync=config.unsafe_skips(Rule.SYNC_BEFORE_RENAMING))
+        self._directory = directory
         self._queue: deque[_Queued] = deque()
         self._at_once: list[ApplicationEffect] = []
         self._next_token = 1
@@ -92,9 +95,10 @@ class RaftDriver:
     def start(self, now_ms: int) -> None:
         """Loads the vote, the snapshot and the log, and truncates a torn tail.
 
-        Raises `CorruptRecord` if durable data is missing, and `NewerFormat` if a newer release wrote the files.
+        If durable data is missing, the node starts rejoining. Raises `CorruptRecord` if no other voter can have the missing entries, and
+        `NewerFormat` if a newer release wrote the files.
         """
-        loaded = self._store.load()
+        loaded = self._load()
         if loaded.truncated_bytes:
             self._queue.append(observed("torn-tail-truncated", bytes=loaded.truncated_bytes))
         self._node.start(
@@ -103,9 +107,27 @@ class RaftDriver:
             snapshot=loaded.snapshot,
             entries=loaded.entries,
             initial_voters=loaded.initial_voters,
+            is_rejoining=loaded.is_rejoining,
             now_ms=now_ms,
         )
         self._write()
+
+    def _load(self) -> LoadedState:
+        try:
+            return self._store.load()
+        except CorruptRecord as damage:
+            if not isinstance(damage, LostVote) and self._was_sole_voter():
+                raise CorruptRecord(
+                    f"{damage}. This node was formatted as the only voter, so it cannot fetch the metadata log again. Restore "
+                    f"{self._directory} from a backup or from a voter that was added later, and delete {checkpoint_path(self._directory)}."
+                ) from None
+            self._queue.append(observed("metadata-log-damaged", reason=str(damage)))
+            self._store.prepare_rejoining(damage)
+        return self._store.load()
+
+    def _was_sole_voter(self) -> bool:
+        initial_voters = self._store.load_initial_voters()
+        return list(self.state.voters if initial_voters is None else initial_voters) == [self.state.node_id]
 
     # -- inputs from the network, the clock and the disk
 
@@ -263,6 +285,8 @@ class RaftDriver:
                     store.write_entries(start_offset, entries)
                 case WriteSnapshot(snapshot=snapshot, reset=reset):
                     store.write_snapshot(snapshot, reset=reset)
+                case EndRejoining():
+                    store.end_rejoining()
                 case Barrier():
                     self._queue.append(_QueuedBarrier(store.written))
                 case _:

@@ -109,6 +109,11 @@ class VotersChanged:
 
 
 @attrs.frozen
+class EndRejoining:
+    """Record on disk that the node is a full member again, after the vote that precedes this effect."""
+
+
+@attrs.frozen
 class WriteVote:
     """Write the epoch and the vote (the paper's currentTerm and votedFor) to the vote file."""
 
@@ -140,5 +145,5 @@ class Barrier:
 ApplicationEffect = (
     SendMessage | Committed | SnapshotLoaded | LeadershipGained | LeadershipLost | LeaderChanged | VotersChanged | ObservedEvent
 )
-NodeEffect = ApplicationEffect | SendAtOnce | WriteVote | WriteEntries | WriteSnapshot | Barrier
+NodeEffect = ApplicationEffect | SendAtOnce | WriteVote | WriteEntries | WriteSnapshot | EndRejoining | Barrier
 DriverEffect = ApplicationEffect | Persist

@@ -221,7 +221,9 @@ def _sticks_to_leader(state: RaftState, request: VoteRequest, now_ms: int) -> bo
 
 
 def _would_vote(state: RaftState, source: NodeId, request: VoteRequest, *, epoch: int) -> bool:
-    """Returns the decision of `decisions.raft.grant_vote` for an election in this epoch."""
+    """Returns the decision of `decisions.raft.grant_vote` for an election in this epoch. A rejoining node never votes."""
+    if state.is_rejoining:
+        return False
     return state.config.decisions.grant_vote(
         candidate_id=source,
         candidate_term=epoch,
@@ -274,6 +276,8 @@ def _respond(state: RaftState, source: NodeId, request: VoteRequest, rejection: 
 
 def _describe_rejection(state: RaftState, request: VoteRequest) -> str:
     """Returns the words in which the event log reports a rejected vote."""
+    if state.is_rejoining:
+        return phrase("reasons.rejoining")
     if request.epoch < state.epoch:
         return phrase("reasons.stale-epoch", epoch=state.epoch)
     if _candidate_log(request) < _own_log(state):

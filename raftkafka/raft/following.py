@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from raftkafka.base.errors import PeerError
 from raftkafka.base.ids import NodeId
+from raftkafka.raft import rejoining
 from raftkafka.raft.effects import LeaderContact, WriteEntries
 from raftkafka.raft.log import Terms
 from raftkafka.raft.messages import AppendRequest, AppendResponse, SnapshotRequest
@@ -60,6 +61,8 @@ def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, 
         _reject(state, source, request)
         return
     _append_entries(state, request, kept_end_offset)
+    if state.is_rejoining and request.accepted_rejoin_id == state.rejoin_id:
+        rejoining.end(state, voted_for=source)
     match_offset = max(request.base_offset + len(request.entries), log.start_offset)
     # The response to a heartbeat does not wait for the disk, so it acknowledges only the entries that are already durable.
     is_heartbeat = not request.entries
@@ -73,6 +76,7 @@ def on_append_request(state: RaftState, source: NodeId, request: AppendRequest, 
         directory_id=state.directory_id,
         round_ms=request.round_ms,
         is_quiet=state.is_quiet,
+        rejoin_id=state.rejoin_id,
     )
     if is_heartbeat:
         state.send_at_once(source, response)
@@ -141,5 +145,6 @@ def _reject(state: RaftState, source: NodeId, request: AppendRequest) -> None:
         directory_id=state.directory_id,
         # Do not echo the time of a stale request: its sender may be the leader again by now, with a different clock.
         round_ms=request.round_ms if request.epoch == state.epoch else 0,
+        rejoin_id=state.rejoin_id,
     )
     state.send(source, response)

@@ -46,7 +46,7 @@ def quorum_silence_ms(state: RaftState, now_ms: int, *, requester: NodeId | None
 
 def followed_epoch(state: RaftState) -> int:
     """Returns the current epoch if this node is a voter that follows a leader, and -1 otherwise."""
-    return state.epoch if isinstance(state.role, Follower) and state.is_voter else -1
+    return state.epoch if isinstance(state.role, Follower) and state.is_voter and not state.is_rejoining else -1
 
 
 def leader_silence_ms(state: RaftState, now_ms: int) -> int:

@@ -147,5 +147,5 @@ def _change(state: RaftState, voters: VoterSet, now_ms: int) -> int:
         if node_id not in role.replicas:
             role.replicas[node_id] = new_replica(state, node_id, now_ms=now_ms)
     for node_id, replica in role.replicas.items():
-        replica.is_voter = state.counts_as_voter(node_id, replica.directory_id)
+        replica.is_voter = replica.rejoin is None and state.counts_as_voter(node_id, replica.directory_id)
     return offset

@@ -26,6 +26,8 @@ from typing import NamedTuple
 
 import attrs
 
+NOT_REJOINING = 0
+"""The rejoin id of a node that has all its state."""
 ABSENT = -1
 """The value of a field that the sender omitted because it runs an older release."""
 
@@ -95,6 +97,8 @@ class AppendRequest:
     """The start of the current heartbeat round, on the leader's clock. The response echoes it. See `lease`."""
     idle_delay_ms: int = 0
     """How much later than usual the next heartbeat round may start, because all nodes are quiet."""
+    accepted_rejoin_id: int = NOT_REJOINING
+    """The follower's `rejoin_id`, once it may vote again. See `rejoining`."""
 
 
 @attrs.frozen(kw_only=True)
@@ -117,6 +121,8 @@ class AppendResponse:
     round_ms: int = ABSENT
     is_quiet: bool = False
     """Whether the follower agrees to longer heartbeat rounds."""
+    rejoin_id: int = NOT_REJOINING
+    """Set while the follower has lost a part of its state, and must not count as a voter. See `rejoining`."""
 
 
 @attrs.frozen(kw_only=True)
@@ -162,6 +168,7 @@ class SnapshotResponse:
     next_position: int
     directory_id: bytes
     round_ms: int = ABSENT
+    rejoin_id: int = NOT_REJOINING
 
 
 @attrs.frozen(kw_only=True)

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from typing import assert_never
 
 from raftkafka.base.ids import NodeId
-from raftkafka.raft import election, following, membership, replication, snapshots, transfer
+from raftkafka.raft import election, following, membership, rejoining, replication, snapshots, transfer
 from raftkafka.raft.config import RaftConfig
 from raftkafka.raft.effects import NodeEffect, Snapshot, SnapshotLoaded, VotersChanged
 from raftkafka.raft.log import RaftLog
@@ -65,6 +65,7 @@ class RaftNode:
         entries: Sequence[Entry],
         now_ms: int,
         initial_voters: VoterSet | None = None,
+        is_rejoining: bool = False,
     ) -> None:
         """Starts the node from the state that was loaded from disk. A sole voter elects itself immediately.
 
@@ -88,6 +89,8 @@ class RaftNode:
         state.barrier()
         if snapshot is not None:
             state.emit(SnapshotLoaded(snapshot.end_offset, snapshot.epoch, snapshot.data))
+        if is_rejoining:
+            rejoining.begin(state)
         if not state.may_campaign:
             election.announce_observer(state, now_ms)
         elif state.is_voter and not state.other_voters:
@@ -230,13 +233,15 @@ class RaftNode:
         """Starts replicating the log to an observer, or tells it which node is the leader.
 
         Late or repeated copy: The leader forgets the observer's progress and probes its log again. If the sender has become a voter since,
-        it only gets a hint, and its progress still counts.
+        it only gets a heartbeat, and its progress still counts.
         """
         state = self.state
         role = state.role
         if isinstance(role, Leader) and not state.counts_as_voter(source, request.directory_id):
             role.replicas[source] = replication.new_replica(state, source, directory_id=request.directory_id, now_ms=now_ms)
             state.observe("observer-joined", node=source, end_offset=request.end_offset)
+        elif isinstance(role, Leader):  # The sender is a rejoining voter, for example. A hint would only make it ask again.
+            role.replicas[source].heartbeat_due = True
         else:
             election.send_leader_hint(state, source)
 

@@ -3,6 +3,8 @@
 Every frame records the offset below which the log was durable when the frame was written. Suppose that an entry is missing or corrupt. If a
 later valid frame shows that the entry had been durable, the node may have acknowledged it, so recovery fails. Otherwise the damage is
 treated as the torn tail of a crash, and the log is truncated there.
+
+No later frame vouches for the end of the log. `require_checkpointed_log` compares it with the last checkpoint instead.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ import attrs
 from raftkafka.base.disk import Disk
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.formats import NewerFormat
+from raftkafka.raft.checkpoint import Checkpoint
 from raftkafka.raft.frames import decode_frame, next_frame_position, require_known_frames
 from raftkafka.raft.messages import Entry, EntryKind
 
@@ -38,6 +41,8 @@ class RecoveredLog:
     segments: list[tuple[SegmentFile, int]] = attrs.Factory(list)
     truncated_bytes: int = 0
     damage: _Damage | None = None
+    has_been_synced: bool = False
+    """Whether any frame was written after an fsync of the log."""
 
     @property
     def end_offset(self) -> int:
@@ -78,6 +83,22 @@ def recover_log(disk: Disk, files: Sequence[SegmentFile], *, start_offset: int, 
     return log
 
 
+def require_checkpointed_log(directory: str, log: RecoveredLog, checkpoint: Checkpoint, *, first_sequence: int) -> None:
+    """Raises `CorruptRecord` if the log lacks a segment or an entry that was durable at the checkpoint."""
+    if 0 < checkpoint.sequence < first_sequence:
+        return  # A later snapshot has replaced everything that the checkpoint describes.
+    files = [file for file, _ in log.segments]
+    sequences = {file.sequence for file in files}
+    if checkpoint.sequence:
+        for sequence in range(min(sequences | {checkpoint.sequence}), checkpoint.sequence + 1):
+            if sequence not in sequences:
+                raise CorruptRecord(f"{directory}: the segment log-{sequence:010}-* is missing")
+    truncated_at = [file.base_offset for file in files if file.sequence > checkpoint.sequence]
+    durable_end_offset = min([checkpoint.end_offset, *truncated_at])
+    if log.end_offset < durable_end_offset:
+        raise CorruptRecord(f"{directory}: the log ends at offset {log.end_offset}, but was durable up to offset {durable_end_offset}")
+
+
 def kind_of_entries(path: str, number: int) -> EntryKind:
     """Returns the entry kind with this number. Raises `NewerFormat` if only a newer release knows it."""
     kind = _KINDS.get(number)
@@ -113,6 +134,7 @@ def _read_frames(log: RecoveredLog, file: SegmentFile, data: bytes) -> tuple[int
         if base_offset != offset:
             break
         kind = kind_of_entries(file.path, kind)
+        log.has_been_synced = log.has_been_synced or durable_offset > 0
         if log.damage is not None:
             log.damage.durable_offset = max(log.damage.durable_offset, durable_offset)
         else:

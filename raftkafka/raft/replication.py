@@ -23,7 +23,8 @@ from raftkafka.base.rules import Rule
 from raftkafka.base.texts import phrase
 from raftkafka.raft.effects import WriteEntries
 from raftkafka.raft.log import Terms
-from raftkafka.raft.messages import ABSENT, AppendRequest, AppendResponse, Entry, EntryKind, SnapshotResponse, TimeoutNow
+from raftkafka.raft.messages import ABSENT, NOT_REJOINING, AppendRequest, AppendResponse, Entry, EntryKind, SnapshotResponse, TimeoutNow
+from raftkafka.raft.rejoining import accepted_rejoin_id, note_rejoin
 from raftkafka.raft.roles import Leader, Replica
 from raftkafka.raft.snapshots import begin_snapshot, send_chunk
 from raftkafka.raft.state import RaftState
@@ -124,6 +125,7 @@ def _send_append(state: RaftState, role: Leader, replica: Replica, *, without_en
         high_watermark=state.high_watermark,
         round_ms=role.round_ms,
         idle_delay_ms=role.idle_delay_ms,
+        accepted_rejoin_id=accepted_rejoin_id(state, role, replica),
     )
     state.send(replica.node_id, request)
     replica.sent_high_watermark = state.high_watermark
@@ -176,8 +178,21 @@ def record_response(state: RaftState, source: NodeId, response: AppendResponse |
         replica.directory_id, replica.is_voter = directory_id, state.counts_as_voter(source, directory_id)
         if source in state.voters and not replica.is_voter:
             state.observe("voter-directory-mismatch", node=source)
+    if replica.rejoin is not None or response.rejoin_id != NOT_REJOINING:
+        replica = _track_rejoining(state, state.role, replica, response.rejoin_id, now_ms)
     replica.contact_ms = now_ms
     replica.confirmed_ms = now_ms if response.round_ms == ABSENT else max(replica.confirmed_ms, response.round_ms)
+    return replica
+
+
+def _track_rejoining(state: RaftState, role: Leader, replica: Replica, rejoin_id: int, now_ms: int) -> Replica:
+    """Returns the state of a replica that is or was rejoining. A new id resets its progress, because it may have lost entries."""
+    if rejoin_id == NOT_REJOINING:
+        replica.rejoin = None
+    elif replica.rejoin is None or replica.rejoin.rejoin_id != rejoin_id:
+        replica = role.replicas[replica.node_id] = new_replica(state, replica.node_id, directory_id=replica.directory_id, now_ms=now_ms)
+        note_rejoin(state, replica, rejoin_id, now_ms)
+    replica.is_voter = replica.rejoin is None and state.counts_as_voter(replica.node_id, replica.directory_id)
     return replica
 
 

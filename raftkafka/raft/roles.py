@@ -83,6 +83,15 @@ class SentSnapshot:
     position: int = 0
 
 
+@attrs.frozen(kw_only=True)
+class Rejoin:
+    """A replica has lost state. The leader learned of that at `since_ms`, when its own log ended at `end_offset`."""
+
+    rejoin_id: int
+    since_ms: int
+    end_offset: int
+
+
 @attrs.define(eq=False, kw_only=True)
 class Replica:
     """The leader's view of one follower or observer (etcd calls this Progress).
@@ -110,6 +119,8 @@ class Replica:
     snapshot: SentSnapshot | None = None
     chunk_sent: bool = False
     directory_id: bytes | None = None
+    rejoin: Rejoin | None = None
+    """Set while the replica is rejoining. `is_voter` is false meanwhile."""
     last_fetch_ms: int = -1
     last_fetch_end_offset: int = -1
     last_caught_up_ms: int = -1

@@ -150,5 +150,6 @@ def _respond(state: RaftState, source: NodeId, request: SnapshotRequest, *, next
         next_position=next_position,
         directory_id=state.directory_id,
         round_ms=request.round_ms,
+        rejoin_id=state.rejoin_id,
     )
     state.send(source, response)

@@ -37,7 +37,7 @@ from raftkafka.raft.effects import (
     WriteVote,
 )
 from raftkafka.raft.log import RaftLog
-from raftkafka.raft.messages import Entry, EntryKind, RaftMessage, Resigned
+from raftkafka.raft.messages import NOT_REJOINING, Entry, EntryKind, RaftMessage, Resigned
 from raftkafka.raft.roles import Follower, Leader, Role, Unattached
 from raftkafka.raft.voters import VoterHistory, VoterSet, decode_voters
 
@@ -64,6 +64,8 @@ class RaftState:
     leader_id: NodeId | None = None
     last_leader: LeaderContact | None = None
     """The last leader that this node followed. None if it has followed no leader since it started or was the leader itself."""
+    rejoin_id: int = NOT_REJOINING
+    """Set while the node is rejoining, after it has lost its vote or a part of its log. See `rejoining`."""
     failed_rounds: int = 0
     votes_without_leader: int = 0
     """The number of epochs in which this node has voted since it last knew a leader."""
@@ -91,12 +93,19 @@ class RaftState:
         return self._is_in(self.voters)
 
     @property
+    def is_rejoining(self) -> bool:
+        """Whether this node has lost state, and must neither vote nor count towards a majority yet."""
+        return self.rejoin_id != NOT_REJOINING
+
+    @property
     def may_campaign(self) -> bool:
         """Whether this node may run for election.
 
         Voters may. So may a voter whose removal is not known to be committed, because it may have the only log that can win (thesis 4.2.2,
         figure 4.6). Its own vote does not count in that case.
         """
+        if self.is_rejoining:
+            return False
         is_uncommitted = self.history.last_change >= self.high_watermark
         return self.is_voter or (is_uncommitted and self._is_in(self.history.before_last_change))
 

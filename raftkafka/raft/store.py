@@ -7,6 +7,10 @@ The directory contains:
   replaced atomically.
 - `log-<sequence>-<base offset>`: an append-only segment with one batch per frame. A segment overrides all earlier segments from its base
   offset on. To truncate the log, the store starts a new segment at that offset, so a crash cannot mix old and new entries.
+- `rejoining`: exists, and is not empty, from the loss of the vote or the log until the node has rejoined (see `rejoining`).
+- `damaged-<name>`: the files of a damaged log, which are kept for an operator and never read.
+
+The file `quorum-checkpoint` next to the directory reveals missing data (see `checkpoint`).
 
 Invariants
 - Segments apply in sequence order. Segments before the snapshot's first live segment are deleted once the snapshot is durable, and are
@@ -27,14 +31,22 @@ from typing import Any
 import attrs
 
 from raftkafka.base.disk import Buffer, Disk, DiskFile, FileWrite, write_new_file
+from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import NodeId
+from raftkafka.raft.checkpoint import Checkpoint, append_checkpoint, checkpoint_path, encode_checkpoint, read_checkpoint
 from raftkafka.raft.effects import Snapshot
 from raftkafka.raft.frames import decode_file, encode_file, encode_frame
 from raftkafka.raft.messages import Entry
-from raftkafka.raft.recovery import SegmentFile, recover_log
+from raftkafka.raft.recovery import SegmentFile, recover_log, require_checkpointed_log
 from raftkafka.raft.voters import VoterSet, decode_voters, encode_voters
 
 INITIAL_VOTERS_FILE = "initial-voters"
+REJOINING_FILE = "rejoining"
+DAMAGED_PREFIX = "damaged-"
+
+
+class LostVote(CorruptRecord):
+    """The vote file is missing, corrupt or outdated. The log is complete."""
 
 
 def encode_initial_voters(voters: VoterSet) -> bytes:
@@ -55,6 +67,7 @@ class LoadedState:
     truncated_bytes: int
     initial_voters: VoterSet | None = None
     """The voter set that the node was formatted with. None if the static voter set applies."""
+    is_rejoining: bool = False
 
 
 @attrs.define(eq=False, kw_only=True)
@@ -87,6 +100,7 @@ class RaftStore:
         self._pending_syncs: dict[str, None] = {}
         self._pending_deletes: list[str] = []
         self._begun_end_offset = 0
+        self._begun_sequence = 0
         self._begun_deletes: list[str] = []
         self.written = 0
         """The number of writes so far. A barrier remembers this number to identify the writes that it waits for."""
@@ -99,14 +113,14 @@ class RaftStore:
     def load(self) -> LoadedState:
         """Loads all files and discards a torn tail.
 
-        Raises `CorruptRecord` if durable data is missing, and `NewerFormat` if a newer release wrote the files. No file is changed in
-        either case.
+        Raises `CorruptRecord` if durable data is missing (`LostVote` if that is only the vote), and `NewerFormat` if a newer release wrote
+        the files. No file is changed in either case.
         """
         self._disk.make_dir(self._directory)
         names = self._disk.list_dir(self._directory)
-        epoch, voted_for = self._load_vote() if "vote" in names else (0, None)
-        initial_voters = self._load_initial_voters() if INITIAL_VOTERS_FILE in names else None
-        self.durable_vote = self._begun_vote = (epoch, voted_for)
+        checkpoint = read_checkpoint(self._disk, self._directory)
+        vote = self._load_vote()
+        initial_voters = self.load_initial_voters()
         snapshot, first_sequence = self._load_snapshot() if "snapshot" in names else (None, 0)
         start_offset, start_epoch = (snapshot.end_offset, snapshot.epoch) if snapshot is not None else (0, 0)
         files = sorted((_segment_file(self._directory, name) for name in names if name.startswith("log-")), key=lambda file: file.sequence)
@@ -114,6 +128,16 @@ class RaftStore:
         live_files = [file for file in files if file.sequence >= first_sequence]
         self._pending_deletes = [file.path for file in files if file.sequence < first_sequence]
         recovered = recover_log(self._disk, live_files, start_offset=start_offset, start_epoch=start_epoch)
+        if checkpoint is not None:
+            require_checkpointed_log(self._directory, recovered, checkpoint, first_sequence=first_sequence)
+        # A crash during the first start can leave entries without a vote, but only before the first fsync.
+        has_run = checkpoint is not None or snapshot is not None or recovered.has_been_synced
+        if vote is None and (has_run or "vote" in names):
+            raise LostVote(f"{self._directory}/vote is {'damaged' if 'vote' in names else 'missing'}")
+        epoch, voted_for = vote or (0, None)
+        if checkpoint is not None and epoch < checkpoint.epoch:
+            raise LostVote(f"{self._directory}/vote has epoch {epoch}, but epoch {checkpoint.epoch} was durable")
+        self.durable_vote = self._begun_vote = (epoch, voted_for)
         self._segments = [_Segment(sequence=file.sequence, path=file.path, end_offset=end) for file, end in recovered.segments]
         self._end_offset = start_offset + len(recovered.entries)
         self._durable_end_offset = start_offset
@@ -129,14 +153,32 @@ class RaftStore:
             entries=tuple(recovered.entries),
             truncated_bytes=recovered.truncated_bytes,
             initial_voters=initial_voters,
+            is_rejoining=REJOINING_FILE in names and bool(self._disk.read_file(f"{self._directory}/{REJOINING_FILE}")),
         )
 
-    def _load_initial_voters(self) -> VoterSet:
-        encoded, *_ = self._fields_of(INITIAL_VOTERS_FILE)
+    def load_initial_voters(self) -> VoterSet | None:
+        """Returns the voter set that the node was formatted with, if any.
+
+        If the file is corrupt and the node has run before, the set is empty. The node then learns the voters from a log.
+        """
+        if not self._disk.exists(f"{self._directory}/{INITIAL_VOTERS_FILE}"):
+            return None
+        try:
+            encoded, *_ = self._fields_of(INITIAL_VOTERS_FILE)
+        except CorruptRecord:
+            if self._load_vote() is None:
+                raise
+            return {}
         return decode_voters(encoded)
 
-    def _load_vote(self) -> tuple[int, NodeId | None]:
-        epoch, voted_for, *_ = self._fields_of("vote")
+    def _load_vote(self) -> tuple[int, NodeId | None] | None:
+        """Returns the epoch and the vote, or None if the file is missing or corrupt."""
+        if not self._disk.exists(f"{self._directory}/vote"):
+            return None
+        try:
+            epoch, voted_for, *_ = self._fields_of("vote")
+        except CorruptRecord:
+            return None
         return epoch, None if voted_for is None else NodeId(voted_for)
 
     def _load_snapshot(self) -> tuple[Snapshot, int]:
@@ -147,7 +189,32 @@ class RaftStore:
         path = f"{self._directory}/{name}"
         return decode_file(path, self._disk.read_file(path))
 
+    def prepare_rejoining(self, damage: CorruptRecord) -> None:
+        """Makes the files loadable after `load` has raised `damage`. The node will then be rejoining.
+
+        A damaged log is set aside as a whole, because the leader has a complete one. Each step is durable before the next, so a crash in
+        between leaves a node that is rejoining or that finds the damage again.
+        """
+        disk, directory = self._disk, self._directory
+        disk.replace_file(f"{directory}/{REJOINING_FILE}", f"{damage}\n".encode())
+        is_log_damaged = not isinstance(damage, LostVote)
+        if is_log_damaged:
+            for name in disk.list_dir(directory):
+                if name == "snapshot" or name.startswith("log-"):
+                    disk.rename(f"{directory}/{name}", f"{directory}/{DAMAGED_PREFIX}{name}")
+        checkpoint = read_checkpoint(disk, directory)
+        epoch, _ = self._load_vote() or (0, None)
+        epoch = max(epoch, checkpoint.epoch if checkpoint is not None else 0)
+        disk.replace_file(f"{directory}/vote", encode_file(epoch, None))  # This also makes the renames durable.
+        if is_log_damaged:
+            disk.replace_file(checkpoint_path(directory), encode_checkpoint(Checkpoint(epoch=epoch, sequence=0, end_offset=0)))
+
     # -- writes
+
+    def end_rejoining(self) -> None:
+        """Empties the marker before deleting it, because a power failure could undo a plain deletion."""
+        self._replace(REJOINING_FILE, b"")
+        self._pending_deletes.append(f"{self._directory}/{REJOINING_FILE}")
 
     def write_vote(self, epoch: int, voted_for: NodeId | None) -> None:
         self._written_vote = (epoch, voted_for)
@@ -233,13 +300,16 @@ class RaftStore:
         writes, syncs = tuple(self._pending_writes.values()), tuple(self._pending_syncs)
         self._begun, self._begun_end_offset, self._begun_deletes = self.written, self._end_offset, self._pending_deletes
         self._begun_vote = self._written_vote
+        self._begun_sequence = self._segments[-1].sequence if self._segments else 0
         self._pending_writes, self._pending_syncs, self._pending_deletes = {}, {}, []
         return writes, syncs
 
     def complete_persist(self) -> None:
-        """Records that the `Persist` in flight has completed, and deletes the segments that it made obsolete."""
+        """Records that the `Persist` in flight has completed, writes a checkpoint, and deletes the files that it made obsolete."""
         self.durable_writes, self.durable_vote = self._begun, self._begun_vote
         self._durable_end_offset = max(self._durable_end_offset, self._begun_end_offset)
+        checkpoint = Checkpoint(epoch=self.durable_vote[0], sequence=self._begun_sequence, end_offset=self._begun_end_offset)
+        append_checkpoint(self._disk, self._directory, checkpoint)
         for path in self._begun_deletes:
             self._disk.delete(path)
         self._begun_deletes = []

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+import attrs
+
 from raftkafka.base.disk import Persist
 from raftkafka.raft.effects import Committed, DriverEffect, LeaderChanged, LeadershipGained, LeadershipLost, SnapshotLoaded, VotersChanged
 from raftkafka.raft.log import RaftLog
 from raftkafka.raft.messages import (
+    NOT_REJOINING,
     AppendRequest,
     AppendResponse,
     Entry,
@@ -35,6 +38,10 @@ def format_message(message: RaftMessage) -> str:
             return f"pre-vote granted, epoch {message.request_epoch}" if message.pre_vote else f"vote granted, epoch {message.epoch}"
         case VoteResponse():
             return f"{'pre-vote' if message.pre_vote else 'vote'} rejected; voter is in epoch {message.epoch}"
+        case AppendRequest() if message.accepted_rejoin_id:
+            return format_message(attrs.evolve(message, accepted_rejoin_id=NOT_REJOINING)) + "; may vote again"
+        case AppendResponse() if message.rejoin_id:
+            return format_message(attrs.evolve(message, rejoin_id=NOT_REJOINING)) + "; rejoining"
         case AppendRequest(entries=()):
             return f"heartbeat at {message.base_offset} (previous epoch {message.previous_epoch}), {_leader_state(message)}"
         case AppendRequest():

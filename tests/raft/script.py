@@ -139,6 +139,12 @@ class ScriptCluster:
         member.disk.flip_bit(f"raft/{name}", int(position) % size)
         self.out.append(f"{node}   a bit of the file {prefix} flips")
 
+    def do_remove(self, node: str, prefix: str) -> None:
+        """Removes the last file whose name starts with `prefix`."""
+        disk = self._member(node).disk
+        disk.remove_externally(max(path for path in disk.files_in("raft") if path.startswith(f"raft/{prefix}")))
+        self.out.append(f"{node}   loses the file {prefix}")
+
     def do_wipe(self, node: str) -> None:
         """Replaces the node's disk with an empty one. In a formatted cluster, the node gets a new directory id and becomes an observer."""
         member = self._member(node)

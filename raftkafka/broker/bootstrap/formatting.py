@@ -23,6 +23,7 @@ from raftkafka.broker.bootstrap.initial_users import INITIAL_USERS_FILE
 from raftkafka.broker.bootstrap.initial_voters import InitialVoters
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.metadata.records import ScramRecord, encode_batch
+from raftkafka.raft.checkpoint import CHECKPOINT_FILE
 from raftkafka.raft.store import INITIAL_VOTERS_FILE, encode_initial_voters
 from raftkafka.storage.directories.meta_properties import (
     META_PROPERTIES_FILE,
@@ -95,6 +96,7 @@ def _format_directory(config: BrokerConfig, cluster_id: str, directory: Path, in
     meta = MetaProperties(node_id=config.node_id, directory_id=directory_id, cluster_id=cluster_id)
     try:
         directory.mkdir(parents=True, exist_ok=True)
+        (directory / CHECKPOINT_FILE).unlink(missing_ok=True)  # It describes the metadata log of the directory's former identity.
         if initial is not None:
             (directory / METADATA_DIRECTORY).mkdir(exist_ok=True)
             write_atomically(directory / METADATA_DIRECTORY / INITIAL_VOTERS_FILE, encode_initial_voters(initial.voters))

@@ -58,7 +58,7 @@ class IdleMode:
         if not self.is_idle or self._lifecycle is None:
             return has_changed
         # With up to three voters, the leader and one follower are a majority, so one message confirms the controller.
-        is_confirmed = self._state.majority <= 2 and self._state.is_voter
+        is_confirmed = self._state.majority <= 2 and self._state.is_voter and not self._state.is_rejoining
         return self._lifecycle.join_round(now_ms, delay_ms=0 if is_confirmed else CONFIRMATION_MS) or has_changed
 
     def process_pending(self, now_ms: int) -> bool:

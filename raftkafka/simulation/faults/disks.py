@@ -10,6 +10,7 @@ import random
 
 from raftkafka.base.errors import CorruptRecord, DiskError
 from raftkafka.base.texts import phrase
+from raftkafka.raft.checkpoint import CHECKPOINT_FILE
 from raftkafka.simulation.cluster import LOG_DIR
 from raftkafka.simulation.cluster_queries import can_lose_disk, can_lose_records, running_nodes
 from raftkafka.simulation.disk import SimDisk
@@ -22,7 +23,7 @@ from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.segment import LOG_SUFFIX
 
 EPOCH_BYTES = range(12, 16)
-KEPT_BY_WIPE = ("__cluster_metadata-0", "meta.properties")
+KEPT_BY_WIPE = ("__cluster_metadata-0", CHECKPOINT_FILE, "meta.properties")
 REPLACE_ONE_IN = 4
 """One in this many failed directories is replaced by an empty one."""
 REPAIR_AFTER_MS = 1_000

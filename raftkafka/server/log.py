@@ -20,7 +20,18 @@ PEER_LINES_PER_SECOND = 10
 
 LogFormat = Literal["console", "json"]
 
-WARNINGS = frozenset(("log-offline", "log-incomplete", "log-salvaged", "log-segment-salvaged", "replicas-offline", "replicas-incomplete"))
+WARNINGS = frozenset(
+    (
+        "log-offline",
+        "log-incomplete",
+        "log-salvaged",
+        "log-segment-salvaged",
+        "replicas-offline",
+        "replicas-incomplete",
+        "metadata-log-damaged",
+        "rejoining-quorum",
+    )
+)
 """The events of a node that report a damaged replica."""
 
 

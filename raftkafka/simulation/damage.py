@@ -25,7 +25,7 @@ class Replica:
 
 @attrs.define(eq=False, kw_only=True)
 class Damage:
-    """One damaged file or directory. A file of the whole log directory concerns all the `replicas` in it."""
+    """One damaged file or directory. A file of the whole log directory concerns all the `replicas` in it, and one of Raft's none."""
 
     node_id: NodeId
     path: str
@@ -33,6 +33,11 @@ class Damage:
     at_us: int
     process: object | None
     """The process that was running at that time, if any. It may never notice, so only a later process can show a recovery."""
+
+    @property
+    def is_in_metadata(self) -> bool:
+        """Whether the path belongs to the node's replica of the metadata log."""
+        return not self.replicas
 
 
 @attrs.define(eq=False)
@@ -44,6 +49,8 @@ class DamageRecord:
     """The machines that have ever been damaged. Only they may send a corrupt batch."""
     has_intact_peer: Callable[[PartitionKey, NodeId], bool] = lambda key, node_id: False
     """Returns whether the partition survives the loss of this replica. The invariant checkers, which see every log, provide it."""
+    quorum_survives: Callable[[NodeId], bool] = lambda node_id: False
+    """Returns whether the metadata quorum survives the loss of this node's Raft files. The invariant checkers provide it too."""
     on_change: Callable[[], None] = lambda: None
 
     def add(self, machine: str, damage: Damage) -> None:
@@ -58,6 +65,10 @@ class DamageRecord:
     def damaged_replicas(self) -> dict[PartitionKey, NodeId]:
         """Returns the node of the damaged replica, for each partition that has one."""
         return {replica.key: damage.node_id for damage in self.unrepaired for replica in damage.replicas}
+
+    def damaged_voters(self) -> list[NodeId]:
+        """Returns the nodes whose Raft files are damaged."""
+        return [damage.node_id for damage in self.unrepaired if damage.is_in_metadata]
 
 
 def has_corrupt_batch(api_key: int, response: Any) -> bool:

@@ -70,6 +70,9 @@ class Liveness:
         world.trace.line("world", phrase("events.heals-core", core=", ".join(core)))
         rest = [name for name in self.nodes if name not in core]
         self.nemesis.end_all(except_for=rest)
+        if any(machine_of(node_id) in core for node_id in world.damage.damaged_voters()):  # It can rejoin only when all voters are up.
+            world.trace.line("world", phrase("events.skips-core-check"))
+            return
         self._kill(rest)
         world.network.heal_all()
         for name in core:

@@ -299,6 +299,10 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: raft.durable_log_survives(voter(), raft_log(entry(0), entry(1)), (2, 1)),
         lambda: raft.durable_log_survives(voter(), raft_log(entry(0)), (2, 1)),
     ),
+    "Q7b": (
+        lambda: raft.files_survive_crashes(voter(), is_rejoining=True, was_damaged=True),
+        lambda: raft.files_survive_crashes(voter(), is_rejoining=True, was_damaged=False),
+    ),
     "Q8": (
         lambda: raft.committed_never_changes(voter(), [entry(1), entry(2)], quorum()),
         lambda: raft.committed_never_changes(voter(), [entry(1, data=b"y")], quorum()),

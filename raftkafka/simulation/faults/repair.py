@@ -1,10 +1,10 @@
 """The simulated operator, who watches a damaged replica until it has recovered.
 
-The operator does only what docs/operate/storage.md says: stop the broker, remove the partition's directory, and start the broker. That
+The operator does only what docs/operate/storage.md says: restart the broker, and perhaps remove the partition's directory meanwhile. That
 happens only after the cluster has reported the replica as offline, so a broker that hides its damage fails the liveness check.
 
-Corrupt bytes in a segment are the one exception. Like Apache Kafka, a broker sends batches without verifying them, and only the consumer or
-follower that receives them notices. That would block the partition forever, so corruption that the broker has not noticed is temporary.
+Corrupt bytes in a segment are the one exception. Like Apache Kafka, a broker sends its own batches without verifying them, and only the
+consumer notices. That would block the consumer forever, so corruption that the broker has not noticed is temporary.
 """
 
 from __future__ import annotations
@@ -30,6 +30,7 @@ class Operator:
         self._world = world
         self._damage = damage
         self._machine = world.machines[machine_of(damage.node_id)]
+        self._removes_directories = world.rng(f"operator/{damage.at_us}").random() < 0.5
 
     def watch(self) -> None:
         self._world.heap.after(POLL_INTERVAL_MS * US_PER_MS, self._look)
@@ -62,6 +63,9 @@ class Operator:
         """Returns whether a process that started after the damage has all the concerned replicas in sync, with the right bytes."""
         if self._machine.process is self._damage.process or self._has_corrupt_segment():
             return False
+        raft = node.components.raft
+        if raft.state.is_rejoining or raft.store.written > raft.store.durable_writes:
+            return False
         for replica in self._damage.replicas:
             partition = self._registration(replica)
             if partition is None or self._damage.node_id not in partition.replicas:
@@ -80,11 +84,12 @@ class Operator:
             self._machine.disk.restore_written(self._damage.path)
 
     def _is_reported(self, replica: Replica) -> bool:
-        """Returns whether the controller has stopped relying on the replica, and another one leads."""
-        partition = self._registration(replica)
-        if partition is None:
-            return True
-        return partition.leader != NO_NODE and self._damage.node_id not in (*partition.isr, *partition.elr)
+        """Returns whether the metadata lists the replica as offline, and another one leads."""
+        image, partition, node_id = newest_image(self._world), self._registration(replica), self._damage.node_id
+        if image is None or partition is None or node_id not in partition.replicas:
+            return False  # The broker is about to delete the replica.
+        is_listed = not image.brokers[node_id].has_online(partition.directory(node_id))
+        return is_listed and partition.leader not in (NO_NODE, node_id)
 
     def _registration(self, replica: Replica) -> PartitionRegistration | None:
         image = newest_image(self._world)
@@ -93,7 +98,7 @@ class Operator:
     def _begin_repair(self, node: BrokerNode, offline: list[Replica]) -> None:
         machine = self._machine
         logs = [node.components.logs.get(replica.key) for replica in offline]
-        directories = [log.directory for log in logs if log is not None]
+        directories = [log.directory for log in logs if log is not None and self._removes_directories]
         process = machine.process
         machine.stop()
         stop_count = machine.stop_count
@@ -103,7 +108,9 @@ class Operator:
                 self._world.heap.after(POLL_INTERVAL_MS * US_PER_MS, finish_when_stopped)
                 return
             if machine.process is None:  # Otherwise the end of another fault has started the node, and the operator tries again.
-                self._world.trace.line(machine.name, f"is repaired: the operator removes {', '.join(directories) or 'nothing'}")
+                self._world.trace.line(
+                    machine.name, f"is repaired: the operator removes {', '.join(directories) or 'nothing'} and restarts it"
+                )
                 for directory in directories:
                     machine.disk.remove_externally(directory)
                 machine.start_unless_stopped_since(stop_count)

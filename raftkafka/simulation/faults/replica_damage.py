@@ -1,5 +1,7 @@
 """The fault `damage-replica`, which removes, shortens or corrupts one file of a replica, or removes its directory.
 
+The replica is one of a partition, or the node's replica of the metadata log.
+
 The amount seeds every choice: the state of the node, the replica, the file and the operation (`file_damage.py`). `repair.py` then watches
 the replica until it has recovered.
 
@@ -15,10 +17,14 @@ import enum
 import random
 from collections.abc import Sequence
 
+import attrs
+
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.texts import phrase
 from raftkafka.faults.kinds import DISK_HARMING_KINDS
+from raftkafka.raft.checkpoint import CHECKPOINT_FILE, checkpoint_path
+from raftkafka.simulation.cluster import METADATA_DIR
 from raftkafka.simulation.cluster_queries import machine_of, node_id_of
 from raftkafka.simulation.damage import Damage, Replica
 from raftkafka.simulation.disk import SimDisk
@@ -28,10 +34,13 @@ from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.world import World
 from raftkafka.storage.checkpoints import PARTITION_METADATA_FILE, decode_partition_metadata
+from raftkafka.storage.directories.meta_properties import META_PROPERTIES_FILE
 from raftkafka.storage.segment import LOG_SUFFIX
 
-IDENTITY_FILE = "meta.properties"
-"""A node without it is a new node, which is what `lose-disk` simulates."""
+OTHER_NODE_FILES = (META_PROPERTIES_FILE, CHECKPOINT_FILE)
+"""A node without the first is a new node, which is what `lose-disk` simulates. The second belongs to the metadata log."""
+METADATA_SHARE = 0.2
+"""The share of the faults that damage the node's replica of the metadata log."""
 EMPTY_LOG_WEIGHT = 0.1
 """How likely a replica without records is chosen, relative to one with records."""
 
@@ -51,6 +60,15 @@ class Target(enum.Enum):
     ANY_FILE = 3
     DIRECTORY = 2
     NODE_FILE = 1
+
+
+@attrs.frozen(kw_only=True)
+class _Victim:
+    """The path to damage, and the partition replicas that depend on it."""
+
+    path: str
+    is_directory: bool
+    replicas: tuple[Replica, ...]
 
 
 @ACTIONS.register("damage-replica")
@@ -80,8 +98,8 @@ def damage_replica(world: World, fault: Fault) -> Undo:
 
 
 def endangers_intact_replicas(world: World, fault: Fault) -> bool:
-    """Returns whether a fault could destroy the records that a damaged replica on another node has yet to fetch again."""
-    return fault.kind in DISK_HARMING_KINDS and _is_peer_damaged(world, fault.node)
+    """Returns whether a fault could destroy what a damaged replica needs: the records on another node, or its `quorum-checkpoint`."""
+    return fault.kind in DISK_HARMING_KINDS and (_is_peer_damaged(world, fault.node) or bool(world.damage.damaged_voters()))
 
 
 def _is_peer_damaged(world: World, name: str) -> bool:
@@ -94,26 +112,51 @@ def _damage(world: World, fault: Fault, rng: random.Random) -> None:
     if is_peer_harmed or _is_peer_damaged(world, fault.node) or machine.disk.failing:
         world.trace.line(fault.node, phrase("events.skips-during-damage", kind=fault.kind))
         return
-    replicas = _replicas_on(machine.disk)
-    expendable = [replica for replica in replicas if _is_expendable(world, machine, replica)]
-    if not expendable:
+    if world.draining is not None:
+        world.trace.line(fault.node, phrase("events.skips-last-intact-replica", kind=fault.kind))
+        return
+    prefers_metadata = rng.random() < METADATA_SHARE
+    if prefers_metadata and _is_metadata_expendable(world, machine):
+        victim: _Victim | None = _choose_in_metadata(machine.disk, rng)
+    else:
+        victim = _choose_in_partitions(world, machine, rng)
+    if victim is None:
         world.trace.line(fault.node, phrase("events.skips-last-intact-replica", kind=fault.kind))
         return
 
+    operation = remove if victim.is_directory else damage_file
+    world.trace.line(fault.node, f"is damaged while {_state_of(machine)}: {operation(machine.disk, victim.path, rng)}")
+    if machine.process is not None:
+        machine.process.has_damaged_files = True
+    damage = Damage(node_id=node_id_of(fault.node), path=victim.path, replicas=victim.replicas, at_us=world.now_us, process=machine.process)
+    world.damage.add(fault.node, damage)
+    Operator(world, damage).watch()
+
+
+def _is_metadata_expendable(world: World, machine: Machine) -> bool:
+    """Returns whether the node's Raft files are undamaged so far, and the quorum survives their loss."""
+    is_any_disk_harmed = any(kind in DISK_HARMING_KINDS for kind, _ in world.active_faults)
+    if is_any_disk_harmed or world.damage.damaged_voters():
+        return False
+    return world.damage.quorum_survives(node_id_of(machine.name))
+
+
+def _choose_in_metadata(disk: SimDisk, rng: random.Random) -> _Victim:
+    path = rng.choice([METADATA_DIR, checkpoint_path(METADATA_DIR), *disk.files_in(METADATA_DIR)])
+    return _Victim(path=path, is_directory=path == METADATA_DIR, replicas=())
+
+
+def _choose_in_partitions(world: World, machine: Machine, rng: random.Random) -> _Victim | None:
+    replicas = _replicas_on(machine.disk)
+    expendable = [replica for replica in replicas if _is_expendable(world, machine, replica)]
+    if not expendable:
+        return None
     weights = [1 if _segments_of(machine.disk, replica) else EMPTY_LOG_WEIGHT for replica in expendable]
     (replica,) = rng.choices(expendable, weights)
     paths_by_target = _paths_by_target(machine.disk, replica, with_node_files=expendable == replicas)
     (target,) = rng.choices(list(paths_by_target), [target.value for target in paths_by_target])
-    path = rng.choice(paths_by_target[target])
-    description = remove(machine.disk, path, rng) if target is Target.DIRECTORY else damage_file(machine.disk, path, rng)
-    world.trace.line(fault.node, f"is damaged while {_state_of(machine)}: {description}")
-
-    concerned = replicas if target is Target.NODE_FILE else [replica]
-    damage = Damage(node_id=node_id_of(fault.node), path=path, replicas=tuple(concerned), at_us=world.now_us, process=machine.process)
-    if machine.process is not None:
-        machine.process.has_damaged_files = True
-    world.damage.add(fault.node, damage)
-    Operator(world, damage).watch()
+    concerned = tuple(replicas) if target is Target.NODE_FILE else (replica,)
+    return _Victim(path=rng.choice(paths_by_target[target]), is_directory=target is Target.DIRECTORY, replicas=concerned)
 
 
 def _is_expendable(world: World, machine: Machine, replica: Replica) -> bool:
@@ -129,7 +172,7 @@ def _paths_by_target(disk: SimDisk, replica: Replica, *, with_node_files: bool) 
         Target.SEGMENT: _segments_of(disk, replica),
         Target.ANY_FILE: [path for path in disk.files_in(replica.directory) if can_damage(disk, path)],
         Target.DIRECTORY: [replica.directory],
-        Target.NODE_FILE: [path for path in disk.files_in(log_directory) if with_node_files and not path.endswith(IDENTITY_FILE)],
+        Target.NODE_FILE: [path for path in disk.files_in(log_directory) if with_node_files and not path.endswith(OTHER_NODE_FILES)],
     }
     return {target: found for target, found in paths.items() if found}
 

@@ -247,6 +247,8 @@ class RaftMemory:
     written_epochs: dict[Disk, dict[int, int]] = attrs.field(factory=dict)
     """The epoch of each entry that was last seen in each disk's log, whether durable or not."""
     durable_votes: dict[Disk, tuple[int, NodeId | None]] = attrs.field(factory=dict)
+    damaged: dict[NodeId, None] = attrs.field(factory=dict)
+    """The nodes whose Raft files a fault has damaged, until they have recovered."""
     transfers: dict[int, NodeId] = attrs.field(factory=dict)
     """The target of each leadership transfer, by the epoch of the leader that started it."""
 

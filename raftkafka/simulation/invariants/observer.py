@@ -36,6 +36,9 @@ from raftkafka.simulation.machine import Machine, SimProcess
 from raftkafka.simulation.workload.clients import Clients
 from raftkafka.simulation.world import World
 
+MIN_VOTERS = 3
+"""A smaller quorum elects no leader while one voter is rejoining."""
+
 
 @attrs.define(eq=False, kw_only=True)
 class _CheckedProcess:
@@ -71,6 +74,7 @@ class Invariants:
         self._world = world
         world.machine_checks.append(self.check)
         world.damage.has_intact_peer = self._has_intact_peer
+        world.damage.quorum_survives = self._quorum_survives_damage
         world.damage.on_change = self._damage_changed
 
     def listen(self, clients: Clients) -> None:
@@ -129,6 +133,7 @@ class Invariants:
             if key in damaged and partition.damaged_node is None:
                 partition.losses += 1
             partition.damaged_node = damaged.get(key)
+        self.memory.raft.damaged = dict.fromkeys(self._world.damage.damaged_voters())
         for node_id in damaged.values():
             self.memory.ever_damaged[node_id] = None
             self.memory.processes[node_id].has_damage = True
@@ -143,10 +148,18 @@ class Invariants:
 
     def _is_intact(self, key: PartitionKey, node_id: NodeId) -> bool:
         """Returns whether an ISR or ELR member has lost nothing that the controller has yet to learn of."""
+        return self._is_settled(node_id) and key not in self.memory.processes[node_id].incomplete_partitions
+
+    def _is_settled(self, node_id: NodeId) -> bool:
+        """Returns whether the node's latest process has registered, and its disk has lost nothing since that process started."""
         machine = self._world.machines[machine_of(node_id)]
-        if not self.memory.is_registered(node_id) or machine.loss_count != self._losses_at_start[machine.name]:
-            return False
-        return key not in self.memory.processes[node_id].incomplete_partitions
+        return self.memory.is_registered(node_id) and machine.loss_count == self._losses_at_start[machine.name]
+
+    def _quorum_survives_damage(self, node_id: NodeId) -> bool:
+        """Returns whether the other voters are a majority, and the node's `quorum-checkpoint` is current, so that it notices damage."""
+        raft = self.memory.raft
+        has_lost_voter = any(directory not in (None, raft.directories.get(voter)) for voter, directory in raft.voters)
+        return len(raft.voters) >= MIN_VOTERS and not has_lost_voter and self._is_settled(node_id)
 
     def _begin(self, machine: Machine, process: SimProcess, node: BrokerNode) -> _CheckedProcess:
         """Creates the checkers for a newly started process."""

@@ -134,6 +134,18 @@ def durable_log_survives(view: RaftView, log: RaftLog, durable: tuple[int, int])
     return Breach(phrase("violations.durable-log-lost", who=view.node_id), f"durable up to {end_offset}, to epoch {epoch}", str(view))
 
 
+@invariant("Q7b", "files-survive-crashes")
+def files_survive_crashes(view: RaftView, *, is_rejoining: bool, was_damaged: bool) -> Breach | None:
+    """A restarted node finds its Raft files intact, unless a fault has damaged them.
+
+    Hazard: a power failure makes a majority of the voters rejoin, and no leader can be elected again.
+    Source: the Raft paper, figure 2 (persistent state).
+    """
+    if was_damaged or not is_rejoining:
+        return None
+    return Breach(phrase("violations.raft-files-damaged", who=view.node_id), "no damage by a fault", str(view))
+
+
 @invariant("Q8", "committed-never-changes")
 def committed_never_changes(view: RaftView, entries: Sequence[Entry], memory: RaftMemory) -> Breach | None:
     """All nodes commit the same entry at each offset.

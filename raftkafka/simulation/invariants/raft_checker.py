@@ -37,6 +37,7 @@ class RaftChecker:
         self._steps = -1
         self._awake_since_ms = self._seen_ms = 0
         self._check_quorum_ms = 0
+        self._was_rejoining = False
 
     def check(self, now_ms: int) -> None:
         """Checks the node after it has processed an event."""
@@ -72,6 +73,7 @@ class RaftChecker:
         if view != before:
             self._view = view
             self._changed(before, view, now_ms)
+        self._was_rejoining = state.is_rejoining
         if type(role) is Leader:
             self._leads(role, view, now_ms)
         elif type(role) is Candidate:
@@ -92,8 +94,9 @@ class RaftChecker:
         if before is None:
             self._check_restart(view, log)
         memory.views[node_id] = view
-        memory.durable_votes[view.disk] = view.durable_vote
-        self._note_durable(view, log)
+        if not self._state.is_rejoining:  # Until it has rejoined, a node counts with what it had promised, like a lost disk.
+            memory.durable_votes[view.disk] = view.durable_vote
+            self._note_durable(view, log)
         raft.election_safety(view, memory)
         self._check_log(view, log)
         snapshot = self._state.snapshot
@@ -114,19 +117,24 @@ class RaftChecker:
                 self._note_successor(before.role, before.epoch)
         if before is not None:
             voters.changes_wait_for_commit(before, view)
-            if (view.epoch, view.voted_for) != (before.epoch, before.voted_for):
+            is_nominal_vote = self._was_rejoining and not self._state.is_rejoining  # It is for a leader that is elected already.
+            if (view.epoch, view.voted_for) != (before.epoch, before.voted_for) and not is_nominal_vote:
                 raft.vote_for_the_up_to_date(view, memory)
             raft.epoch_monotonic((before.epoch, before.voted_for), view)
             raft.high_watermark_monotonic(before, view)
             raft.leader_appends_only(before, view)
             raft.pre_vote(before, view, memory)
-            raft.no_votes_while_a_leader_lives(before, view, now_ms, self._state.config.election_timeout_min_ms, memory)
+            if not is_nominal_vote:
+                raft.no_votes_while_a_leader_lives(before, view, now_ms, self._state.config.election_timeout_min_ms, memory)
         if view.matches:
             raft.match_offsets_are_durable(view, memory)
 
     def _check_restart(self, view: RaftView, log: RaftLog) -> None:
         memory = self._memory
         memory.directories[view.node_id] = view.directory_id
+        raft.files_survive_crashes(view, is_rejoining=self._state.is_rejoining, was_damaged=view.node_id in memory.damaged)
+        if self._state.is_rejoining:
+            return
         durable = memory.durable.get(view.disk)
         if durable is not None and not self._was_truncated(view, log):
             raft.durable_log_survives(view, log, durable)

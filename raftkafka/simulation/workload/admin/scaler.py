@@ -113,6 +113,8 @@ class Scaler:
         voters = [each.replica_id for each in (await self._quorum()).current_voters]
         if node_id in voters and len(voters) <= MIN_VOTERS:
             return  # another voter must be added before this one can be removed
+        if self._world.damage.unrepaired:
+            return  # a damaged replica may need this node's records or its vote
         self._world.draining = name
         may_die = can_lose_records(self._world, name) and can_lose_disk(self._world, name)
         has_died = may_die and self._client.rng.random() < self._death_share

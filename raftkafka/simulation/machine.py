@@ -94,8 +94,8 @@ class Machine:
         """The factor by which this machine multiplies the estimated CPU time of its node."""
         self.fsync_us = 0
         """How long every single fsync takes, in addition to the time that `disk_behaviour` gives a whole `Persist`."""
-        self.may_fail = False
-        """Whether a disk fault is active, so that the process may exit without that being a violation."""
+        self.failing_disk_faults = 0
+        """The number of active faults that make disk operations fail."""
         self.in_service = True
         """Whether the machine belongs to the cluster. A machine that is out of service is never started."""
         self.stop_count = 0
@@ -187,6 +187,11 @@ class Machine:
         self._trace(phrase("events.empty-disk"))
         self.disk.erase()
         self.record_data_loss()
+
+    @property
+    def may_fail(self) -> bool:
+        """Whether a disk fault is active, so that the process may exit without that being a violation."""
+        return self.failing_disk_faults > 0
 
     def heal_disk(self) -> None:
         """Restores normal disk latency and ends fsync failures."""

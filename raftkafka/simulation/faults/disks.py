@@ -53,13 +53,13 @@ def fail_sync(world: World, fault: Fault) -> Undo:
     if _must_skip(world, fault):
         return skipped
     machine = world.machines[fault.node]
-    machine.may_fail = True
+    machine.failing_disk_faults += 1
     machine.disk_behaviour.fail_persist = lambda persist: DiskError("a file", "input/output error")
 
     def undo() -> None:
         machine.power_off()
         machine.heal_disk()
-        machine.may_fail = False
+        machine.failing_disk_faults -= 1
         machine.start()
 
     return undo
@@ -73,7 +73,7 @@ def disk_full(world: World, fault: Fault) -> Undo:
     restarted.
     """
     machine = world.machines[fault.node]
-    machine.may_fail = True
+    machine.failing_disk_faults += 1
     machine.disk.capacity_bytes = fault.amount
     is_full = True
 
@@ -90,7 +90,7 @@ def disk_full(world: World, fault: Fault) -> Undo:
         is_full = False
         machine.kill()
         machine.disk.capacity_bytes = None
-        machine.may_fail = False
+        machine.failing_disk_faults -= 1
         machine.start()
 
     return undo

@@ -71,6 +71,9 @@ class LedPartition:
     ) -> None:
         self.key = key
         self.leader_epoch = leader_epoch
+        """The latest leader epoch in which this broker has served the share-partition."""
+        self._load_epoch = leader_epoch
+        """The leader epoch of all requests to the share coordinator, which accepts a write only in the epoch of the last read."""
         self.is_ready = False
         """Whether the state is loaded, so that records can be delivered."""
         self.is_closed = False
@@ -135,7 +138,7 @@ class LedPartition:
         """Requests the durable state from the share coordinator."""
         if self._load_started_ms is None:
             self._load_started_ms = instant.now_ms
-        self._send(StateApi.READ, ShareStateRequest(leader_epoch=self.leader_epoch), self._read)
+        self._send(StateApi.READ, ShareStateRequest(leader_epoch=self._load_epoch), self._read)
 
     def _read(self, result: ShareStateResult, instant: Instant) -> None:
         if result.error_code is not ErrorCode.NONE:
@@ -230,7 +233,7 @@ class LedPartition:
         start_offset, batches = records.durable()
         state_request = ShareStateRequest(
             state_epoch=self._state_epoch,
-            leader_epoch=self.leader_epoch,
+            leader_epoch=self._load_epoch,
             start_offset=start_offset,
             delivery_complete_count=complete_count(batches),
             state_batches=batches,

@@ -34,6 +34,7 @@ class World:
         self.topics = {KEY.topic_id}
         self.responses: list[Any] = []
         self.state_requests: deque[Any] = deque()
+        self.sent_leader_epochs: list[tuple[StateApi, int]] = []
         self._start_offset = start_offset
         one, two = (bytearray(build_batch([Record(0, 0, None, b"v")])) for _ in range(2))
         two[:8] = (1).to_bytes(8, "big")
@@ -58,6 +59,7 @@ class World:
         return Instant(self.now_ms, self.now_ms)
 
     def send_state_requests(self, api: StateApi, group_id: str, state_requests: ShareStateRequests, on_results: ResultsCallback) -> None:
+        self.sent_leader_epochs.append((api, state_requests[KEY].leader_epoch))
         self.state_requests.append(partial(on_results, {KEY: ShareStateResult(state_epoch=1, start_offset=self._start_offset)}))
 
     def pass_time(self, milliseconds: int) -> None:
@@ -272,3 +274,15 @@ def test_a_lock_is_not_renewed_if_another_broker_may_have_led_since(leader_epoch
     renewal = AcknowledgementBatch(first_offset=0, last_offset=0, acknowledge_types=[RENEW])
     world.fetch(renewal, is_renew_ack=True, max_records=0, min_bytes=0, max_bytes=0, max_wait_ms=0)
     assert world.responses[-1].responses[0].partitions[0].acknowledge_error_code == error
+
+
+def test_reelected_leader_writes_with_the_leader_epoch_that_it_read_with() -> None:
+    """A reassignment bumps the epoch. The share coordinator would reject the new one, and the members would lose their locks."""
+    world = World()
+    world.fetch()
+    world.coordinator_responds()
+    world.log.readable.return_value = ReadableRange(leader_epoch=1, start_offset=0, end_offset=2, log_end_offset=2)
+    world.fetch()
+    world.fetch(AcknowledgementBatch(first_offset=0, last_offset=0, acknowledge_types=[ACCEPT]))
+    assert world.acquired == [(0, 0), (1, 0)]
+    assert world.sent_leader_epochs == [(StateApi.READ, 0), (StateApi.WRITE, 0)]

@@ -159,3 +159,23 @@ def test_plan_changes_configs_of_a_running_cluster() -> None:
     assert 4321 in timeouts
     assert replica_counts == {3, 2}
     assert result.history.options["acks"] == "1"
+
+
+@pytest.mark.slow
+def test_flip_bit_spares_a_deleted_log() -> None:
+    """No recovery reads such a log, so the node could not report the loss that the checkers would expect."""
+    deleted = "data/old-0.AAAAAAAAAAAAAAAAAAAAAA-delete"
+
+    def leave_deleted_log(world: World) -> None:
+        disk = world.machines["n2"].disk
+        if world.start_us and not disk.exists(deleted):
+            disk.make_dir(deleted)
+            for base_offset in range(100):
+                disk.open(f"{deleted}/{base_offset:020}.log", create=True).append([bytes(100)])
+
+    lines: list[str] = []
+    plan = FaultPlan.parse("300 ms +100 flip-bit n2 5")
+    result = run_seed(3, profile=attrs.evolve(SHORT, duration_ms=500), plan=plan, observers=(leave_deleted_log,), sink=lines.append)
+    (flip,) = [line for line in lines if "flips at" in line]
+    assert deleted not in flip
+    assert result.violations == ()

@@ -18,6 +18,7 @@ from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
 from raftkafka.simulation.machine import RESTART_AFTER_MS
 from raftkafka.simulation.world import World
+from raftkafka.storage.lifecycle.removal import DELETE_SUFFIX, STRAY_SUFFIX
 from raftkafka.storage.record_batch import CRC_START, batches
 from raftkafka.storage.recovery import checkpoint as recovery_checkpoint
 from raftkafka.storage.segment import LOG_SUFFIX
@@ -168,7 +169,8 @@ def flip_bit(world: World, fault: Fault) -> Undo:
     machine = world.machines[fault.node]
     machine.kill()
     rng = random.Random(fault.amount)
-    paths = [f"{LOG_DIR}/{name}" for name in machine.disk.list_dir(LOG_DIR) if name not in KEPT_BY_WIPE]
+    names = [name for name in machine.disk.list_dir(LOG_DIR) if name not in KEPT_BY_WIPE]
+    paths = [f"{LOG_DIR}/{name}" for name in names if not name.endswith((DELETE_SUFFIX, STRAY_SUFFIX))]  # Nothing reads those logs again.
     logs = [f"{path}/{file}" for path in paths for file in machine.disk.list_dir(path) if file.endswith(LOG_SUFFIX)]
     candidates = [(path, start, end) for path in logs for start, end in [_scanned_range(machine.disk, path)] if start < end]
     if candidates:

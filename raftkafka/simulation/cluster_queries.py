@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from raftkafka.base.ids import NodeId
 from raftkafka.broker.node import BrokerNode
@@ -128,6 +128,14 @@ def lost_voters(world: World) -> list[str]:
             if not machine.in_service or not voter.matches_directory(_directory_of(machine)):
                 found[machine.name] = None
     return list(found)
+
+
+def can_form_quorum(world: World, names: Collection[str]) -> bool:
+    """Returns whether these machines hold a majority of every voter set that a running node knows. A voter with lost state cannot vote."""
+    damaged = map(machine_of, world.damage.damaged_voters())
+    able = set(names).difference(lost_voters(world), damaged)
+    voter_sets = [node.components.raft.state.voters for _, node in running_nodes(world)]
+    return all(len(able.intersection(map(machine_of, voters))) > len(voters) // 2 for voters in voter_sets if voters)
 
 
 def pending_voters(world: World) -> list[str]:

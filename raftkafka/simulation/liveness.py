@@ -24,6 +24,7 @@ from raftkafka.controller.topics.reassignment import is_reassigning
 from raftkafka.faults.kinds import DATA_LOSS_KINDS
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
 from raftkafka.simulation.cluster_queries import (
+    can_form_quorum,
     controller_of,
     lost_voters,
     machine_of,
@@ -127,17 +128,18 @@ class Liveness:
         image = newest_image(self.world)
         majorities = list(itertools.combinations(self.nodes, len(self.nodes) // 2 + 1))
         self.rng.shuffle(majorities)
-        return next((core for core in majorities if image is not None and self._suffices(core, image)), None)
+        quorums = [core for core in majorities if can_form_quorum(self.world, core)]
+        return next((core for core in quorums if image is not None and self._suffices(core, image)), None)
 
     def _suffices(self, core: tuple[str, ...], image: MetadataImage) -> bool:
         partitions = [partition for _, partition in partitions_of(image)]
-        return all(self._suffices_for(core, partition) for partition in (*partitions, *self._after_leadership_faults(image)))
+        return all(self._suffices_for(core, partition) for partition in (*partitions, *self._after_reassignments(image)))
 
-    def _after_leadership_faults(self, image: MetadataImage) -> list[PartitionRegistration]:
-        """Returns the partitions that leadership faults have moved, with the replicas that they are about to have."""
+    def _after_reassignments(self, image: MetadataImage) -> list[PartitionRegistration]:
+        """Returns the partitions that a fault or the reassigner has moved, with the replicas that they are about to have."""
         moves = self.world.partition_moves
         found = []
-        for name in moves.requested:
+        for name in {*moves.requested, *moves.named_by_reassigner}:
             topic = image.topics.by_name.get(name.topic)
             if topic is not None and (partition := topic.partitions.get(name.partition)) is not None:
                 found.append(attrs.evolve(partition, replicas=moves.claimed.get(name, partition.staying_replicas)))

@@ -8,6 +8,7 @@ import attrs
 import pytest
 
 from raftkafka.faults.kinds import DATA_LOSS_KINDS
+from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import Profile, ProfileError, load_profile, profile_from, profile_names
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.settings_paths import changed_settings, with_settings
@@ -113,3 +114,14 @@ def test_mixed_profile_runs_every_kind_of_client() -> None:
 def test_members_stop_crashing_after_faults_end() -> None:
     profile = with_settings(load_profile("consumer-groups"), {"workload.crash_share": 0.9, "duration_ms": 1_000})
     assert run_seed(1, profile=profile).violations == ()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_core_does_not_count_on_a_voter_that_has_lost_its_disk(seed: int) -> None:
+    auto_join = {"controller.quorum.auto.join.enable": "true"}
+    profile = Profile(duration_ms=500, core_share=1.0, dynamic_quorum=True, liveness_ms=15_000, properties=auto_join)
+    lines: list[str] = []
+    result = run_seed(seed, profile=profile, plan=FaultPlan.parse("400 ms +500 lose-disk n1"), sink=lines.append)
+    assert result.violations == ()
+    assert any("heals the core n2, n3" in line for line in lines)

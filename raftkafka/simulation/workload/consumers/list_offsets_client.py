@@ -9,7 +9,7 @@ Sources: KIP-79 (lookup by timestamp), KIP-734 (max timestamp), KIP-405 (local a
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from raftkafka.base.errors import RETRIABLE, ErrorCode
@@ -30,6 +30,8 @@ NOT_FOUND = (-1, -1)
 FINAL_LOOKUP_COUNT = 3
 
 Log = Sequence[tuple[int, int]]
+Times = Sequence[tuple[int, int]]
+"""The (timestamp, offset) pairs of a partition's records, in offset order."""
 
 
 class ListOffsetsClient:
@@ -65,25 +67,27 @@ class ListOffsetsClient:
                 continue
             latest = max(known)
             found = await self._request_until_success(topic_partition, MAX_TIMESTAMP)
-            found_timestamp, found_offset = found
-            first_offset, _ = log[0]
-            # Apache Kafka too looks at whole segments here, including their records below the log start offset.
-            is_deleted_record = 0 <= found_offset < first_offset and found_timestamp >= latest
-            if not is_deleted_record and (found_timestamp != latest or found not in times):
+            if not any(_is_max_timestamp(found, remaining) for remaining in self._possible_remainders(topic_partition, times)):
                 self._problem(f"{partition_name(topic_partition)}: the max timestamp is {latest}, but ListOffsets returned {found}")
             for time in [latest, latest + 1, *(rng.choice(known) + rng.randrange(2) for _ in range(FINAL_LOOKUP_COUNT))]:
-                right = next((each for each in times if each[0] >= time), NOT_FOUND)
                 found = await self._request_until_success(topic_partition, time)
-                if found != right:
+                if all(found != _first_at(time, remaining) for remaining in self._possible_remainders(topic_partition, times)):
                     self._problem(
                         phrase(
                             "violations.wrong-offset-for-time",
                             topic_partition=partition_name(topic_partition),
                             time=time,
-                            right=right,
+                            right=_first_at(time, times),
                             found=found,
                         )
                     )
+
+    def _possible_remainders(self, topic_partition: TopicAndPartition, times: Times) -> Iterator[Times]:
+        """Yields each suffix of the records that the leader may have now, because retention goes on after the final read."""
+        deleted_before = self._recording.deleted.get(topic_partition, 0)
+        deletable_count = sum(offset < deleted_before for _, offset in times)
+        for deleted_count in range(deletable_count + 1):
+            yield times[deleted_count:]
 
     async def _request_until_success(self, topic_partition: TopicAndPartition, timestamp: int) -> tuple[int, int]:
         while True:
@@ -121,3 +125,20 @@ class ListOffsetsClient:
 
     def _problem(self, text: str) -> None:
         self._recording.problem(joined(": ", [self._client.name, text]))
+
+
+def _first_at(time: int, times: Times) -> tuple[int, int]:
+    """Returns the first record whose timestamp is at least `time`."""
+    return next((each for each in times if each[0] >= time), NOT_FOUND)
+
+
+def _is_max_timestamp(found: tuple[int, int], times: Times) -> bool:
+    """Returns whether `found` is a correct response to a max timestamp lookup in these records."""
+    if not times:
+        return found == NOT_FOUND
+    found_timestamp, found_offset = found
+    _, first_offset = times[0]
+    latest = max(time for time, _ in times)
+    # Apache Kafka too looks at whole segments here, including their records below the log start offset.
+    is_deleted_record = 0 <= found_offset < first_offset and found_timestamp >= latest
+    return is_deleted_record or (found_timestamp == latest and found in times)

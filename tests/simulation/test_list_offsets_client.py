@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from raftkafka.simulation.cluster import SimCluster
+from raftkafka.simulation.faults import FaultPlan
+from raftkafka.simulation.profiles import Profile
+from raftkafka.simulation.run import Run
 from raftkafka.simulation.workload.consumers.list_offsets_client import NOT_FOUND, ListOffsetsClient
 from raftkafka.simulation.workload.recording import Recording
 
@@ -20,7 +22,7 @@ def test_lookup_may_find_nothing_only_if_all_records_are_deleted(
 
     monkeypatch.setattr(ListOffsetsClient, "_request", find_nothing)
     monkeypatch.setattr(Recording, "timestamp_of", lambda self, value: 1_000 + value)
-    world = SimCluster(seed=1).world
+    world = Run(1, profile=Profile(node_count=1), plan=FaultPlan(), broken_rules=(), sink=None, detailed=False).world
     recording = Recording(world.heap, world.trace, {})
     recording.deletion_begins(PARTITION, deleted_before)
     client = ListOffsetsClient(client=world.add_client(), recording=recording, topic_partitions=[PARTITION], interval_ms=1)

@@ -1,0 +1,77 @@
+"""The `log-bounds` file on a real disk, and the log manager's reports of incomplete and corrupt logs."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from raftkafka.base.errors import ApiError
+from raftkafka.base.ids import LOST_DIRECTORY_ID, PartitionKey
+from raftkafka.server.disk import PosixDisk
+from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, LogBounds, LogState, RecordedLog, read_bounds
+from raftkafka.storage.log_manager import LogManager
+from raftkafka.storage.record_batch import HEADER_SIZE
+from tests.storage.compact_world import CompactWorld
+from tests.storage.log_world import KEY, LogWorld
+
+
+def filled() -> LogWorld:
+    world = LogWorld()
+    for number in range(30):
+        world.append(b"value-%d" % number)
+    return world
+
+
+def test_rows_stay_writable_after_the_file_has_grown(tmp_path: Path) -> None:
+    disk = PosixDisk(str(tmp_path))
+    file = BoundsFile(disk, BOUNDS_FILE, {}, lists_all_logs=False)
+    keys = [PartitionKey(KEY.topic_id, partition) for partition in range(5 * MIN_ROWS)]
+    rows = [file.put(key, RecordedLog(LogState.COMPLETE, LogBounds())) for key in keys]
+    for key, row in zip(keys, rows, strict=True):
+        row.words[row.end_offset_index] = 1_000 + key.partition
+    file.remove(keys[0])
+    recorded = read_bounds(disk, BOUNDS_FILE)
+    assert recorded is not None
+    assert {key: each.bounds.end_offset for key, each in recorded.logs.items()} == {key: 1_000 + key.partition for key in keys[1:]}
+
+
+@pytest.mark.parametrize("change", ["truncate", "restart", "delete records", "delete log"])
+def test_records_that_the_broker_removes_itself_are_not_missed(change: str) -> None:
+    world = filled()
+    if change == "truncate":
+        world.log.truncate_to(9)
+    elif change == "restart":
+        world.log.truncate_fully_and_start_at(100)
+    elif change == "delete records":
+        world.log.advance_log_start(20)
+        assert world.log.retention(2_000, 30) > 0
+        world.log.remove_retired()
+    else:
+        world.manager.delete(KEY, 0)
+        world.manager.create(KEY._replace(topic_id=bytes(16)), "events", world.config, 0)
+    world.disk.kill()
+    manager = LogManager(disk=world.disk, log_dirs=["data"])
+    manager.load(0)
+    assert not manager.lost
+
+
+def test_batch_from_before_the_restart_is_verified_when_it_is_read() -> None:
+    world = filled()
+    world.flush()
+    world.disk.flip_bit(world.log.segments[0].log_path, HEADER_SIZE + 8)
+    world.restart()
+    assert world.log.offline_reason is None
+    with pytest.raises(ApiError, match="wrong checksum"):
+        world.values()
+    assert world.manager.placement.assignment(KEY) == LOST_DIRECTORY_ID
+
+
+def test_corrupt_segment_that_the_cleaner_finds_is_reported() -> None:
+    world = CompactWorld()
+    for number in range(30):
+        world.append((b"key", b"value-%d" % number))
+    world.disk.flip_bit(world.log.segments[0].log_path, HEADER_SIZE + 8)
+    world.clean()
+    assert world.manager.placement.assignment(world.log.key) == LOST_DIRECTORY_ID
+    assert "log-offline" in [event.kind for event in world.observed]

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_NODE, NodeId
+from raftkafka.base.ids import LOST_DIRECTORY_ID, NO_NODE, DirectoryId, NodeId
 from raftkafka.metadata.control_messages import AssignedReplica, AssignReplicas, LogReport
 from raftkafka.protocol.messages.unregister_broker import UnregisterBrokerRequest
 from tests.controller.world import World
@@ -117,3 +117,12 @@ def test_corrupt_replica_leaves_the_isr_without_entering_the_elr() -> None:
     world.call(AssignReplicas(node_id=NodeId(1), broker_epoch=world.epoch(1), replicas=(replica,)))
     partition = world.partition("t")
     assert (partition.isr, partition.elr) == ((2, 3), ())
+
+
+def test_assignment_of_an_incomplete_log_changes_no_isr_after_the_broker_was_unfenced() -> None:
+    """The heartbeat has overtaken the assignment, and the replica has been elected since."""
+    world = after_unclean_restarts((1,))
+    report(world, 1, is_incomplete=True)
+    replica = AssignedReplica(topic_id=world.key("t").topic_id, partition=0, directory=DirectoryId(b"d" * 16), is_incomplete=True)
+    world.call(AssignReplicas(node_id=NodeId(1), broker_epoch=world.epoch(1), replicas=(replica,)))
+    assert (world.partition("t").leader, world.partition("t").isr) == (1, (1,))

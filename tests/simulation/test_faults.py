@@ -108,6 +108,7 @@ SCRIPTS = {
     "fsync": "1000 ms +500 fail-sync n3",
     "full": "1000 ms +500 disk-full n1 1000 bytes",
     "overlap": "900 ms +300 disk-full n3 20000 bytes\n1000 ms +1500 fail-sync n3",
+    "damage-on-full-disk": "900 ms +300 damage-derived-files n3 5\n1190 ms +300 disk-full n3 0 bytes",
     "restarts": "500 ms +1500 rolling-restart all 200 ms\n2500 ms +100 kill-all all",
     "stalls": "200 ms +900 stall n1 300 ms\n1200 ms +10 stall-all all 700 ms\n2000 ms +900 busy all 20 ms",
     "slow": "200 ms +900 slow-fsync all 100 ms\n1200 ms +900 slow-links all 100 ms",

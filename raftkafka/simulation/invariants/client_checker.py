@@ -44,6 +44,11 @@ class ClientChecker:
         if partition is not None:
             partition.deletable_end = max(partition.deletable_end, offset)
 
+    def is_batch_deleted(self, topic_partition: tuple[str, int], batch: bytes) -> bool:
+        """Returns whether an idempotent batch was committed, and retention or DeleteRecords may have deleted it since."""
+        partition = self.partition(f"{topic_partition[0]}-{topic_partition[1]}")
+        return partition is not None and partition.history.has_batch_before(batch, partition.deletable_end)
+
     def ends_known(self, topic_partition: tuple[str, int]) -> dict[int, int]:
         """Returns the highest end offset that each leader epoch has returned so far. A request sent now must not return less."""
         partition = self.partition(f"{topic_partition[0]}-{topic_partition[1]}")

@@ -35,6 +35,15 @@ class CommittedHistory:
         index = bisect_left(self._bases, base_offset)
         return self._batches[index] if index < len(self._bases) and self._bases[index] == base_offset else None
 
+    def has_batch_before(self, batch: bytes, end_offset: int) -> bool:
+        """Returns whether an idempotent batch with the same producer, epoch and sequence was committed entirely below `end_offset`."""
+        wanted = read_header(batch)
+        for header in map(read_header, self._batches):
+            is_same_producer = (header.producer_id, header.producer_epoch) == (wanted.producer_id, wanted.producer_epoch)
+            if is_same_producer and header.base_sequence == wanted.base_sequence:
+                return header.next_offset <= end_offset
+        return False
+
     def markers_since(self, offset: int) -> Iterator[tuple[BatchHeader, bool]]:
         """Yields the header of each transaction marker from this offset on, and whether it is a COMMIT marker."""
         for index in range(bisect_left(self._bases, offset), len(self._batches)):

@@ -87,6 +87,7 @@ class Invariants:
         recording.on_offset_commit = checker.check_commit_generation
         recording.ends_known = checker.ends_known
         recording.on_deletion = checker.record_deletion
+        recording.is_batch_deleted = checker.is_batch_deleted
         recording.on_commit_request = checker.on_commit_request
         recording.commits_known = checker.commits_known
         recording.on_offset_fetch = checker.check_fetched_offsets

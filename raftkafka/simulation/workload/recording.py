@@ -71,6 +71,8 @@ class Recording:
         """For each partition, the offset below which records may have been deleted by DeleteRecords or by retention."""
         self.on_deletion: Callable[[TopicAndPartition, int], None] | None = None
         """Called before a client sends a DeleteRecords request."""
+        self.is_batch_deleted: Callable[[TopicAndPartition, bytes], bool] = lambda topic_partition, batch: False
+        """Returns whether an idempotent batch was committed, and may have been deleted since."""
         self.newest_generation = -1
         """The newest generation of the group in which a member has received its assignment."""
         self.sent_bytes: dict[bytes, SentBytes] = {}

@@ -293,18 +293,22 @@ class PartitionQueue:
         self._client.heap.after(pause_ms * US_PER_MS, ready)
 
     def _give_up(self, batch: Batch, error: str, *, is_final: bool = False) -> None:
-        # A leader without state for a producer accepts any first sequence number, because retention may have deleted the earlier batches.
-        # So if the very first batch went to a deposed leader and the second to its successor, the first is correctly rejected. Apache Kafka
-        # does the same.
-        is_overtaken = batch.sequence == 0 <= self._last_acknowledged
         is_of_sequence = error in ("OUT_OF_ORDER_SEQUENCE_NUMBER", "UNKNOWN_PRODUCER_ID")
-        if is_final and batch.sequence >= 0 and is_of_sequence and not is_overtaken:
+        if is_final and batch.sequence >= 0 and is_of_sequence and not self._may_be_out_of_order(batch):
             who, key = self._client.name, partition_name(self._topic_partition)
             self._recording.problem(phrase("violations.next-sequence-rejected", who=who, key=key, sequence=batch.sequence, error=error))
         self._in_flight.remove(batch)
         if self._style.idempotent:
             self._on_broken()  # must come first: finishing a batch may send the next one, which must not leave a gap
         self._finish(batch, Delivery(error=error, definite=not batch.unsure))
+
+    def _may_be_out_of_order(self, batch: Batch) -> bool:
+        """Returns whether a leader may reject the sequence number of the first unacknowledged batch, as Apache Kafka would too."""
+        # A leader without state for a producer accepts any first sequence number, because retention may have deleted the earlier batches.
+        # So if the very first batch went to a deposed leader and the second to its successor, the first is correctly rejected.
+        is_overtaken = batch.sequence == 0 <= self._last_acknowledged
+        # A snapshot has only the producer's last batch. After a restart, the leader recognizes an earlier one only if it is in the log.
+        return is_overtaken or self._recording.is_batch_deleted(self._topic_partition, batch.payload)
 
     def _expire(self) -> None:
         """Fails the batches whose delivery timeout has passed while no leader is known."""

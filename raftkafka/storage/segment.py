@@ -176,14 +176,29 @@ class LogSegment:
 
     def find(self, offset: int) -> tuple[int, int]:
         """Returns the position and base offset of the batch that contains or follows `offset`, or the segment's end if there is none."""
-        for position, header in self._headers(self.offset_index.floor(offset)):
-            if header.base_offset + header.last_offset_delta >= offset:
-                return position, header.base_offset
-        return self.size_bytes, self.next_offset
+        position, header = self._look_up(offset)
+        return position, self.next_offset if header is None else header.base_offset
 
     def header_of(self, offset: int) -> BatchHeader | None:
         """Returns the header of the batch that contains or follows `offset`, or None if there is none."""
-        return next((header for _, header in self._headers(self.offset_index.floor(offset)) if header.last_offset >= offset), None)
+        return self._look_up(offset)[1]
+
+    def _look_up(self, offset: int) -> tuple[int, BatchHeader | None]:
+        """Returns the position and header of the batch that contains or follows `offset`, or the segment's size and None.
+
+        Raises `CorruptRecord` if the index or a batch length leads past that batch. Neither has a checksum, and a reader would silently
+        skip records.
+        """
+        indexed = end = self.offset_index.floor(offset)
+        for position, header in self._headers(indexed):
+            if 0 < indexed == position and header.base_offset > offset:
+                raise CorruptRecord(f"{self._offset_index.path}: the entry for offset {offset} leads to offset {header.base_offset}")
+            if header.base_offset + header.last_offset_delta >= offset:
+                return position, header
+            end = position + header.batch_length + LENGTH_OVERHEAD
+        if end != self.size_bytes or 0 < indexed == end:
+            raise CorruptRecord(f"{self.log_path}: the search for offset {offset} ends at position {end} of {self.size_bytes}")
+        return end, None
 
     def verify_batch(self, offset: int, *, may_have_gaps: bool) -> None:
         """Raises `CorruptRecord` unless the batch that a read at `offset` returns first is intact and has that offset."""

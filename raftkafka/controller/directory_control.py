@@ -132,7 +132,7 @@ class _Assignment:
         made_anew = replica.made_anew and partition.directory(broker.node_id) != NO_DIRECTORY_ID
         isr = tuple(member for member in partition.isr if member != broker.node_id)
         if replica.is_incomplete:
-            if not broker.fenced and broker.has_online(replica.directory):
+            if not broker.fenced and replica.directory != LOST_DIRECTORY_ID and broker.has_online(replica.directory):
                 return PartitionTarget()  # The heartbeat that unfenced the broker has reported this log, and it may have caught up since.
             return PartitionTarget(isr=isr, unclean_shutdown=(broker.node_id,), incomplete=broker.node_id)
         if broker.has_online(replica.directory) and not made_anew:

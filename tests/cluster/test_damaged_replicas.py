@@ -13,6 +13,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from raftkafka.cluster.status import status_of
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.storage.record_batch import HEADER_SIZE, batches
+from raftkafka.testing import Cluster, ClusterError
 from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster
 
@@ -94,3 +95,23 @@ def test_corrupt_leader_is_replaced_and_the_remedy_in_the_status_repairs_it(own_
     cluster.wait_healed()
     assert segment_of(cluster, damaged, "t").read_bytes() == segment_of(cluster, cluster.leader_of("t"), "t").read_bytes()
     assert "is offline on node" not in status_of(cluster.layout).text
+
+
+def test_wait_until_healthy_names_the_offline_log_of_an_only_replica_and_a_restart_salvages_it() -> None:
+    with Cluster(nodes=1) as cluster:
+        cluster.create_topic("t", partitions=1, config={"segment.bytes": "1048576"})
+        values = [b"%d" % number * 600_000 for number in range(3)]
+        for value in values:
+            cluster.produce("t", value)
+        middle = cluster.log_path(1).parent / "data" / "t-0" / f"{1:020}.log"
+        middle.write_bytes(bytes(HEADER_SIZE))
+        with pytest.raises(ClusterError):
+            cluster.read("t", timeout_s=3)
+        wait_until(lambda: "replicas-offline" in cluster.log_of(1), what="the controller's event")
+        with pytest.raises(ClusterError, match="Restart node 1, because the log of t-0 is offline"):
+            cluster.wait_until_healthy(timeout_s=1)
+
+        cluster.restart(1)
+        cluster.wait_until_healthy()
+        assert [(record.offset, record.value) for record in cluster.read("t")] == [(0, values[0]), (2, values[2])]
+        assert "log-salvaged topic=t" in cluster.log_of(1)

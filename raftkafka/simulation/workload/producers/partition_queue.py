@@ -104,6 +104,10 @@ class PartitionQueue:
         self._next_sequence = 0
         self._last_acknowledged = -1
         """The highest sequence of this incarnation that was acknowledged."""
+        self._last_acknowledged_offset = -1
+        """The base offset of the batch with that sequence."""
+        self._is_rewound = False
+        """Whether a leader has appended a batch of this incarnation after one with a higher sequence."""
         self._last_leader_id = -1
         self._closed = False
         self._woken: Promise[None] | None = None
@@ -125,8 +129,7 @@ class PartitionQueue:
     def restart(self, error: str) -> None:
         """Fails all sent but unacknowledged batches and resets the sequence to 0, for a new incarnation of the producer."""
         given_up, self._in_flight = self._in_flight, []
-        self._next_sequence = 0
-        self._last_acknowledged = -1
+        self._reset_sequence()
         for batch in given_up:
             self._finish(batch, Delivery(error=error, definite=not batch.unsure and batch.state is not BatchState.SENT))
 
@@ -142,8 +145,12 @@ class PartitionQueue:
             batch.state = BatchState.NEW
         self._new.extendleft(reversed(self._in_flight))
         self._in_flight = []
+        self._reset_sequence()
+
+    def _reset_sequence(self) -> None:
         self._next_sequence = 0
         self._last_acknowledged = -1
+        self._is_rewound = False
 
     async def run(self) -> None:
         """Sends batches until the queue is closed."""
@@ -254,7 +261,7 @@ class PartitionQueue:
         if code in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
             if self._recording.on_acknowledgement is not None:
                 self._recording.on_acknowledgement(self._topic_partition, leader.node_id, sent_us)
-            self._last_acknowledged = max(self._last_acknowledged, batch.sequence)
+            self._note_acknowledged(batch, outcome.base_offset)
             self._finish(batch, Delivery(base_offset=outcome.base_offset))
             return
         batch.unsure |= code not in REJECTED_BEFORE_APPEND
@@ -274,6 +281,12 @@ class PartitionQueue:
             self._retry_or_fail(batch, error_name(code))
         else:
             self._give_up(batch, error_name(code), is_final=True)
+
+    def _note_acknowledged(self, batch: Batch, base_offset: int) -> None:
+        if batch.sequence >= self._last_acknowledged:
+            self._last_acknowledged, self._last_acknowledged_offset = batch.sequence, base_offset
+        elif base_offset > self._last_acknowledged_offset:
+            self._is_rewound = True
 
     def _retry_or_fail(self, batch: Batch, error: str) -> None:
         """Schedules a retry after a backoff. Fails the batch if its delivery timeout has passed or a retry could create a duplicate."""
@@ -307,8 +320,12 @@ class PartitionQueue:
         # A leader without state for a producer accepts any first sequence number, because retention may have deleted the earlier batches.
         # So if the very first batch went to a deposed leader and the second to its successor, the first is correctly rejected.
         is_overtaken = batch.sequence == 0 <= self._last_acknowledged
+        # A leader that restarted its log as a follower appends a retry again, and then expects a batch that is already acknowledged.
+        # The history checker decides whether a log restart explains that duplicate.
+        if is_overtaken or self._is_rewound:
+            return True
         # A snapshot has only the producer's last batch. After a restart, the leader recognizes an earlier one only if it is in the log.
-        return is_overtaken or self._recording.is_batch_deleted(self._topic_partition, batch.payload)
+        return self._recording.is_batch_deleted(self._topic_partition, batch.payload)
 
     def _expire(self) -> None:
         """Fails the batches whose delivery timeout has passed while no leader is known."""

@@ -68,7 +68,7 @@ _NOT_READY = frozenset(
 
 
 def memory_under_churn(table: Table, plan: Plan, cluster: Nodes) -> None:
-    """Runs the plan's cycles, and adds the memory per broker at the start, early, in the middle and at the end."""
+    """Runs the plan's cycles, and adds the memory per broker at each of the `SAMPLED_TENTHS`."""
     done = 0
     for tenths in SAMPLED_TENTHS:
         cycles = plan.churn_cycles * tenths // 10
@@ -198,7 +198,7 @@ async def _consume_in_share_group(cycle: _Cycle) -> None:
     topic = share_fetch.FetchTopic(topic_id=cycle.topic_id, partitions=[share_fetch.FetchPartition(partition_index=0)])
     fetch = share_fetch.ShareFetchRequest(group_id=cycle.name, member_id=cycle.name, max_records=10, batch_size=10, topics=[topic])
     await _succeeded(lambda: cycle.client.send(fetch, cycle.leader_id))
-    close = attrs.evolve(fetch, share_session_epoch=_CLOSE_SESSION_EPOCH, topics=[])
+    close = share_fetch.ShareFetchRequest(group_id=cycle.name, member_id=cycle.name, share_session_epoch=_CLOSE_SESSION_EPOCH)
     await _succeeded(lambda: cycle.client.send(close, cycle.leader_id))
     await cycle.send_to_group(ShareGroupHeartbeatRequest(group_id=cycle.name, member_id=cycle.name, member_epoch=_LEAVE_EPOCH))
 

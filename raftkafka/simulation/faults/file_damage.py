@@ -17,7 +17,7 @@ from raftkafka.storage.segment import LOG_SUFFIX, TIME_INDEX_SUFFIX, TRANSACTION
 
 LENGTH_BYTES = range(8, 12)
 MAGIC_POSITION = 16
-CHECKED_HEADER_BYTES = (*LENGTH_BYTES, *range(MAGIC_POSITION, CRC_START))
+CHECKED_HEADER_BYTES: tuple[int, ...] = (*LENGTH_BYTES, *range(MAGIC_POSITION, CRC_START))
 """The length, the magic byte and the checksum. A broker that reads only headers believes every other field, as Apache Kafka does."""
 ZEROED_BYTES = (1, 8, 64, 512, 4096)
 HIGHEST_BIT = 7
@@ -91,7 +91,7 @@ def _position_in(batch: range, rng: random.Random) -> int:
     records = batch[HEADER_SIZE:]
     if records and rng.random() < 0.5:
         return rng.choice(records)
-    return batch.start + rng.choice(CHECKED_HEADER_BYTES)
+    return batch[rng.choice(CHECKED_HEADER_BYTES)]
 
 
 def _batches_of(disk: SimDisk, path: str) -> list[range]:

@@ -1,8 +1,8 @@
 """Checks a history for stale reads of committed offsets. Each partition's committed offset is treated as a register.
 
 A read must not return a value that was overwritten before the read started. The value of commit W is stale if another commit started after
-W completed, and itself completed before the read. A commit counts as complete once it has been read, even if its client received no
-response.
+W completed, and itself completed before the read. A commit without a response counts as complete once a read has returned its offset,
+unless another commit of the same offset explains that read.
 
 Hazard: the group reprocesses or skips records (invariants C2 and T11).
 """
@@ -46,12 +46,12 @@ def _stale(key: str, writes: list[_Write], reads: list[_Read]) -> Iterator[str]:
     for read in sorted(reads, key=lambda each: each.begin):
         candidates = [write for write in writes if write.offset == read.offset and write.begin < read.end]
         newest_complete = max((write.begin for write in writes if write.end < read.begin), default=-1)
-        if candidates and all(write.end < newest_complete for write in candidates):
+        possible = [write for write in candidates if write.end >= newest_complete]
+        if candidates and not possible:
             newer = max((write for write in writes if write.end < read.begin), key=lambda each: each.begin)
             yield phrase("violations.stale-offset-read", key=key, offset=read.offset, newer=newer.offset, end=read.end)
-        for write in candidates:
-            if write.begin == max(each.begin for each in candidates):
-                write.end = min(write.end, read.end)
+        if len(possible) == 1:
+            possible[0].end = min(possible[0].end, read.end)
 
 
 def _by_partition(operations: Iterable[Op]) -> tuple[dict[str, list[_Write]], dict[str, list[_Read]]]:

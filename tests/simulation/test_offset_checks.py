@@ -75,3 +75,16 @@ def test_concurrent_commits_may_take_effect_in_any_order() -> None:
     group.end(first, OpType.OK, {KEY: 5})
     group.read(3)
     assert group.stale() == []
+
+
+def test_read_that_an_earlier_commit_explains_does_not_complete_a_delayed_one() -> None:
+    group = _Group()
+    group.commit(1)
+    group.commit(1, OpType.INFO)
+    group.read(1)
+    group.commit(2)
+    group.read(1)
+    assert group.stale() == []
+    group.commit(3)
+    group.read(1)
+    assert len(group.stale()) == 1

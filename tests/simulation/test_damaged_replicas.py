@@ -60,11 +60,14 @@ def test_leader_is_damaged_while_it_runs_and_restarts_at_once(damage: str) -> No
 
 @pytest.mark.parametrize("damage", [*SHORT_LOGS, "disk emptied"])
 def test_damaged_replica_returns_last_when_a_kill_counts_as_unclean(damage: str) -> None:
-    cluster = DamagedCluster(properties=LIKE_KAFKA)
-    cluster.kill([2, 3, 1])
+    """The intact replica leaves the ELR when it registers, and the damaged one is the last known leader."""
+    cluster = DamagedCluster((1, 2), properties=LIKE_KAFKA)
+    cluster.kill([2])
+    cluster.wait(lambda: cluster.partition.isr == (1,))
+    cluster.kill([1])
     DAMAGES[damage](cluster.machine(1).disk)
-    cluster.start(2, 3)
-    cluster.wait(lambda: cluster.components(2).services.has_assumed_roles and cluster.components(3).services.has_assumed_roles)
+    cluster.start(2)
+    cluster.wait(lambda: cluster.components(2).services.has_assumed_roles)
     cluster.start(1)
     assert_recovers(cluster)
 

@@ -74,12 +74,18 @@ class Watched:
         self._log, self._memory = WrittenLog(), partition()
         self.decide(TransactionStatus.EMPTY)
 
-    def decide(self, status: TransactionStatus, *partitions: TopicPartition) -> None:
+    def decide(self, status: TransactionStatus, *partitions: TopicPartition, cluster_version: int = 2) -> None:
         """Appends and commits a record with this status to the transaction log."""
         transaction = Transaction(
-            producer_id=PRODUCER, producer_epoch=EPOCH, timeout_ms=1, update_ms=0, status=status, partitions=dict.fromkeys(partitions)
+            producer_id=PRODUCER,
+            previous_producer_id=PRODUCER,
+            producer_epoch=EPOCH,
+            timeout_ms=1,
+            update_ms=0,
+            status=status,
+            partitions=dict.fromkeys(partitions),
         )
-        for data, _ in encode_batches([transaction_record("writer", transaction, cluster_version=2)], wall_ms=0):
+        for data, _ in encode_batches([transaction_record("writer", transaction, cluster_version=cluster_version)], wall_ms=0):
             self._state_memory.true_high_watermark = self._states.write(data).next_offset
         view = replica(name="__transaction_state-0", high_watermark=0)
         coordinator: Any = StubCoordinator()
@@ -156,6 +162,16 @@ def test_t6c_repeated_marker_that_ends_an_undecided_transaction_is_detected(comm
     watched.append(data(sequence=1))
     with pytest.raises(Violation, match="T6c"):
         watched.append(repeated)
+
+
+def test_decision_repeated_after_a_downgrade_does_not_commit_the_next_transaction() -> None:
+    watched = Watched()
+    watched.intended.begin(PRODUCER, EPOCH).is_commit_requested = True
+    watched.decide(TransactionStatus.ONGOING, PLACE)
+    watched.decide(TransactionStatus.PREPARE_COMMIT, PLACE)
+    following = watched.intended.begin(PRODUCER, EPOCH)
+    watched.decide(TransactionStatus.PREPARE_COMMIT, PLACE, cluster_version=0)
+    assert not following.is_committed
 
 
 def test_repeated_decision_is_the_same_transaction() -> None:

@@ -134,7 +134,7 @@ class TransactionChecker:
             return
         self._newest[after.producer_id] = self._newest[after.previous_producer_id] = after
         self._track(after)
-        if after.status.is_prepared and after == before:
+        if after.status.is_prepared and _is_repeated(before, after):
             return  # a new coordinator has repeated the decision
         if after.status.is_prepared:
             self._decisions[after.producer_id] = Marker(after.producer_id, after.producer_epoch, after.status.commits)
@@ -249,3 +249,8 @@ class TransactionChecker:
         self._catch_up()
         if not self._lost and position > 0:
             transactions.offsets_count_with_their_transaction(partition_name(topic_partition), position, made_by)
+
+
+def _is_repeated(before: Transaction | None, after: Transaction) -> bool:
+    """Returns whether a record repeats the one before. It lacks the previous producer id if `transaction.version` was lowered to 0."""
+    return before is not None and before == attrs.evolve(after, previous_producer_id=before.previous_producer_id)

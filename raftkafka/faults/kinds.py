@@ -283,6 +283,10 @@ UNCLEAN_SHUTDOWN_KINDS = ("kill", "kill-mid-step", "kill-all", "kill-all-stagger
 """Faults that end a simulated process without a clean shutdown."""
 LEADER_MOVES = ("elect-leader", "flap-leader", "reassign")
 """Faults that move partition leaders with admin requests, while every node stays healthy."""
+RESTARTS = ("kill", "stop", "kill-all-staggered", "power-off")
+"""The plainest faults after which a simulated node returns as a new process."""
+ISOLATIONS = ("isolate", "isolate-in", "isolate-out", "isolate-leader", "isolate-controller", "pause")
+"""Faults after which a node returns with its old state, and may have been replaced as a leader without knowing it."""
 REFUSALS = ("refuse", "refuse-in", "refuse-out", "refuse-node")
 """Faults that refuse connections to a live process."""
 BASIC_KINDS = (

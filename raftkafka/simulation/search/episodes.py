@@ -15,7 +15,7 @@ from collections.abc import Sequence
 
 import attrs
 
-from raftkafka.faults.kinds import ALL, HOLDS, KINDS, LEADER_MOVES, RELEASE_EVENTS, UNCLEAN_SHUTDOWN_KINDS
+from raftkafka.faults.kinds import ALL, HOLDS, ISOLATIONS, KINDS, LEADER_MOVES, RELEASE_EVENTS, UNCLEAN_SHUTDOWN_KINDS
 from raftkafka.faults.message_types import CONTROL, CONTROL_TYPES, COORDINATION, PROTOCOLS, RAFT, RAFT_TYPES
 from raftkafka.faults.parser import HoldOptions
 from raftkafka.simulation.faults.draw import FaultSettings, draw_fault
@@ -29,8 +29,13 @@ HELD_PROTOCOLS = (*PROTOCOLS, COORDINATION, None)
 """Each plan holds the messages of one of these, and None means all. Holding a heartbeat or a fetch often stops the very changes that
 would make another late message harmful, so most plans keep to one protocol. Only some workloads use `coordination`, so it counts twice.
 """
-DURATION_RANGES_MS = ((20, 400), (20, 1_500), (1_100, 3_500))
+FIRST_KIND_SHARE = 0.6
+"""How often an episode begins with the first of the kinds, which in a swarm is one that changes leaders."""
+SHORT_MS, MIXED_MS, LONG_MS = (20, 400), (20, 1_500), (1_100, 3_500)
+DURATION_RANGES_MS = (SHORT_MS, SHORT_MS, MIXED_MS, LONG_MS)
 """The durations of faults: too short to be detected, mixed, and longer than a session. Each plan picks one range."""
+ISOLATION_MS = (1_500, 4_000)
+"""The duration of an isolation that begins an episode. The cluster needs a second to replace the node, and its clients another."""
 MEAN_PAUSES_MS = (50, 300, 800)
 """The time between two episodes. Each plan picks one mean."""
 AIMED_SHARE = 0.75
@@ -62,15 +67,24 @@ def draw_episodes(rng: random.Random, settings: FaultSettings, nodes: tuple[str,
         node = rng.choice(nodes)
         faults: list[Fault] = []
         at_ms = start_ms
-        for _ in range(rng.choice(FAULT_COUNTS)):
-            fault = draw_fault(rng, settings, rng.choice(kinds), nodes, at_ms)
-            fault = attrs.evolve(fault, duration_ms=rng.randint(*duration_range_ms))
+        for number in range(rng.choice(FAULT_COUNTS)):
+            changes_leaders = number == 0 and rng.random() < FIRST_KIND_SHARE
+            kind = kinds[0] if changes_leaders else rng.choice(kinds)
+            range_ms = _range_for_leader_change(kind, duration_range_ms) if changes_leaders else duration_range_ms
+            fault = attrs.evolve(draw_fault(rng, settings, kind, nodes, at_ms), duration_ms=rng.randint(*range_ms))
             faults.append(_aimed_at(node, fault) if rng.random() < AIMED_SHARE else fault)
             at_ms += rng.randint(1, fault.duration_ms)
         holds = [_draw_hold(rng, node, protocol, faults) for _ in range(hold_count)]
         plan += [*holds, *faults]
         start_ms = _end_of(faults) + 1 + int(rng.expovariate(1.0) * mean_pause_ms)
     return FaultPlan.of(fault for fault in plan if fault.at_ms < settings.duration_ms)
+
+
+def _range_for_leader_change(kind: str, usual_range_ms: tuple[int, int]) -> tuple[int, int]:
+    """Returns the durations with which a kind changes leaders without wasting the run's time."""
+    if kind in ISOLATIONS:
+        return ISOLATION_MS
+    return SHORT_MS if kind in LEADER_MOVES else usual_range_ms
 
 
 def _aimed_at(node: str, fault: Fault) -> Fault:

@@ -12,7 +12,10 @@ Choices = Mapping[str, tuple[bool | int | float | str, ...]]
 
 @attrs.frozen
 class Ingredient:
-    """A workload or a condition. `weight` multiplies the probability that a run includes it."""
+    """A workload or a condition. `weight` multiplies the probability that a run includes it.
+
+    It is high for a row that changes what a leader change must preserve, and low for a row that is slow to simulate.
+    """
 
     choices: Choices
     weight: float = 1.0
@@ -42,7 +45,7 @@ _SCALING: Choices = {
 
 WORKLOADS: Mapping[str, Ingredient] = {
     # Every run has producers, which are idempotent and behave like the Java client unless one of the next three rows applies.
-    "plain-producers": Ingredient({"workload.plain_share": (1.0,)}, weight=2),
+    "plain-producers": Ingredient({"workload.plain_share": (1.0,)}, weight=3),
     "acks-one-producers": Ingredient({"workload.acks_one_share": (1.0,)}, weight=0.3),
     "librdkafka-producers": Ingredient({"workload.librdkafka_producers": (2,)}),
     "bursts": Ingredient({"workload.burst_interval_ms": (3_000,)}, weight=0.3),
@@ -55,7 +58,7 @@ WORKLOADS: Mapping[str, Ingredient] = {
     "lag-watchers": Ingredient({"workload.group_members": (2,), "workload.lag_watchers": (1,)}, weight=0.5),
     "share-group": Ingredient({"workload.share_members": (2, 3), "workload.share_start_ms": (0, 1_000)}),
     "dying-clients": Ingredient({"workload.dead_client_interval_ms": (1_000,)}, weight=0.5),
-    "transactions-v1": Ingredient({**_TRANSACTIONS, "workload.transactions_old_share": (1.0,)}, weight=1.5),
+    "transactions-v1": Ingredient({**_TRANSACTIONS, "workload.transactions_old_share": (1.0,)}, weight=2.5),
     "transactions-v2": Ingredient({**_TRANSACTIONS, "workload.transactions_old_share": (0.0, 0.5)}),
     "transformers": Ingredient({**_TRANSACTIONS, "workload.transformers": (True,)}, weight=0.5),
     "transaction-upgrades": Ingredient({**_TRANSACTIONS, "workload.upgrade_interval_ms": (400,)}, weight=0.5),
@@ -73,7 +76,7 @@ WORKLOADS: Mapping[str, Ingredient] = {
     "compacted-table": Ingredient({**_CLEANER, "workload.table_writers": (1, 2), "workload.table_keys": (6, 40)}, weight=0.7),
     "changelog": Ingredient({**_CLEANER, "workload.changelog_writers": (1, 2), "workload.transaction_linger_ms": (50, 300)}, weight=0.7),
     "topic-admin": Ingredient({"workload.admin_interval_ms": (100, 1_000)}),
-    "delete-records": Ingredient({"workload.delete_interval_ms": (40, 200)}, weight=1.5),
+    "delete-records": Ingredient({"workload.delete_interval_ms": (40, 100)}, weight=2.5),
     "reassignments": Ingredient({"workload.reassign_interval_ms": (60, 500)}),
     "directory-moves": Ingredient({"workload.move_log_interval_ms": (100, 500), "properties.log.dirs": ("data,data-2",)}, weight=0.7),
     "scaling": Ingredient({**_SCALING, "workload.death_share": (0.0, 0.4)}, weight=0.5),

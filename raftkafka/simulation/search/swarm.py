@@ -9,11 +9,13 @@ import random
 
 import attrs
 
-from raftkafka.faults.kinds import HOLDS, SECTIONS, Runtime, kinds_of
+from raftkafka.faults.kinds import HOLDS, ISOLATIONS, LEADER_MOVES, RESTARTS, SECTIONS, Runtime, kinds_of
 from raftkafka.simulation.search.exclusions import REQUIREMENTS, UNUSED_FAULTS, is_excluded, is_overload
 from raftkafka.simulation.search.ingredients import INGREDIENTS
 
 KIND_COUNTS = (2, 3, 4, 6)
+WAYS_TO_LOSE_LEADERSHIP = (LEADER_MOVES, RESTARTS, ISOLATIONS)
+"""Most bugs in replication need a leader change besides something else, so the first kind of every swarm is from one of these groups."""
 INGREDIENT_SHARES = (0.1, 0.15, 0.25)
 """The probability that a run includes an ingredient of weight 1. Each seed picks one of these."""
 
@@ -43,12 +45,16 @@ def draw_swarm(seed: int) -> Swarm:
 
 
 def _draw_kinds(rng: random.Random) -> tuple[str, ...]:
-    """Picks a section of the fault table, and then a kind in it. The many variants of a network partition therefore share their chance."""
+    """Picks one kind that changes leaders, and some others.
+
+    For the others, it picks a section of the fault table and then a kind in it, so that the many kinds of network partition do not
+    crowd out the rest.
+    """
     sections = [[kind for kind in section if kind in SEARCHED_KINDS] for section in SECTIONS.values()]
     sections = [section for section in sections if section]
     section_weights = [len(section) ** 0.25 for section in sections]
     count = rng.choice(KIND_COUNTS)
-    kinds: list[str] = []
+    kinds = [rng.choice(rng.choice(WAYS_TO_LOSE_LEADERSHIP))]
     while len(kinds) < count:
         (section,) = rng.choices(sections, section_weights)
         kind = rng.choice(section)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from pathlib import Path
 
 import pytest
@@ -13,7 +14,7 @@ from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, Log
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import HEADER_SIZE
 from tests.storage.compact_world import CompactWorld
-from tests.storage.log_world import KEY, LogWorld
+from tests.storage.log_world import DIRECTORY, KEY, LogWorld
 
 
 def filled() -> LogWorld:
@@ -54,6 +55,22 @@ def test_records_that_the_broker_removes_itself_are_not_missed(change: str) -> N
     manager = LogManager(disk=world.disk, log_dirs=["data"])
     manager.load(0)
     assert not manager.lost
+
+
+@pytest.mark.parametrize(("is_empty", "has_rebooted"), [(True, True), (True, False), (False, True)])
+def test_only_an_empty_log_may_vanish_in_a_power_failure_after_a_clean_shutdown(is_empty: bool, has_rebooted: bool) -> None:
+    """A clean shutdown does not fsync an empty log. Reporting its loss would remove the broker from the ELR of every partition."""
+    world = LogWorld() if is_empty else filled()
+    world.manager.verification.reported()
+    world.shut_down_cleanly()
+    world.disk.kill()
+    if has_rebooted:
+        world.disk.crash(random.Random(0))
+    world.disk.remove_externally(DIRECTORY)
+    manager = LogManager(disk=world.disk, log_dirs=["data"])
+    manager.load(0)
+    manager.create(KEY, "events", world.config, 0, is_new=False)
+    assert manager.lost == (not (is_empty and has_rebooted))
 
 
 def test_batch_from_before_the_restart_is_verified_when_it_is_read() -> None:

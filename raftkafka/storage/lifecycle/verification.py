@@ -111,8 +111,10 @@ class LogVerification:
         self._lists_all_logs = all(previous is not None and previous.lists_all_logs for previous in current)
         for directory in self._placement.online():
             previous = self._current(directory)
-            missing = [] if previous is None else [key for key in previous.logs if key not in self._logs]
-            self.incomplete.update(dict.fromkeys(missing))
+            if previous is None:
+                continue
+            missing = [key for key in previous.logs if key not in self._logs]
+            self.incomplete.update(dict.fromkeys(key for key in missing if not _may_vanish(previous, key)))
         self._previous = {}
         for directory in self._placement.online():
             try:
@@ -228,6 +230,12 @@ class LogVerification:
         self._observe(observed("checkpoint-not-written", path=directory.file(BOUNDS_FILE), reason=str(error)))
         with contextlib.suppress(DiskError):
             self._disk.delete(directory.file(BOUNDS_FILE))
+
+
+def _may_vanish(previous: RecordedLogs, key: PartitionKey) -> bool:
+    """Returns whether a power failure may have removed a log without any loss. A graceful shutdown does not fsync an empty log."""
+    recorded = previous.logs[key]
+    return not previous.is_from_this_boot and recorded.state is LogState.COMPLETE and recorded.bounds.end_offset == 0
 
 
 def _checkpointed_bounds(directory: LogDirectory, log: PartitionLog) -> LogBounds:

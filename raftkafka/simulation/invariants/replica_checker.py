@@ -137,8 +137,8 @@ class ReplicaChecker:
                 replicas.no_global_loss(replica.name, replica.memory)
 
     def _removed(self, partition: Partition) -> None:
-        """Forgets a replica that this broker no longer hosts."""
-        if self._seen.pop(partition, None) is None or partition.key in self._hosted:
+        """Forgets a replica that this broker no longer hosts, or whose corrupt log it has replaced."""
+        if self._seen.pop(partition, None) is None or (partition.key in self._hosted and not partition.log.is_corrupt):
             return
         memory = self._memory.partition(partition.key)
         memory.views.pop(self._node_id, None)

@@ -257,12 +257,14 @@ class LogManager:
         """Returns the log of a partition, and creates an empty one if there is none. A same-named log with another topic id is set aside.
 
         `directory_id` is the directory that the metadata assigns. Raises KAFKA_STORAGE_ERROR if the replica is not new and its log may be
-        in a failed directory.
+        in a failed directory, or if the shutdown has begun.
         """
         log = self._logs.get(key)
         if log is not None:
             log.configure(config)
             return log
+        if self._stopping:  # The clean shutdown marker would vouch for a log that the shutdown neither closes nor flushes.
+            raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, STOPPING)
         if not is_new and self.verification.recreating(key, topic):
             self.lost = True
         try:
@@ -348,6 +350,8 @@ class LogManager:
         self._checkpoints.forget(key)
         self._flushes.forget(key)
         log.close_files()
+        if self._stopping and log.offline_reason is None:
+            log.offline_reason = STOPPING  # The shutdown still lists this log, and must not write to its renamed directory.
         return log, directory
 
     def move(self, place: TopicPartition, path: str) -> None:

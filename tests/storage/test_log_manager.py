@@ -365,6 +365,29 @@ def test_nothing_is_appended_after_a_clean_shutdown_begins() -> None:
     assert world.manager.previous_broker_epoch == 5
 
 
+def test_no_log_is_created_after_a_clean_shutdown_begins() -> None:
+    """The marker would vouch for records that nothing has made durable."""
+    world = LogWorld()
+    run_to_completion(world.manager.closing(5))
+    with pytest.raises(ApiError, match="stopping"):
+        world.manager.create(OTHER_KEY, "other", SMALL, 0)
+    assert not world.disk.exists("data/other-0")
+
+
+def test_log_that_is_deleted_before_its_turn_to_close_leaves_the_shutdown_clean() -> None:
+    world = LogWorld()
+    world.append(b"a")
+    other = world.manager.create(OTHER_KEY, "other", SMALL, 0)
+    other.append_as_follower(replicated(0, 0, b"b"))
+    closing = world.manager.closing(5)
+    next(closing)
+    world.manager.delete(OTHER_KEY, now_ms=0)
+    run_to_completion(closing)
+    world.process_pending()
+    world.restart()
+    assert world.manager.previous_broker_epoch == 5
+
+
 def test_failed_flush_prevents_the_clean_shutdown_marker() -> None:
     world = LogWorld()
     world.append(b"a")

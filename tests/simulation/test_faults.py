@@ -180,3 +180,12 @@ def test_flip_bit_spares_a_deleted_log() -> None:
     (flip,) = [line for line in lines if "flips at" in line]
     assert deleted not in flip
     assert result.violations == ()
+
+
+@pytest.mark.slow
+def test_abandoned_transaction_may_stay_open_after_its_coordinators_clock_was_set_back() -> None:
+    workload = attrs.evolve(SHORT.workload, dead_client_interval_ms=200, batches_per_second=2, consumers=0, group_members=0)
+    properties = {"transaction.abort.timed.out.transaction.cleanup.interval.ms": "300"}
+    profile = attrs.evolve(SHORT, workload=workload, properties=properties, duration_ms=600)
+    plan = FaultPlan.parse("\n".join(f"590 ms +0 wall-clock-jump {name} -600000 ms" for name in FIVE[:3]))
+    assert run_seed(3, profile=profile, plan=plan).violations == ()

@@ -15,11 +15,14 @@ from typing import Any
 import attrs
 
 from raftkafka.base.errors import ErrorCode
+from raftkafka.base.ids import NO_NODE
+from raftkafka.base.never import NEVER_MS
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.group.coordinator import OFFSETS_TOPIC
 from raftkafka.metadata.config_layers import BrokerLayers
 from raftkafka.metadata.config_resolver import group_config
+from raftkafka.metadata.image import PartitionRegistration
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.protocol.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
 from raftkafka.protocol.messages.consumer_group_describe import ConsumerGroupDescribeRequest
@@ -30,7 +33,8 @@ from raftkafka.protocol.messages.init_producer_id import InitProducerIdRequest
 from raftkafka.protocol.messages.join_group import JoinGroupRequest, JoinGroupRequestProtocol
 from raftkafka.protocol.messages.sync_group import SyncGroupRequest
 from raftkafka.simulation.client import RequestLost
-from raftkafka.simulation.cluster_queries import newest_image, running_nodes
+from raftkafka.simulation.cluster_queries import machine_of, newest_image, running_nodes
+from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.invariants import failure_detection
 from raftkafka.simulation.machine import Machine, SimProcess
 from raftkafka.simulation.workload.coordinator_link import GROUP, TRANSACTION, CoordinatorLink
@@ -140,9 +144,21 @@ class DeadClients:
                 confirmed_ms = silent_ms
 
     def _coordinator_epoch(self, dead: _DeadClient) -> int | None:
+        partition = self._coordinator_partition(dead.topic, dead.link.group)
+        return None if partition is None else partition.leader_epoch
+
+    def _coordinator_wall_ms(self, transactional_id: str) -> int:
+        """Returns the wall-clock time of a transaction's coordinator, or the far future if it has none."""
+        partition = self._coordinator_partition(TRANSACTIONS_TOPIC, transactional_id)
+        if partition is None or partition.leader == NO_NODE:
+            return NEVER_MS
+        clock = self._world.machines[machine_of(partition.leader)].clock
+        return clock.now_ms() + clock.wall_offset_ms
+
+    def _coordinator_partition(self, topic_name: str, key: str) -> PartitionRegistration | None:
         image = newest_image(self._world)
-        topic = image.topics.by_name.get(dead.topic) if image is not None else None
-        return None if topic is None else topic.partitions[partition_for(dead.link.group, len(topic.partitions))].leader_epoch
+        topic = image.topics.by_name.get(topic_name) if image is not None else None
+        return None if topic is None else topic.partitions[partition_for(key, len(topic.partitions))]
 
     async def _join_classic_group(self, name: str) -> _DeadClient:
         link = CoordinatorLink(self._world.add_client(), name, key_type=GROUP)
@@ -197,9 +213,16 @@ class DeadClients:
         )
         _accepted(await link.call(ApiKey.ADD_OFFSETS_TO_TXN, add))
 
+        opened_us = self._world.now_us
+
         async def is_present() -> bool:
             response = await link.call(ApiKey.DESCRIBE_TRANSACTIONS, DescribeTransactionsRequest(transactional_ids=[name]))
-            return bool(_accepted(response.transaction_states[0]).transaction_state == "Ongoing")
+            described = _accepted(response.transaction_states[0])
+            if described.transaction_state != "Ongoing":
+                return False
+            # As in Apache Kafka, the timeout runs on the wall clock. A transaction is not followed if that clock has been set back.
+            expected_wall_ms = described.transaction_start_time_ms + (self._world.now_us - opened_us) // US_PER_MS
+            return bool(self._coordinator_wall_ms(name) >= expected_wall_ms - GRACE_MS)
 
         timeout_ms = self._timeout_ms + self._config.transaction_abort_timed_out_transaction_cleanup_interval_ms
         check = failure_detection.abandoned_transactions_end

@@ -37,6 +37,11 @@ def protocol_of(message_type: str, *, is_between_nodes: bool) -> str:
     return REPLICATION if message_type.startswith(REPLICA_FETCH) else COORDINATION
 
 
+def is_response(message_type: str) -> bool:
+    """Returns whether messages of this type respond to a request."""
+    return message_type.endswith((RESPONSE, "Reply"))
+
+
 def message_type_named(word: str) -> str:
     """Returns the message type or the protocol with this name, in any letter case. Raises `InvalidFault` with a suggestion."""
     for message_type in (*MESSAGE_TYPES, *PROTOCOLS):

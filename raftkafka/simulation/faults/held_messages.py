@@ -15,7 +15,7 @@ import attrs
 
 from raftkafka.base.observed import ObservedEvent, observed
 from raftkafka.faults.kinds import HOLDS
-from raftkafka.faults.message_types import PROTOCOLS, protocol_of
+from raftkafka.faults.message_types import PROTOCOLS, is_response, protocol_of
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.release_events import DISCONNECT, EVENT_TESTS, EventTest
 from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
@@ -28,13 +28,15 @@ HELD, RELEASED = "message-held", "messages-released"
 END_OF_FAULT = "end"
 RECENT_MS = 2_000
 """A type that was not sent for this long is unlikely to be sent during a hold."""
+REQUEST_WEIGHT = 3
+"""How much more often a hold picks a request than a response. A held response mostly just makes its receiver wait."""
 
 
 def with_message_type(world: World, fault: Fault) -> Fault:
     """Gives a hold that names no message type one of the types in its node's recent traffic. Returns any other fault unchanged.
 
-    If the hold names a protocol that is in use, the type belongs to that protocol. Every type is equally likely, however many messages
-    it has. Otherwise nearly all holds would take a fetch or a heartbeat.
+    If the hold names a protocol that is in use, the type belongs to that protocol. Its chance does not depend on how many messages
+    it has, because otherwise nearly all holds would take a fetch or a heartbeat.
     """
     if fault.kind not in HOLDS or fault.hold.message not in (None, *PROTOCOLS):
         return fault
@@ -44,7 +46,8 @@ def with_message_type(world: World, fault: Fault) -> Fault:
     message_types = sorted({envelope.message_type for envelope in in_protocol or recent})
     if not message_types:
         return fault
-    message_type = world.rng(str(fault)).choice(message_types)
+    weights = [1 if is_response(message_type) else REQUEST_WEIGHT for message_type in message_types]
+    (message_type,) = world.rng(str(fault)).choices(message_types, weights)
     return attrs.evolve(fault, hold=attrs.evolve(fault.hold, message=message_type))
 
 

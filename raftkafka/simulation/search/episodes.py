@@ -25,9 +25,9 @@ FAULT_COUNTS = (1, 1, 2, 3)
 """The number of faults in an episode."""
 HOLD_COUNTS = (0, 1, 2, 2, 4)
 """The number of holds in an episode. Each plan picks one of these."""
-HELD_PROTOCOLS = (*PROTOCOLS, COORDINATION, None)
-"""Each plan holds the messages of one of these, and None means all. Holding a heartbeat or a fetch often stops the very changes that
-would make another late message harmful, so most plans keep to one protocol. Only some workloads use `coordination`, so it counts twice.
+HELD_PROTOCOLS = (*PROTOCOLS, COORDINATION, COORDINATION, COORDINATION)
+"""Each plan holds the messages of one of these, because a held heartbeat or fetch stops the very changes that would make another late
+message harmful. `coordination` is frequent, because only some workloads use it. Without them, the plan holds messages of any protocol.
 """
 FIRST_KIND_SHARE = 0.6
 """How often an episode begins with the first of the kinds, which in a swarm is one that changes leaders."""
@@ -47,9 +47,11 @@ MAX_OVERRUN_MS = 800
 NAMED_TYPES = {RAFT: RAFT_TYPES, CONTROL: CONTROL_TYPES}
 NAMED_TYPE_SHARE = 0.5
 """How often a hold of these protocols names its type. The others pick from recent traffic, which lacks the types that a fault causes."""
-RESET_SHARE = 0.25
+RESET_SHARE = 0.2
 LIKELY_EVENT_SHARE = 0.8
 """How often a hold waits for an event that a fault of its episode is likely to cause."""
+INBOUND, OUTBOUND = HOLDS
+RESTARTING_KINDS = (*UNCLEAN_SHUTDOWN_KINDS, "stop", "rolling-restart")
 
 
 def draw_episodes(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...]) -> FaultPlan:
@@ -100,24 +102,32 @@ def _end_of(faults: Sequence[Fault]) -> int:
     return max(fault.end_ms for fault in faults)
 
 
+def _inbound_share(fault: Fault) -> float:
+    """Returns how often a hold across this fault takes a message to its node, rather than one from it."""
+    if fault.kind in RESTARTING_KINDS:
+        return 0.1  # A message to a process that has exited is lost. One from that process still arrives.
+    return 0.75 if fault.kind in LEADER_MOVES else 0.5
+
+
 def _likely_events(fault: Fault) -> tuple[str, ...]:
     """Returns the release events that a fault is likely to cause."""
     if fault.kind in LEADER_MOVES:
         return "leader-change", "leader-return", "leader-return"
-    if fault.kind in (*UNCLEAN_SHUTDOWN_KINDS, "stop", "rolling-restart"):
+    if fault.kind in RESTARTING_KINDS:
         return "restart", "unfencing", "leader-change", "controller-change", "isr-change"
     return "disconnect", "unfencing", "leader-change", "controller-change", "isr-change"
 
 
-def _draw_hold(rng: random.Random, node: str, protocol: str | None, faults: Sequence[Fault]) -> Fault:
+def _draw_hold(rng: random.Random, node: str, protocol: str, faults: Sequence[Fault]) -> Fault:
     """Returns a hold that spans the faults of an episode."""
-    kind = rng.choice(HOLDS)
+    cause = rng.choice(faults)
+    kind = INBOUND if rng.random() < _inbound_share(cause) else OUTBOUND
     release_delay = KINDS[kind].amount
     assert release_delay is not None
     message = protocol
-    if protocol is not None and protocol in NAMED_TYPES and rng.random() < NAMED_TYPE_SHARE:
+    if protocol in NAMED_TYPES and rng.random() < NAMED_TYPE_SHARE:
         message = rng.choice(NAMED_TYPES[protocol])
-    events = _likely_events(rng.choice(faults)) if rng.random() < LIKELY_EVENT_SHARE else tuple(RELEASE_EVENTS)
+    events = _likely_events(cause) if rng.random() < LIKELY_EVENT_SHARE else tuple(RELEASE_EVENTS)
     options = HoldOptions(message=message, until=rng.choice(events), reset=rng.random() < RESET_SHARE)
     at_ms = faults[0].at_ms - rng.randint(1, MAX_LEAD_MS)
     duration_ms = _end_of(faults) + rng.randrange(MAX_OVERRUN_MS) - at_ms

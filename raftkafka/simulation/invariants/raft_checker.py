@@ -106,6 +106,9 @@ class RaftChecker:
         if view.log_start_offset != (before.log_start_offset if before is not None else -1):
             raft.snapshot_install(view, log, memory)
         if raft.has_requested_votes(view):
+            # A candidate that exits before its vote is durable has sent no request, and may stand in the same epoch with a longer log.
+            if before is not None and before.epoch != view.epoch:
+                memory.candidates.pop((view.epoch, node_id), None)
             memory.candidates.setdefault((view.epoch, node_id), (view.last_epoch, view.log_end_offset))
         if type(view.role) is Leader and (before is None or before.role is not view.role):
             raft.leader_completeness(view, log, memory)

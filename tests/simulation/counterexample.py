@@ -33,7 +33,7 @@ import attrs
 from raftkafka.base.data_files import COUNTEREXAMPLES
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.base.rules import Rule, rule_named
-from raftkafka.simulation.profiles import load_profile
+from raftkafka.simulation.profiles import DEFAULT, SEARCH, load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.script import Script, parse_script
 from raftkafka.simulation.settings_paths import changed_settings, with_settings
@@ -100,9 +100,9 @@ PROFILES: dict[str, tuple[Rule, ...]] = {
         Rule.FENCE_OLDER_EPOCH,
         Rule.HOLD_AT_STABLE_OFFSET,
         Rule.REJECT_STALE_END_TXN,
-        Rule.REJECT_LATE_MARKERS,
         Rule.OFFSETS_WITH_TRANSACTION,
     ),
+    SEARCH: (Rule.REJECT_LATE_MARKERS, Rule.VERIFY_LOGS, Rule.REPORT_OFFLINE_REPLICAS),
     "revoked-acls": (Rule.AUTHORIZE_EVERY_FETCH,),
     "deposed": (Rule.CHECK_PREVIOUS_ENTRY,),
     "catching-up": (Rule.EXPAND_PAST_EPOCH_START,),
@@ -217,7 +217,7 @@ def search(rule: Rule, seeds: Sequence[int]) -> Iterator[tuple[int, Case, Failur
             continue
         if result.violations:
             first = result.violations[0]
-            yield seed, Case(profile, result.plan), Failure(invariant=first.invariant, text=first.text)
+            yield seed, Case(profile.drawn(seed) if profile.is_search else profile, result.plan), Failure(invariant=first.invariant, text=first.text)
 
 
 def make(rule: Rule, seed: int, case: Case, *, explanation: str) -> Counterexample | None:
@@ -226,7 +226,7 @@ def make(rule: Rule, seed: int, case: Case, *, explanation: str) -> Counterexamp
     small = Case(shrunk.profile, shrunk.plan)
     if failure_with(small, seed) is not None:
         return None
-    name = PROFILE_OF[rule]
+    name = DEFAULT if PROFILE_OF[rule] == SEARCH else PROFILE_OF[rule]  # A stored run must not depend on the search's tables.
     script = Script(
         plan=shrunk.plan,
         seed=seed,

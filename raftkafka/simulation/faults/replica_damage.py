@@ -30,7 +30,7 @@ from raftkafka.simulation.damage import Damage, Replica
 from raftkafka.simulation.disk import SimDisk
 from raftkafka.simulation.faults.file_damage import can_damage, damage_file, remove
 from raftkafka.simulation.faults.repair import Operator
-from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo
+from raftkafka.simulation.faults.values import ACTIONS, Fault, Undo, skipped
 from raftkafka.simulation.machine import Machine
 from raftkafka.simulation.world import World
 from raftkafka.storage.checkpoints import PARTITION_METADATA_FILE, decode_partition_metadata
@@ -79,8 +79,8 @@ def damage_replica(world: World, fault: Fault) -> Undo:
     state = rng.choice(list(NodeState))
     is_up = machine.process is not None and not machine.process.stopping
     if not is_up or state is NodeState.RUNNING:
-        _damage(world, fault, rng)
-        return lambda: None
+        was_damaged = _damage(world, fault, rng)
+        return (lambda: None) if was_damaged else skipped
 
     if state is NodeState.KILLED:
         machine.kill()
@@ -106,15 +106,16 @@ def _is_peer_damaged(world: World, name: str) -> bool:
     return any(machine_of(damage.node_id) != name for damage in world.damage.unrepaired)
 
 
-def _damage(world: World, fault: Fault, rng: random.Random) -> None:
+def _damage(world: World, fault: Fault, rng: random.Random) -> bool:
+    """Damages a file, and returns whether that was possible."""
     machine = world.machines[fault.node]
     is_peer_harmed = any(kind in DISK_HARMING_KINDS and node != fault.node for kind, node in world.active_faults)
     if is_peer_harmed or _is_peer_damaged(world, fault.node) or machine.disk.failing:
         world.trace.line(fault.node, phrase("events.skips-during-damage", kind=fault.kind))
-        return
+        return False
     if world.draining is not None:
         world.trace.line(fault.node, phrase("events.skips-last-intact-replica", kind=fault.kind))
-        return
+        return False
     prefers_metadata = rng.random() < METADATA_SHARE
     if prefers_metadata and _is_metadata_expendable(world, machine):
         victim: _Victim | None = _choose_in_metadata(machine.disk, rng)
@@ -122,7 +123,7 @@ def _damage(world: World, fault: Fault, rng: random.Random) -> None:
         victim = _choose_in_partitions(world, machine, rng)
     if victim is None:
         world.trace.line(fault.node, phrase("events.skips-last-intact-replica", kind=fault.kind))
-        return
+        return False
 
     operation = remove if victim.is_directory else damage_file
     world.trace.line(fault.node, f"is damaged while {_state_of(machine)}: {operation(machine.disk, victim.path, rng)}")
@@ -131,6 +132,7 @@ def _damage(world: World, fault: Fault, rng: random.Random) -> None:
     damage = Damage(node_id=node_id_of(fault.node), path=victim.path, replicas=victim.replicas, at_us=world.now_us, process=machine.process)
     world.damage.add(fault.node, damage)
     Operator(world, damage).watch()
+    return True
 
 
 def _is_metadata_expendable(world: World, machine: Machine) -> bool:

@@ -89,6 +89,11 @@ LIMITS: Mapping[str, str] = {
         "The late request ends its next transaction, and no broker can tell. The profile late-commit shows this."
     ),
     "An outage outlasts delete.retention.ms": "A replica that misses a tombstone or a marker diverges, in Apache Kafka too.",
+    "Damage to two replicas at once, or damage that no checksum reveals": (
+        "Two replicas guarantee a record only against one loss. The simulator's page has the exact list, under Damaged replicas."
+    ),
+    "A reassignment leaves fewer replicas than min.insync.replicas": "One fault would then lose acknowledged records by design.",
+    "A reassignment gives a replica to a broker that is being decommissioned": "It would never finish, in Apache Kafka either.",
 }
 """What no run contains, whatever its rows are, and the reason."""
 

@@ -164,7 +164,7 @@ sim-shrink: $(VENV)/.runtime ## shrink a failing simulation to a smaller fault p
 soak: $(VENV)/.dev ## run many seeds of all profiles and summarize them | COUNT=2000 FRESH=1 (start at a random seed) | MINUTES=30 (CPU time for the general search)
 	@$(RUN) sim-many $(SIM_SEED) --profile all --count $(call setting,COUNT,2000) $(call flag,FRESH,--fresh) --keep-going
 	@$(RUN) sim-search --minutes $(call setting,MINUTES,30) --keep-going
-	@SOAK=1 $(PY) -m pytest -o faulthandler_timeout=0 tests/simulation/test_counterexamples.py -k within_two_hundred_seeds
+	@SOAK=1 $(PY) -m pytest -o faulthandler_timeout=0 tests/simulation/test_counterexamples.py -k disabled_rule_is_detected
 	@SOAK=1 $(PY) -m pytest -o faulthandler_timeout=0 tests/labs/test_grader.py -k reference
 
 ##@ Learn

@@ -206,9 +206,9 @@ def failure_with(case: Case, seed: int) -> Failure | None:
     return failure_of(seed, case, ())
 
 
-def search(rule: Rule, seeds: Sequence[int]) -> Iterator[tuple[int, Case, Failure]]:
+def search(rule: Rule, seeds: Sequence[int], *, profile_name: str | None = None) -> Iterator[tuple[int, Case, Failure]]:
     """Yields the seeds that violate an invariant with the rule disabled. The caller checks that they pass with it enabled."""
-    profile = load_profile(PROFILE_OF[rule])
+    profile = load_profile(profile_name or PROFILE_OF[rule])
     for seed in seeds:
         try:
             result = run_seed(seed, profile=profile, broken_rules=(rule,))
@@ -217,7 +217,11 @@ def search(rule: Rule, seeds: Sequence[int]) -> Iterator[tuple[int, Case, Failur
             continue
         if result.violations:
             first = result.violations[0]
-            yield seed, Case(profile.drawn(seed) if profile.is_search else profile, result.plan), Failure(invariant=first.invariant, text=first.text)
+            yield (
+                seed,
+                Case(profile.drawn(seed) if profile.is_search else profile, result.plan),
+                Failure(invariant=first.invariant, text=first.text),
+            )
 
 
 def make(rule: Rule, seed: int, case: Case, *, explanation: str) -> Counterexample | None:

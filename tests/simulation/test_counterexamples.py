@@ -8,9 +8,24 @@ import pytest
 
 from raftkafka.base.rule_texts import RULE_TEXTS
 from raftkafka.base.rules import Rule
-from tests.simulation.counterexample import SEEDS, Counterexample, failure_with, failure_without, find, path_of, read, stored
+from raftkafka.simulation.profiles import SEARCH
+from tests.simulation.counterexample import (
+    PROFILE_OF,
+    PROFILES,
+    SEEDS,
+    Counterexample,
+    failure_with,
+    failure_without,
+    find,
+    path_of,
+    read,
+    search,
+    stored,
+)
 
 STORED = stored()
+SEARCH_SEEDS = 550
+"""About 15 CPU minutes of the general search."""
 
 
 @pytest.mark.slow
@@ -46,6 +61,13 @@ def test_counterexample_has_its_own_explanation(example: Counterexample) -> None
 
 
 @pytest.mark.skipif("SOAK" not in os.environ, reason="only `make soak` runs this search")
-@pytest.mark.parametrize("rule", list(Rule), ids=lambda rule: rule.value)
+@pytest.mark.parametrize("rule", [rule for rule in Rule if PROFILE_OF[rule] != SEARCH], ids=lambda rule: rule.value)
 def test_disabled_rule_is_detected_within_two_hundred_seeds(rule: Rule) -> None:
     assert find(rule, SEEDS) is not None
+
+
+@pytest.mark.skipif("SOAK" not in os.environ, reason="only `make soak` runs this search")
+@pytest.mark.parametrize("rule", [*PROFILES[SEARCH], Rule.FAIL_ACKS_ON_LOG_RESTART], ids=lambda rule: rule.value)
+def test_disabled_rule_is_detected_by_the_general_search(rule: Rule) -> None:
+    failures = search(rule, range(SEARCH_SEEDS), profile_name=SEARCH)
+    assert any(failure_with(case, seed) is None for seed, case, _ in failures)

@@ -18,6 +18,7 @@ pytestmark = pytest.mark.long
 FIXED_SEEDS = 240
 FIXED_SEEDS_PER_TEST = 8
 RANDOM_SEEDS = 4
+SEARCH_SEEDS = 16
 
 
 def test_fixed_seeds_reach_every_profile() -> None:
@@ -27,6 +28,11 @@ def test_fixed_seeds_reach_every_profile() -> None:
 @pytest.mark.parametrize("first_seed", range(1, 1 + FIXED_SEEDS, FIXED_SEEDS_PER_TEST))
 def test_fixed_seeds_pass_in_all_profiles(first_seed: int) -> None:
     check("all+mixed", "--seed", str(first_seed), count=FIXED_SEEDS_PER_TEST)
+
+
+@pytest.mark.parametrize("first_seed", range(1, 1 + SEARCH_SEEDS, FIXED_SEEDS_PER_TEST))
+def test_fixed_seeds_of_the_search_pass(first_seed: int) -> None:
+    check("search", "--seed", str(first_seed), count=FIXED_SEEDS_PER_TEST)
 
 
 def test_random_seeds_pass() -> None:

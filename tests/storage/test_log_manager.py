@@ -98,6 +98,24 @@ def test_recreated_topic_inherits_nothing() -> None:
     assert (again.log_start_offset, reopened.checkpointed_high_watermark(OTHER_KEY)) == (0, 0)
 
 
+def test_checkpoints_do_not_pile_up_behind_a_slow_disk() -> None:
+    world = LogWorld()
+    for _ in range(50):
+        world.append(b"a")
+    for high_watermark in range(1, 51):
+        world.manager.checkpoint({KEY: high_watermark})
+    written_count = 0
+    while under_way := persists(world.manager):
+        for persist in under_way:
+            written_count += 1
+            world.disk.persist(persist)
+            world.manager.persisted(persist.token)
+        if world.manager.next_deadline_ms() <= 0:
+            world.manager.tick(0, 0)
+    assert written_count < 10
+    assert world.disk.read_file("data/replication-offset-checkpoint") == b"0\n1\nevents 0 50\n"
+
+
 def test_synchronous_checkpoint_may_overtake_one_in_flight() -> None:
     """A topic that is recreated immediately must not find the old topic's offsets, even if a checkpoint write is in flight."""
     world = LogWorld()

@@ -27,6 +27,8 @@ from raftkafka.storage.partition_log import PartitionLog
 
 LOGS_PER_STEP = 500
 """The number of logs whose offsets are collected in one step, which takes one or two milliseconds."""
+MAX_PENDING_WRITES = 4
+"""The next checkpoint waits while this many are not yet durable. Otherwise they would pile up on a slow disk, and delay every flush."""
 
 
 class LogCheckpoints:
@@ -54,6 +56,7 @@ class LogCheckpoints:
         self._to_note: deque[PartitionLog] = deque()
         self._due_ms = NEVER_MS
         self._now_ms = 0
+        self._pending_count = 0
 
     def high_watermark(self, key: PartitionKey) -> int:
         """Returns the last reported high watermark, or the one loaded from disk, or 0."""
@@ -79,7 +82,9 @@ class LogCheckpoints:
 
     def next_deadline_ms(self) -> int:
         """Returns when `tick` must be called next. That is immediately while offsets are being collected."""
-        return 0 if self._to_note else self._due_ms
+        if self._to_note:
+            return 0
+        return NEVER_MS if self._pending_count >= MAX_PENDING_WRITES else self._due_ms
 
     def tick(self, now_ms: int) -> None:
         """Starts or continues writing the checkpoints if they are due."""
@@ -99,6 +104,9 @@ class LogCheckpoints:
 
     def _write(self, now_ms: int) -> None:
         """Collects the offsets of all logs over several steps, and then replaces the checkpoint files that have changed."""
+        if self._pending_count >= MAX_PENDING_WRITES:
+            self._due_ms = now_ms
+            return
         self._to_note = deque(self._logs.values())
         self._note_some(now_ms)
 
@@ -123,15 +131,18 @@ class LogCheckpoints:
                     failed=partial(self._not_written, directory, writes, own),
                 )
                 self._flushes.begin(flush, writes=writes)
+                self._pending_count += 1
 
     def _on_durable(
         self, directory: LogDirectory, recovery_points: Mapping[TopicPartition, int], retired: Sequence[PartitionLog], now_ms: int
     ) -> None:
+        self._pending_count -= 1
         directory.mark_durable(recovery_points)
         self._retention.remove(retired, now_ms)
 
     def _not_written(self, directory: LogDirectory, writes: Sequence[FileWrite], retired: Sequence[PartitionLog], error: DiskError) -> None:
         """Schedules a retry after a failed write. The older checkpoints are still correct, and only make recovery slower."""
+        self._pending_count -= 1
         for write in writes:
             directory.not_written(write.path)
         self._retention.retired += retired

@@ -330,3 +330,23 @@ def test_end_of_a_move_does_not_delete_a_new_log_in_the_old_place() -> None:
     finish_move(world)
     assert log.directory == "a/events-0"
     assert world.directories() == ["a"]
+
+
+def test_appends_during_the_flush_of_a_copy_start_no_further_flushes() -> None:
+    """On a slow disk, the flushes would otherwise arrive faster than they complete."""
+    world = World(0)
+    world.append()
+    world.manager.move(PLACE, "b")
+    started: list[Persist] = []
+    for _ in range(20):
+        world.now_ms += 1
+        world.manager.tick(world.now_ms, world.now_ms)
+        started += [output for output in world.manager.drain() if isinstance(output, Persist)]
+        world.append()
+    assert sum(any("-future/" in path for path in persist.syncs) for persist in started) == 1
+    for persist in started:
+        world.disk.persist(persist)
+        world.manager.persisted(persist.token)
+    finish_move(world)
+    assert world.where == "b"
+    assert world.found() == world.values

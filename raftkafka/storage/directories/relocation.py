@@ -173,6 +173,8 @@ class LogRelocation:
 
     def _copied(self, move: LogMove) -> None:
         """Handles a copy that has caught up. The copy is flushed first, and replaces the log when it catches up again."""
+        if move.syncing:  # A busy log catches up after every append, which is more often than a disk can flush.
+            return
         try:
             if not move.synced or move.copy.recovery_point < move.log.recovery_point:
                 plan = move.copy.plan_flush(move.copy.log_end_offset)

@@ -16,6 +16,8 @@ from raftkafka.simulation.search.ingredients import INGREDIENTS
 KIND_COUNTS = (2, 3, 4, 6)
 WAYS_TO_LOSE_LEADERSHIP = (LEADER_MOVES, RESTARTS, ISOLATIONS)
 """Most bugs in replication need a leader change besides something else, so the first kind of every swarm is from one of these groups."""
+KIND_WEIGHTS = {"damage-replica": 5}
+"""The chance of a kind within its section, if it is not 1. This kind stands for dozens of combinations of a file and an operation."""
 INGREDIENT_SHARES = (0.1, 0.15, 0.25)
 """The probability that a run includes an ingredient of weight 1. Each seed picks one of these."""
 
@@ -57,7 +59,7 @@ def _draw_kinds(rng: random.Random) -> tuple[str, ...]:
     kinds = [rng.choice(rng.choice(WAYS_TO_LOSE_LEADERSHIP))]
     while len(kinds) < count:
         (section,) = rng.choices(sections, section_weights)
-        kind = rng.choice(section)
+        (kind,) = rng.choices(section, [KIND_WEIGHTS.get(each, 1) for each in section])
         if kind not in kinds and not any(is_excluded(kind, other) for other in kinds):
             kinds.append(kind)
     return tuple(kinds)

@@ -277,6 +277,8 @@ FAILOVER_KINDS = ("kill", "kill-with-lag", "pause", "wipe", "disk-full", *NETWOR
 """Faults that cause a failover only if they last until the cluster has detected them."""
 DATA_LOSS_KINDS = ("power-off", "wipe", "lose-disk", "flip-bit", "fail-sync")
 """Faults after which a simulated replica may be missing records that it acknowledged."""
+FILE_BREAKING_KINDS = ("flip-bit", "damage-derived-files", "fail-sync", "disk-full", "fail-directory")
+"""Faults that corrupt files or make writes fail, so that a correct broker may take a log offline. A crash or a power failure never does."""
 DISK_HARMING_KINDS = ("damage-derived-files", "disk-full", "fail-directory", *DATA_LOSS_KINDS)
 """Faults after which a simulated broker may be unable to prove that its logs are complete."""
 UNCLEAN_SHUTDOWN_KINDS = ("kill", "kill-mid-step", "kill-all", "kill-all-staggered", *DISK_HARMING_KINDS)

@@ -203,6 +203,10 @@ CASES: dict[str, tuple[Call, Call]] = {
         lambda: replicas.sound_log(replica(), [batch(0), batch(5)], None, None),
         lambda: replicas.sound_log(replica(), [batch(0), batch(6)], None, None),
     ),
+    "D12a": (
+        lambda: replicas.logs_survive_crashes("n1", "t-0", "corrupt", was_damaged=True),
+        lambda: replicas.logs_survive_crashes("n1", "t-0", "corrupt", was_damaged=False),
+    ),
     "D13": (lambda: replicas.fetcher_sanity(replica(N2), [N1]), lambda: replicas.fetcher_sanity(replica(N2), [N1, N3])),
     "D14": (
         lambda: metadata.elr_keeps_min_isr(

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Protocol
 
 from raftkafka.base.texts import joined, phrase
-from raftkafka.faults.kinds import DATA_LOSS_KINDS, LEADER_MOVES
+from raftkafka.faults.kinds import DATA_LOSS_KINDS, FILE_BREAKING_KINDS, LEADER_MOVES
 from raftkafka.simulation.cluster_queries import can_lose_records
 from raftkafka.simulation.events import US_PER_MS, Event
 from raftkafka.simulation.faults import disks, leadership, machines, network, raft, recovery, stalls  # noqa: F401  (they register the actions)
@@ -89,6 +89,8 @@ class Nemesis:
         if endangers_intact_replicas(world, fault):
             world.trace.line(fault.location, phrase("events.skips-during-damage", kind=fault.kind))
             return skipped
+        if fault.kind in FILE_BREAKING_KINDS:
+            world.damage.machines_with_disk_faults[fault.node] = None
         return ACTIONS[fault.kind](world, fault)
 
     def _end(self, number: int) -> None:

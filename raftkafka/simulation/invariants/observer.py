@@ -14,6 +14,7 @@ from __future__ import annotations
 import attrs
 
 from raftkafka.base.ids import NodeId, PartitionKey
+from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.services import Services
 from raftkafka.config.broker import BrokerSettings
@@ -29,6 +30,7 @@ from raftkafka.simulation.invariants.metadata_checker import MetadataChecker
 from raftkafka.simulation.invariants.producer_checker import ProducerChecker
 from raftkafka.simulation.invariants.raft_checker import RaftChecker
 from raftkafka.simulation.invariants.replica_checker import ReplicaChecker
+from raftkafka.simulation.invariants.replicas import logs_survive_crashes
 from raftkafka.simulation.invariants.response_checker import ResponseChecker
 from raftkafka.simulation.invariants.share_checker import ShareMemberChecker, ShareStateChecker
 from raftkafka.simulation.invariants.transaction_checker import TransactionChecker
@@ -73,6 +75,7 @@ class Invariants:
         self.balance = BalanceChecker(world)
         self._world = world
         world.machine_checks.append(self.check)
+        world.trace.listeners.append(self._check_event)
         world.damage.has_intact_peer = self._has_intact_peer
         world.damage.quorum_survives = self._quorum_survives_damage
         world.damage.on_change = self._damage_changed
@@ -99,6 +102,14 @@ class Invariants:
             recording.expired((topic, int(index)), offset)
 
         self.memory.expired = expired
+
+    def _check_event(self, name: str, event: ObservedEvent) -> None:
+        if event.kind != "log-offline":
+            return
+        damage = self._world.damage
+        was_damaged = name in damage.machines or name in damage.machines_with_disk_faults
+        partition = f"{event.fields['topic']}-{event.fields['partition']}"
+        logs_survive_crashes(name, partition, event.fields["reason"], was_damaged=was_damaged)
 
     def check(self, machine: Machine) -> None:
         """Checks a machine whose state may have changed. Raises `Violation`."""

@@ -286,6 +286,20 @@ def sound_log(
     return None
 
 
+@invariant("D12a", "logs-survive-crashes")
+def logs_survive_crashes(machine: str, name: str, reason: str, *, was_damaged: bool) -> Breach | None:
+    """A log goes offline only if a fault has damaged files of its node or made its disk fail.
+
+    A broker replaces a corrupt log by itself, which would otherwise hide a bug that corrupts it.
+
+    Hazard: one power failure of all nodes corrupts every replica of a partition.
+    Source: Apache Kafka's log recovery.
+    """
+    if was_damaged:
+        return None
+    return Breach(phrase("violations.log-offline", name=name, who=machine), "no damage by a fault", reason)
+
+
 @invariant("D13", "fetcher-sanity")
 def fetcher_sanity(view: ReplicaView, fetched_from: Sequence[NodeId]) -> Breach | None:
     """A follower fetches only from the partition's leader, and a leader does not fetch the partition.

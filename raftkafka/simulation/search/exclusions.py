@@ -92,6 +92,7 @@ LIMITS: Mapping[str, str] = {
     "Damage to two replicas at once, or damage that no checksum reveals": (
         "Two replicas guarantee a record only against one loss. The simulator's page has the exact list, under Damaged replicas."
     ),
+    "A run with scaling heals only a majority of the nodes first": "A scaling step needs its own node, which may not be in that majority.",
     "A reassignment leaves fewer replicas than min.insync.replicas": "One fault would then lose acknowledged records by design.",
     "A reassignment gives a replica to a broker that is being decommissioned": "It would never finish, in Apache Kafka either.",
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 import sys
 from importlib.util import find_spec
@@ -148,6 +149,8 @@ def sim_search(
     from raftkafka.cli.sim_input import rules_of
     from raftkafka.cli.sim_search import SearchOptions, print_exclusions, search
 
+    if math.isnan(minutes):
+        raise click.UsageError("--minutes must be a number.")
     if exclusions:
         print_exclusions()
         return

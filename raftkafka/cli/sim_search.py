@@ -55,7 +55,7 @@ class _Totals:
             self.failed += 1
 
     def __str__(self) -> str:
-        return f"{self.seeds} seeds in {self.cpu_s / 60:.1f} CPU minutes, {self.failed} failed"
+        return f"{self.seeds} {'seed' if self.seeds == 1 else 'seeds'} in {self.cpu_s / 60:.1f} CPU minutes, {self.failed} failed"
 
 
 def search(options: SearchOptions) -> int:
@@ -73,6 +73,7 @@ def search(options: SearchOptions) -> int:
         write_atomically(options.pairs_file, _missing_pairs_text(coverage))
     if options.keep_going or not totals.failed:
         _print_coverage(coverage)
+        print(f"{options.pairs_file or '--pairs FILE (make: PAIRS=FILE)'} lists every pair that never met.")
     print(totals)
     return 1 if totals.failed or was_interrupted else 0
 
@@ -125,7 +126,6 @@ def _print_coverage(coverage: Sequence[PairCoverage]) -> None:
             print(f"    most pairs are missing for: {rows}")
         elif table.missing:
             print(f"    never met: {', '.join(' + '.join(pair) for pair in table.missing)}")
-    print("--pairs FILE (make: PAIRS=FILE) lists every pair that never met.")
 
 
 def _missing_pairs_text(coverage: Sequence[PairCoverage]) -> str:

@@ -8,6 +8,7 @@ import attrs
 
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.simulation.events import US_PER_SECOND
+from raftkafka.simulation.faults.held_messages import HELD, RELEASED
 from raftkafka.simulation.world import World
 from raftkafka.trace.event_log import MARKED, EventLog, TraceLine
 from raftkafka.trace.phrases import Category
@@ -41,6 +42,8 @@ class Summary(EventLog):
     def observed(self, who: str, what: ObservedEvent) -> None:
         if what.kind == "partition-offline":
             self._add("", Category.LEADER, str(what.fields["partition"]), "has no leader")
+        elif what.kind in (HELD, RELEASED):
+            super().observed(who, what)
 
     def changed(self, change: ReplicaChange) -> None:
         who, subject, state = change.who, change.subject, change.after

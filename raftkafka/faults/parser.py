@@ -18,7 +18,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.faults.kinds import ALL, HOLDS, KINDS, MOMENTS, RELEASE_EVENTS, InvalidFault, Kind, Runtime, kind_named, kinds_of
+from raftkafka.faults.kinds import ALL, HOLDS, KINDS, MOMENTS, RELEASE_EVENTS, InvalidFault, Kind, Runtime, kind_named, kinds_of, suggestion
 
 MAX_TEXT_LENGTH = 1_000
 MAX_NODE_ID = 25
@@ -225,7 +225,7 @@ def _parse_hold_options(options: Mapping[str, str]) -> HoldOptions:
     from raftkafka.faults.message_types import message_type_named  # It loads the protocols, which most commands do not need.
 
     if "until" in options and options["until"] not in RELEASE_EVENTS:
-        raise InvalidFault(f"until must be one of: {', '.join(RELEASE_EVENTS)}.")
+        raise InvalidFault(f"until must be one of: {', '.join(RELEASE_EVENTS)}. {suggestion(options['until'], RELEASE_EVENTS)}".strip())
     if options.get("reset", "true") not in ("true", "false"):
         raise InvalidFault("reset must be true or false.")
     return HoldOptions(

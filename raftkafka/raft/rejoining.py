@@ -27,7 +27,7 @@ REJOIN_ID_BITS = 62
 
 
 def begin(state: RaftState) -> None:
-    """Starts rejoining. A sole voter ends it at once: the driver has checked that its log is complete, and nobody else can be elected."""
+    """Starts rejoining. A sole voter ends it at once: the driver has checked its log, and no other node can be elected."""
     if state.is_voter and not state.other_voters:
         end(state, voted_for=state.node_id)
         return

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import random
+import re
 from pathlib import Path
 
 import attrs
@@ -158,7 +159,7 @@ def test_plan_overrides_the_settings_of_the_swarm(tmp_path: Path) -> None:
 def test_command_spends_its_time_and_reports_the_missing_pairs(tmp_path: Path) -> None:
     done = call("sim-search", "--seed", "1", "--minutes", "0.0001", "--jobs", "1", "--pairs", str(tmp_path / "pairs.txt"))
     assert done.exit_code == 0, done.output
-    assert "1 seeds in " in done.output
+    assert "1 seed in " in done.output
     assert "a held message and a fault: " in done.output
     assert "SnapshotRequest + ring\n" in (tmp_path / "pairs.txt").read_text()
 
@@ -169,6 +170,21 @@ def test_command_stops_at_a_failure_and_says_how_to_repeat_it() -> None:
     assert done.exit_code == 1
     assert " failed: " in done.output
     assert "Shrink it with: " in done.output
+
+
+@pytest.mark.parametrize("minutes", ["nan", "inf", "0", "soon"])
+def test_command_rejects_a_time_that_is_not_a_positive_number(minutes: str) -> None:
+    assert call("sim-search", "--minutes", minutes).exit_code == 2
+
+
+@pytest.mark.slow
+def test_example_plan_of_the_docs_holds_a_marker_until_the_leader_returns(tmp_path: Path) -> None:
+    page = (Path(__file__).parents[2] / "docs" / "internals" / "search.md").read_text(encoding="utf-8")
+    (plan,) = re.findall(r"```\n(profile .*?)```", page, flags=re.DOTALL)
+    (tmp_path / "late.plan").write_text(plan)
+    done = call("sim", "--summary", "--plan", str(tmp_path / "late.plan"))
+    assert done.exit_code == 0, done.output
+    assert "the network releases WriteTxnMarkersRequest, event: leader-return" in done.output
 
 
 def test_command_lists_every_exclusion_with_its_reason() -> None:

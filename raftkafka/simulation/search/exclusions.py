@@ -112,9 +112,9 @@ def is_overload(rows: Collection[str]) -> bool:
 def describe_exclusions() -> list[tuple[str, str]]:
     """Returns everything that the search avoids, as pairs of a description and a reason."""
     rows = [(_describe(exclusion), exclusion.reason) for exclusion in EXCLUSIONS]
-    rows += [(" with ".join(" or ".join(factor) for factor in overload.factors), overload.reason) for overload in OVERLOADS]
+    rows += [(_describe_all(overload.factors), overload.reason) for overload in OVERLOADS]
     rows += [(f"{kind} without {condition}", reason) for kind, (condition, reason) in REQUIREMENTS.items()]
-    rows += [(f"The fault {kind}", reason) for kind, reason in UNUSED_FAULTS.items()]
+    rows += [(f"The fault named `{kind}`", reason) for kind, reason in UNUSED_FAULTS.items()]
     rows += LIMITS.items()
     return rows
 
@@ -135,4 +135,9 @@ def _are_listed(one: str, other: str) -> bool:
 def _describe(exclusion: Exclusion) -> str:
     if exclusion.these == exclusion.those:
         return f"Two of {', '.join(exclusion.these)}"
-    return f"{' or '.join(exclusion.these)} with {' or '.join(exclusion.those)}"
+    return _describe_all((exclusion.these, exclusion.those))
+
+
+def _describe_all(groups: tuple[tuple[str, ...], ...]) -> str:
+    """Describes a combination of one row of each group."""
+    return " with ".join(group[0] if len(group) == 1 else f"({' or '.join(group)})" for group in groups)

@@ -83,7 +83,7 @@ class ListOffsetsClient:
                     )
 
     def _possible_remainders(self, topic_partition: TopicAndPartition, times: Times) -> Iterator[Times]:
-        """Yields each suffix of the records that the leader may have now, because retention goes on after the final read."""
+        """Yields each suffix of the records that the leader may have now, because retention continues after the final read."""
         deleted_before = self._recording.deleted.get(topic_partition, 0)
         deletable_count = sum(offset < deleted_before for _, offset in times)
         for deleted_count in range(deletable_count + 1):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ import attrs
 import pytest
 
 from raftkafka.base.ids import NO_DIRECTORY_ID, NO_NODE, DirectoryId, NodeId, PartitionKey, TopicPartition
+from raftkafka.config.broker import BrokerSettings
 from raftkafka.coordinator.records import LogRecord
 from raftkafka.group.records import CommittedOffset, GroupMetadata, group_record, offset_record
 from raftkafka.group.state import GroupState
@@ -32,6 +34,7 @@ from raftkafka.simulation.invariants import (
     voters,
 )
 from raftkafka.simulation.invariants.memory import ClusterMemory, ProcessMemory, RaftMemory
+from raftkafka.simulation.invariants.metadata_checker import MetadataChecker
 from raftkafka.simulation.invariants.mirror import Producer
 from raftkafka.simulation.invariants.producers import LastWrite
 from raftkafka.simulation.workload.transactions.intended import IntendedTransaction
@@ -591,3 +594,14 @@ def test_vote_after_a_later_leaders_transfer_does_not_violate_leader_stickiness(
     raft.no_votes_while_a_leader_lives(heard, voted, 900, 600, with_(quorum(), transfers={2: N3}))
     with pytest.raises(Violation):
         raft.no_votes_while_a_leader_lives(heard, voted, 900, 600, with_(quorum(), transfers={1: N3}))
+
+
+@pytest.mark.parametrize(("is_scanning_logs", "fenced"), [(True, True), (True, False), (False, True)])
+def test_killed_broker_may_stay_in_the_elr_only_while_it_is_fenced_and_scans_its_logs(is_scanning_logs: bool, fenced: bool) -> None:
+    """A broker registers before its logs are open, so it cannot have reported a corrupt log yet."""
+    process = ProcessMemory(N3, b"a", incomplete_partitions={KEY: None}, is_scanning_logs_after_kill=lambda: is_scanning_logs)
+    image = MetadataImage(cluster_id="", brokers={N3: broker(N3, fenced=fenced)})
+    memory = ClusterMemory(raft=RaftMemory(voters=()), image=image, processes={N3: process})
+    checker = MetadataChecker(memory, BrokerSettings())
+    with nullcontext() if is_scanning_logs and fenced else pytest.raises(Violation, match="is in the ELR"):
+        checker._check_restarts(KEY, NAME, registration(isr=(N1,), elr=(N3,)))

@@ -214,6 +214,8 @@ class ProcessMemory:
     """Whether a fault has damaged a file that this process uses."""
     must_retract_clean_shutdown: Callable[[], bool] = lambda: False
     """Returns whether the process has detected data loss that it has yet to report to the controller."""
+    is_scanning_logs_after_kill: Callable[[], bool] = lambda: False
+    """Returns whether the process is still opening the logs of a killed process, and so may not have detected data loss yet."""
 
     def __attrs_post_init__(self) -> None:
         self.started_with_loss = bool(self.incomplete_partitions)

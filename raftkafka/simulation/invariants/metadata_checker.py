@@ -114,7 +114,8 @@ class MetadataChecker:
                 partition = self._memory.partition(key)
                 view = partition.views.get(node_id)
                 elected_uncleanly = is_unclean(registration) and registration.leader == node_id
+                may_still_report_loss = self._memory.image.brokers[node_id].fenced and process.is_scanning_logs_after_kill()
                 if elected_uncleanly or (view is not None and partition.has_caught_up(view)):
                     del process.incomplete_partitions[key]
-                else:
+                elif not may_still_report_loss:  # Otherwise the unfencing of the broker repeats this check.
                     metadata.unclean_exclusion(name, process, registration)

@@ -187,6 +187,7 @@ class Invariants:
             incomplete_partitions=self._incomplete_partitions(machine, process, node_id),
             has_damage=node_id in self._world.damage.damaged_replicas().values(),
             must_retract_clean_shutdown=lambda: components.lifecycle is not None and components.lifecycle.must_retract_clean_shutdown,
+            is_scanning_logs_after_kill=lambda: components.logs.verification.was_killed and not components.logs.ready,
         )
         responses = process.frame_listener = ResponseChecker(memory, components.services, self._producers)
         return _CheckedProcess(

@@ -38,6 +38,7 @@ from raftkafka.cluster.layout import (
     save_layout,
 )
 from raftkafka.cluster.lock import cluster_lock, remove_empty_directory
+from raftkafka.cluster.metadata_damage import can_elect_leader, rejoining_report
 from raftkafka.cluster.node_files import meta_of, write_node_files
 from raftkafka.cluster.nodes import KilledInShutdown, Nodes
 from raftkafka.cluster.ports import Reservation, free_range, node_ports
@@ -60,6 +61,7 @@ from raftkafka.cluster.repair import (
     locked_unless_scaling,
     repaired_layout,
     report_deleted_logs,
+    report_deleted_metadata_log,
     report_emptied_node,
     report_unfinished_roll,
     require_logs,
@@ -125,6 +127,8 @@ def up(
         elif layout != recorded:
             save_layout(layout)
         if not _wait_ready(layout, [node for node in layout.nodes if process_state(node) is not ProcessState.PAUSED]):
+            if rejoining := rejoining_report(layout):
+                raise ClusterError(f"the controllers cannot elect a leader.\n{rejoining}")
             paused = next(node for node in layout.controllers if process_state(node) is not ProcessState.RUNNING)
             raise ClusterError(f"{_no_majority(layout)} `{advise(name, 'resume', NODE=paused.node_id)}` resumes a paused one.")
         if not layout.formed:
@@ -152,6 +156,7 @@ def _launch(
     restore_security(layout)
     for node in nodes:
         report_emptied_node(layout, node)
+        report_deleted_metadata_log(node)
         report_deleted_logs(node)
         write_node_files(layout, node)
     try:
@@ -195,10 +200,16 @@ def start(*, name: str, node_id: int) -> None:
         else:
             require_logs(node)
         running = f"node {node_id} is running{'' if state is ProcessState.STOPPED else ' already'} (pid {pid_of(node)})"
-        if _wait_ready(layout, [node]):
+        is_ready = _wait_ready(layout, [node])
+        rejoining = rejoining_report(layout)
+        if is_ready:
             print(f"{running}, unfenced after {time.monotonic() - began:.1f} s")
+        elif rejoining:
+            print(f"{running}, but the controllers cannot elect a leader.")
         else:
             print(f"{running}. {_no_majority(layout)}")
+        if rejoining:
+            print(rejoining)
 
 
 def status(*, name: str, as_json: bool, watch_s: float | None = None, everything: bool = False) -> bool:
@@ -338,19 +349,20 @@ def _new_cluster(name: str, node_count: int, first_port: int | None, ports: Rese
 
 
 def _wait_ready(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> bool:
-    """Waits until all running nodes are unfenced, or returns false at once if they have no majority of the controllers.
+    """Waits until all running nodes are unfenced, or returns false as soon as they cannot elect a quorum leader.
 
     Raises `ClusterError` on timeout, and if one of `nodes` exits.
     """
     cluster = Nodes(layout)
     running = cluster.running()
-    if sum(node.is_controller for node in running) <= len(layout.controllers) // 2:
-        require_started(nodes)
-        return False
     has_faults = any(node.faults_path.exists() for node in layout.nodes)
     timeout_s = FAULTED_TIMEOUT_S if has_faults else START_TIMEOUT_S
-    if cluster.wait_until_ready(running, timeout_s=timeout_s, starting=nodes):
+    # A node finds damage to its metadata log only while it starts, so the majority is checked repeatedly.
+    if cluster.wait_until_ready(running, timeout_s=timeout_s, starting=nodes, is_possible=lambda: can_elect_leader(layout, running)):
         return True
+    if not can_elect_leader(layout, running):
+        require_started(nodes)
+        return False
     shown = advise(layout.name, "cluster-status")
     faults = f" Faults were injected, and `{advise(layout.name, 'heal')}` removes them." if has_faults else ""
     raise ClusterError(f"the cluster is not ready after {timeout_s:.0f} s.{faults} `{shown}` shows it; logs: {layout.directory}")

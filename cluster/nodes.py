@@ -233,8 +233,15 @@ class Nodes:
 
     # --- the state of the cluster
 
-    def wait_until_ready(self, nodes: Sequence[NodeLayout], *, timeout_s: float, starting: Sequence[NodeLayout] | None = None) -> bool:
-        """Waits until each of these nodes sees all of them unfenced. Returns false on timeout.
+    def wait_until_ready(
+        self,
+        nodes: Sequence[NodeLayout],
+        *,
+        timeout_s: float,
+        starting: Sequence[NodeLayout] | None = None,
+        is_possible: Callable[[], bool] = lambda: True,
+    ) -> bool:
+        """Waits until each of these nodes sees all of them unfenced. Returns false on timeout, or as soon as `is_possible` does.
 
         Raises `ClusterError` with the end of its log if one of the `starting` nodes exits, which are all by default. The timeout restarts
         whenever one of them logs progress, so the recovery of large logs after a crash can take as long as it needs.
@@ -246,7 +253,7 @@ class Nodes:
         starting = nodes if starting is None else starting
         began = progressed = time.monotonic()
         progress: list[bytes] = []
-        while time.monotonic() < progressed + timeout_s:
+        while time.monotonic() < progressed + timeout_s and is_possible():
             # The attempts get longer, because a busy machine may need seconds for one round of responses.
             is_ready = trio.run(lambda: wait_until_ready(self.layout, nodes, timeout_s=min(0.5 + (time.monotonic() - began) / 8, 5.0)))
             require_started(starting)

@@ -8,6 +8,7 @@
     a console without its record                    it is stopped
     missing files in `security/`                    they are restored (`restore_security`)
     a stopped node without a partition's log        a notice says that the node copies it again (`report_deleted_logs`)
+    a stopped controller without a metadata log     a notice says that the node fetches it again (`report_deleted_metadata_log`)
     a running node without a partition's log        `up`, `start` and `status` report it (`deleted_logs_report`)
 
 What cannot be repaired without losing data is reported before a node starts (`start_checks`).
@@ -28,7 +29,7 @@ from raftkafka.base.errors import CorruptRecord
 from raftkafka.cluster import securing
 from raftkafka.cluster.console_process import stop_unrecorded_consoles
 from raftkafka.cluster.deletion import DELETION_FILE, delete_cluster
-from raftkafka.cluster.hints import advise
+from raftkafka.cluster.hints import advise, listed
 from raftkafka.cluster.layout import (
     CLUSTER_FILE,
     CONTROLLER,
@@ -47,6 +48,7 @@ from raftkafka.cluster.layout import (
     save_layout,
 )
 from raftkafka.cluster.lock import cluster_lock
+from raftkafka.cluster.metadata_damage import damage_of, notices_missing_log
 from raftkafka.cluster.node_files import (
     CONTROLLER_LISTENER,
     SERVERS_KEY,
@@ -140,7 +142,17 @@ def restore_security(layout: ClusterLayout) -> None:
 def report_deleted_logs(node: NodeLayout) -> None:
     """Prints a notice if a partition's log was deleted from a stopped node. The node finds that out itself when it starts."""
     if deleted := _deleted_logs(node):
-        _notice(f"{deleted}. Node {node.node_id} copies it from another replica. Without one, its records are lost.")
+        _notice(f"{deleted}. Node {node.node_id} copies the records from another replica. Without one, they are lost.")
+
+
+def report_deleted_metadata_log(node: NodeLayout) -> None:
+    """Prints a notice if a controller is about to find out that its metadata log was deleted."""
+    is_missing = node.is_controller and has_own_data_dir(node) and meta_of(node) is not None and not has_metadata_log(node)
+    if is_missing and notices_missing_log(node) and not damage_of(node):
+        _notice(
+            f"the metadata log of node {node.node_id} was deleted. The node keeps its partitions and fetches that log again. "
+            "It counts as a voter only after it has rejoined the quorum, which needs all other voters."
+        )
 
 
 def report_emptied_node(layout: ClusterLayout, node: NodeLayout) -> None:
@@ -165,10 +177,15 @@ def require_logs(node: NodeLayout) -> None:
 
 
 def deleted_logs_report(node: NodeLayout) -> str:
-    """Names the deleted logs of a running node and the remedy, if there are any. The node would notice them only at its next write."""
+    """Names the deleted logs of a running node and the remedy, if there are any. The node notices them only at its next write."""
     kill, start = (advise(node.cluster, target, NODE=node.node_id) for target in ("kill", "start"))
     deleted = _deleted_logs(node)
-    return deleted and f"{deleted} while node {node.node_id} is running. `{kill}` and then `{start}` copy it from another replica."
+    if not deleted:
+        return ""
+    return (
+        f"{deleted} while node {node.node_id} is running. `{kill}` and then `{start}` copy the records from another replica. "
+        "Otherwise the next write there fails the log directory, and a node without another one exits."
+    )
 
 
 def _deleted_logs(node: NodeLayout) -> str:
@@ -186,7 +203,9 @@ def _deleted_logs(node: NodeLayout) -> str:
     renamed = {partition_of(path.stem) for path in directories if path.name.endswith("-delete")}
     deleted = [str(each) for each in offsets if each not in found and each not in renamed]
     deleted += [str(each) for each, offset in offsets.items() if each in found and offset > 0 and not any(found[each].glob("*.log"))]
-    return f"the log of {', '.join(deleted[:5])}{' ...' if len(deleted) > 5 else ''} was deleted from {node.data_dir}" if deleted else ""
+    if len(deleted) > 1:
+        return f"the logs of {listed(deleted)} were deleted from {node.data_dir}"
+    return f"the log of {deleted[0]} was deleted from {node.data_dir}" if deleted else ""
 
 
 def _rebuilt_layout(directory: Path) -> ClusterLayout | None:

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 
 from raftkafka.cluster.environment import development_environment
 from raftkafka.cluster.hints import advise
-from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout, NodeState
+from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
+from raftkafka.cluster.metadata_damage import MANUAL_REPAIR, damage_of, notices_missing_log, voters_of
 from raftkafka.cluster.node_files import (
     has_metadata_log,
     has_own_data_dir,
@@ -32,12 +33,15 @@ def require_usable_files(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> 
             "Use a UTF-8 locale and folder name, or set RAFTKAFKA_HOME to another folder."
         ) from None
     clean = f"delete the cluster with `{advise(layout.name, 'cluster-clean')}`"
-    voters = [node for node in layout.controllers if node.state is NodeState.MEMBER]
+    voters = voters_of(layout)
     emptied = [node for node in voters if _has_no_metadata(node) and (layout.formed or _was_emptied(node))]
-    if emptied and len(voters) - len(emptied) <= len(voters) // 2:
+    damaged = [node for node in voters if node in emptied or damage_of(node)]
+    if emptied and len(voters) - len(damaged) <= len(voters) // 2:
+        cause = "was deleted or is damaged" if any(map(damage_of, damaged)) else "was deleted"
+        copy = f"Copy the log of an intact voter (see {MANUAL_REPAIR}), restore" if len(damaged) < len(voters) else "Restore"
         raise ClusterError(
-            f"the metadata log of node {', '.join(str(node.node_id) for node in emptied)} was deleted, so the controllers cannot form a "
-            f"majority again. Restore {emptied[0].data_dir} from a backup, or {clean}."
+            f"the metadata log of node {', '.join(str(node.node_id) for node in damaged)} {cause}, so the controllers cannot form a "
+            f"majority again. {copy} {emptied[0].data_dir} from a backup, or {clean}."
         )
     for node in nodes:
         meta = meta_of(node)
@@ -45,11 +49,13 @@ def require_usable_files(layout: ClusterLayout, nodes: Sequence[NodeLayout]) -> 
             raise ClusterError(
                 f"{node.directory} holds the data of another cluster, whose id is {meta.cluster_id}. Move or delete that folder."
             )
-        if meta is not None and node in emptied and not is_formatted_as_observer(node):
-            wipe = advise(layout.name, "wipe", NODE=node.node_id, FORCE=1)
+        if meta is not None and node in emptied and not is_formatted_as_observer(node) and not notices_missing_log(node):
+            wipe = advise(layout.name, "wipe", NODE=node.node_id)
             raise ClusterError(
                 f"the metadata log in {node.data_dir / METADATA_DIRECTORY} was deleted, so node {node.node_id} has forgotten its votes. "
-                f"`{wipe}` deletes its other data too, and it then replicates from the other nodes."
+                "Without a usable quorum-checkpoint file, it cannot rejoin the quorum safely. "
+                f"While the other nodes run, `{wipe}` deletes all its partitions too, and it then replicates from those nodes. "
+                "That command stops with a warning if a partition has no other in-sync replica, because its records would be lost."
             )
         if is_migrating(layout.directory) and not node.properties_path.exists():
             raise ClusterError(

@@ -16,8 +16,10 @@ from raftkafka.base.errors import PeerError
 from raftkafka.client.connection import RequestFailed, connect
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import HOST, ClusterLayout, NodeLayout, existing_layout
+from raftkafka.cluster.metadata_damage import can_elect_leader, rejoining_report
 from raftkafka.cluster.processes import ProcessState, pid_of, process_state
 from raftkafka.cluster.repair import deleted_logs_report
+from raftkafka.cluster.replica_damage import damaged_replicas_report
 from raftkafka.cluster.screen import causes_report, failures_report, nodes_table, quorum_line
 from raftkafka.cluster.securing import security_of
 from raftkafka.cluster.snapshot import ClusterView, all_views, best_view
@@ -41,19 +43,25 @@ def status_of(layout: ClusterLayout, *, everything: bool = False) -> Status:
     views = trio.run(lambda: all_views(running_nodes))
     view = best_view(views)
     paragraphs = [nodes_now(layout, views=views)]
+    deleted = [f"warning: {problem}" for node in running_nodes if (problem := deleted_logs_report(node))]
+    rejoining = rejoining_report(layout)
     if view is None:
-        paragraphs += [causes_report(layout), _advice(layout, running_nodes)]
+        paragraphs.append(causes_report(layout))
+        if not rejoining or can_elect_leader(layout, running_nodes):  # Otherwise `rejoining` has the remedy, and a restart would not help.
+            paragraphs.append(_advice(layout, running_nodes))
     else:
         waiting = waiting_report(layout, view.partitions, fenced=view.fenced, running=[node.node_id for node in running_nodes])
-        paragraphs += [quorum_line(view), partitions_report(view.partitions, everything=everything), waiting]
-        paragraphs.append(offline_logs_report(layout, view))
-    deleted = [f"warning: {problem}" for node in running_nodes if (problem := deleted_logs_report(node))]
-    paragraphs += [failures_report(layout, views), *deleted]
+        partitions = partitions_report(view.partitions, everything=everything, has_deleted_logs=bool(deleted))
+        paragraphs += [quorum_line(view), partitions, waiting, offline_logs_report(layout, view)]
+    damaged_replicas = "\n".join(filter(None, map(damaged_replicas_report, running_nodes)))
+    paragraphs += [rejoining, damaged_replicas, failures_report(layout, views), *deleted]
     is_healthy = view is not None and view.all_unfenced([node.node_id for node in layout.nodes]) and all(p.healthy for p in view.partitions)
     return Status(
         answered=view is not None,
         text="\n\n".join(filter(None, paragraphs)),
-        line=json.dumps({"cluster": layout.name, "well": is_healthy and not deleted, "view": view.as_json() if view else None}),
+        line=json.dumps(
+            {"cluster": layout.name, "well": is_healthy and not deleted and not rejoining, "view": view.as_json() if view else None}
+        ),
     )
 
 

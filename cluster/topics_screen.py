@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 
 from raftkafka.base.tables import table
-from raftkafka.cluster.hints import advise
+from raftkafka.cluster.hints import advise, counted
 from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.snapshot import ClusterView, PartitionView
 
@@ -17,8 +17,11 @@ MAX_UNHEALTHY_LINES = 5
 HEADING = ["TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", ""]
 
 
-def partitions_report(partitions: Sequence[PartitionView], *, everything: bool = False) -> str:
-    """Returns leaders and ISRs by partition, or by topic for internal topics and if there are many partitions, followed by the totals."""
+def partitions_report(partitions: Sequence[PartitionView], *, everything: bool = False, has_deleted_logs: bool = False) -> str:
+    """Returns leaders and ISRs by partition, or by topic for internal topics and if there are many partitions, followed by the totals.
+
+    With `has_deleted_logs`, it does not claim that every replica is in sync, because an ISR still lists a replica whose log was deleted.
+    """
     if not partitions:
         return "There are no topics yet."
     topics: dict[str, list[PartitionView]] = {}
@@ -31,8 +34,11 @@ def partitions_report(partitions: Sequence[PartitionView], *, everything: bool =
         lines = _short_report(topics, unhealthy)
     leaders = Counter(each.leader_id for each in partitions if each.leader_id >= 0)
     spread = ", ".join(f"node {node_id} leads {count}" for node_id, count in sorted(leaders.items()))
-    lines += ["", f"{_count(len(topics), 'topic')}, {_count(len(partitions), 'partition')}: {spread or 'no leaders'}"]
-    lines.append(f"unhealthy partitions: {_problem_counts(unhealthy)}" if unhealthy else "every replica is in sync")
+    lines += ["", f"{counted(len(topics), 'topic')}, {counted(len(partitions), 'partition')}: {spread or 'no leaders'}"]
+    if unhealthy:
+        lines.append(f"unhealthy partitions: {_problem_counts(unhealthy)}")
+    elif not has_deleted_logs:
+        lines.append("every replica is in sync")
     return "\n".join(lines)
 
 
@@ -104,7 +110,7 @@ def _short_report(topics: Mapping[str, Sequence[PartitionView]], unhealthy: Sequ
     internal, hidden = internal[:MAX_LINES], len(own[MAX_LINES:]) + len(internal[MAX_LINES:])
     lines = [table([HEADING, *rows, *(_summary(topics[name]) for name in internal)])]
     if hidden:
-        lines.append(f"... and {_count(hidden, 'more topic')}")
+        lines.append(f"... and {counted(hidden, 'more topic')}")
     if worst:
         lines += ["", table([HEADING, *map(_row, worst[:MAX_UNHEALTHY_LINES])])]
     if hidden or len(worst) > MAX_UNHEALTHY_LINES or any(each.topic in internal for each in unhealthy):
@@ -152,7 +158,3 @@ def _problem(partition: PartitionView) -> str:
 
 def _ids(node_ids: Collection[int]) -> str:
     return ",".join(map(str, node_ids))
-
-
-def _count(number: int, noun: str) -> str:
-    return f"{number} {noun}" if number == 1 else f"{number} {noun}s"

@@ -8,6 +8,7 @@ import trio
 
 from raftkafka.client.cluster import ClusterClient
 from raftkafka.cluster.elastic.describe import describe_cluster
+from raftkafka.cluster.hints import counted
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.ports import Reservation
@@ -71,6 +72,7 @@ async def wait_until_in_sync(client: ClusterClient) -> ClusterView:
             return view
         if time.monotonic() >= deadline:
             raise ClusterError(
-                f"{len(lagging)} partitions are still under-replicated after {IN_SYNC_TIMEOUT_S:.0f} s, such as {lagging[0].id}."
+                f"after {IN_SYNC_TIMEOUT_S:.0f} s, the cluster still has {counted(len(lagging), 'under-replicated partition')}, "
+                f"such as {lagging[0].id}."
             )
         await trio.sleep(_POLL_S)

@@ -26,7 +26,7 @@ from raftkafka.cluster.elastic.reassignment import Target, execute_plan
 from raftkafka.cluster.elastic.shares import shares_table
 from raftkafka.cluster.elastic.throttle import Throttle
 from raftkafka.cluster.extra_ports import with_extra_ports
-from raftkafka.cluster.hints import advise
+from raftkafka.cluster.hints import advise, counted
 from raftkafka.cluster.layout import (
     BROKER,
     CONTROLLER,
@@ -155,7 +155,7 @@ def _require_removable(view: ClusterView, layout: ClusterLayout, node: NodeLayou
         alone = [partition.id for partition in view.on(node.node_id) if not [each for each in partition.isr if each != node.node_id]]
         if alone:
             raise ClusterError(
-                f"node {node.node_id} is down, and is the only in-sync replica of {len(alone)} partitions, such as {alone[0]}: "
+                f"node {node.node_id} is down, and is the only in-sync replica of {counted(len(alone), 'partition')}, such as {alone[0]}: "
                 f"{advise(layout.name, 'start', NODE=node.node_id)} first"
             )
 

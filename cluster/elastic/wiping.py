@@ -9,7 +9,7 @@ from raftkafka.cluster.deletion import delete_data, require_own_data
 from raftkafka.cluster.elastic import nodes
 from raftkafka.cluster.elastic.describe import client_of, describe_cluster
 from raftkafka.cluster.elastic.quorum import require_quorum_without
-from raftkafka.cluster.hints import advise
+from raftkafka.cluster.hints import advise, counted
 from raftkafka.cluster.layout import ClusterError, ClusterLayout, NodeLayout
 from raftkafka.cluster.snapshot import ClusterView
 
@@ -41,6 +41,7 @@ def _require_copies(view: ClusterView, node: NodeLayout) -> None:
     ]
     if alone:
         raise ClusterError(
-            f"node {node.node_id} is the only live in-sync replica of {len(alone)} partitions, such as {alone[0]}: they would be lost. "
+            f"node {node.node_id} is the only live in-sync replica of {counted(len(alone), 'partition')}, such as {alone[0]}, "
+            "whose records would be lost. "
             "Give these topics more replicas, or wait until other replicas are in sync. FORCE=1 deletes them anyway."
         )

@@ -19,6 +19,7 @@ from confluent_kafka import KafkaError, Producer
 
 from raftkafka.cluster.elastic.rolling import Restarted
 from raftkafka.cluster.snapshot import view_of
+from raftkafka.cluster.status import status_of
 from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing import topics
 from tests.cluster.local_folder import LocalFolder, local_folder
@@ -128,14 +129,62 @@ def test_node_whose_partition_was_deleted_copies_it_again(state: str, folder: Lo
         shutil.rmtree(layout.node(1).data_dir / f"orders-{partition}")
     if state == "running":
         folder.run("status")
-        assert "was deleted from" in capsys.readouterr().out
+        status = capsys.readouterr().out
+        assert "were deleted from" in status
+        assert "every replica is in sync" not in status
         assert folder.run("up", "--no-console") == 1
         assert "while node 1 is running. `make kill NODE=1` and then `make start NODE=1`" in capsys.readouterr().err
         assert folder.run("kill", "--node", "1") == 0
     assert folder.run("up", "--no-console") == 0
     logs = [node.data_dir / f"orders-{partition}/{0:020}.log" for node in layout.nodes for partition in range(3)]
     wait_until(lambda: all(log.exists() and b"precious" in log.read_bytes() for log in logs), what="nine replicas")
-    assert re.search("the log of orders-.* was deleted from .*node1/data", capsys.readouterr().err)
+    assert re.search("the logs of orders-.* were deleted from .*node1/data", capsys.readouterr().err)
+    assert folder.run("status") == 0
+    assert "node 1, replicas since its start: incomplete or recreated: orders-0, orders-1, orders-2." in capsys.readouterr().out
+
+
+def test_node_whose_metadata_log_was_deleted_rejoins_and_keeps_its_only_replica(
+    folder: LocalFolder, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert folder.run(*folder.up_arguments(3)) == 0
+    layout = folder.layout()
+    node = layout.node(2)
+    trio.run(lambda: topics.create(layout, "single", partitions=3, replicas=1, config={}))
+    producer = Producer({"bootstrap.servers": layout.bootstrap, "log_level": 0})
+    for partition in range(3):
+        producer.produce("single", b"precious", partition=partition)
+    assert producer.flush(60) == 0
+    assert folder.run("kill", "--node", "2") == 0
+    shutil.rmtree(node.data_dir / "__cluster_metadata-0")
+
+    assert folder.run("start", "--node", "2") == 0
+    assert "notice: the metadata log of node 2 was deleted. The node keeps its partitions" in capsys.readouterr().err
+    wait_until(lambda: "rejoined-quorum" in node.log_path.read_text(), what="node 2 rejoins")
+    (segment,) = node.data_dir.glob("single-?/*.log")
+    assert b"precious" in segment.read_bytes()
+
+    # Without its `initial-voters` file, the node still restarts as a voter.
+    assert (folder.run("kill", "--node", "1"), folder.run("kill", "--node", "2"), folder.run("start", "--node", "2")) == (0, 0, 0)
+    assert "unfenced after" in capsys.readouterr().out
+
+
+def test_start_and_status_say_that_a_damaged_voter_needs_all_others(folder: LocalFolder, capsys: pytest.CaptureFixture[str]) -> None:
+    assert (folder.run(*folder.up_arguments(3)), folder.run("kill", "--node", "2"), folder.run("kill", "--node", "3")) == (0, 0, 0)
+    node = folder.layout().node(2)
+    segment = min(node.data_dir.glob("__cluster_metadata-0/log-*"))
+    os.truncate(segment, segment.stat().st_size // 2)
+    explanation = "(?s)The metadata log of node 2 is damaged: .*ALL other voters must be running.*Run:\n  make start NODE=3\n"
+    capsys.readouterr()
+
+    assert folder.run("start", "--node", "2") == 0
+    assert re.search(explanation, capsys.readouterr().out)
+    folder.run("status")
+    assert re.search(explanation, capsys.readouterr().out)
+
+    assert folder.run("kill", "--node", "2") == 0  # as if its registration had timed out
+    assert (folder.run("start", "--node", "3"), folder.run("start", "--node", "2")) == (0, 0)
+    wait_until(lambda: "rejoined-quorum" in node.log_path.read_text(), what="node 2 rejoins")
+    wait_until(lambda: "is damaged" not in status_of(folder.layout()).text, what="the status reports no damage")
 
 
 def test_start_names_an_emptied_node_and_an_unfinished_rolling_restart(folder: LocalFolder, capsys: pytest.CaptureFixture[str]) -> None:

@@ -83,7 +83,7 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     load.wait_for_acks()
 
     cluster.create_topic("single", partitions=3, replicas=1)
-    with pytest.raises(ClusterError, match=r"node 2 is the only live in-sync replica of 1 partitions, such as single-\d"):
+    with pytest.raises(ClusterError, match=r"node 2 is the only live in-sync replica of 1 partition, such as single-\d"):
         cluster.wipe(2)
     assert run_tool("topics", ["--bootstrap-server", cluster.bootstrap, "--delete", "--topic", "single"]) == 0
     wait_until(lambda: (view := cluster.view()) and all(each.topic != "single" for each in view.partitions), what="single is gone")

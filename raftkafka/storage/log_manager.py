@@ -286,6 +286,8 @@ class LogManager:
                 self._directory_failed(directory, str(error))
                 continue
             self._add(directory, log)
+            if directory_id not in (NO_DIRECTORY_ID, directory.directory_id):
+                self.placement.mark_reassigned(key)
             if not is_new:
                 self.placement.mark_recreated(key)
             return log

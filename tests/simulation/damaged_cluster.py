@@ -27,15 +27,23 @@ TIMEOUT_MS = 30_000
 
 
 class DamagedCluster:
-    """Three nodes that have just committed `VALUES` to t-0, in three segments. Node 1 leads, and no checkpoint covers the records yet."""
+    """Three nodes that have just committed `VALUES` to t-0, in three segments. Node 1 leads, and no checkpoint covers the records yet.
 
-    def __init__(self, replicas: tuple[int, ...] = NODES, *, min_isr: int = 2, properties: Mapping[str, str] | None = None) -> None:
+    `older_topics` is the number of empty topics that have the same replicas, and whose logs a broker opens or creates before t-0.
+    """
+
+    def __init__(
+        self, replicas: tuple[int, ...] = NODES, *, min_isr: int = 2, properties: Mapping[str, str] | None = None, older_topics: int = 0
+    ) -> None:
         self.lines: list[str] = []
         overrides = {"auto.leader.rebalance.enable": "false", **(properties or {})}
         self.world = World(1, make_node=SimCluster(seed=1, node_count=3, overrides=overrides).make_node, sink=self.lines.append)
         self.world.start()
         self.wait(lambda: all_brokers_are_unfenced(self.world))
-        self.key = self._create_topic(replicas, min_isr)
+        for number in range(older_topics):
+            self._create_topic(f"older{number}", replicas, min_isr)
+        self.key = self._create_topic("t", replicas, min_isr)
+        self.wait(lambda: all(self.components(node_id).logs.get(self.key) is not None for node_id in replicas))
         self.wait_until_healthy()
         for number, value in enumerate(VALUES):
             if number % BATCHES_PER_SEGMENT == 0:
@@ -130,10 +138,10 @@ class DamagedCluster:
         assert process is not None
         process.deliver(event)  # type: ignore[arg-type]
 
-    def _create_topic(self, replicas: tuple[int, ...], min_isr: int) -> PartitionKey:
+    def _create_topic(self, topic_name: str, replicas: tuple[int, ...], min_isr: int) -> PartitionKey:
         configs = {"min.insync.replicas": str(min_isr), "retention.ms": "-1"}
         topic = CreatableTopic(
-            name="t",
+            name=topic_name,
             num_partitions=-1,
             replication_factor=-1,
             assignments=[CreatableReplicaAssignment(partition_index=0, broker_ids=list(replicas))],
@@ -143,8 +151,8 @@ class DamagedCluster:
         controller = self.components(node_id).controller
         assert controller is not None
         self._deliver(node_id, lambda now_ms: controller.handle(CreateTopicsRequest(topics=[topic]), lambda reply: None, now_ms))
-        self.wait(lambda: "t" in controller.pending.topics.by_name)
-        return PartitionKey(controller.pending.topics.by_name["t"].topic_id, 0)
+        self.wait(lambda: topic_name in controller.pending.topics.by_name)
+        return PartitionKey(controller.pending.topics.by_name[topic_name].topic_id, 0)
 
 
 Damage = Callable[[SimDisk], None]

@@ -142,6 +142,36 @@ def test_log_that_goes_offline_is_reported_and_copied_again_after_a_restart(node
     assert cluster.components(3).services.offline_replicas(cluster.partition, NODES) == []
 
 
+@pytest.mark.parametrize(
+    ("replicas", "node_id"), [(NODES, 1), (NODES, 3), ((1,), 1)], ids=["repaired replica", "other replica", "only replica"]
+)
+def test_disk_is_replaced_after_a_log_was_offline(replicas: tuple[int, ...], node_id: int) -> None:
+    """The offline log makes the metadata name every replica's directory. The new disk has another id, and gets its logs in steps."""
+    cluster = DamagedCluster(replicas, older_topics=30)
+    DAMAGES["first segment zeroed"](cluster.machine(1).disk)
+    assert not cluster.read_and_report(1)
+    cluster.stop([1])
+    cluster.start(1)
+    cluster.wait_until_healthy()
+
+    cluster.stop([node_id])
+    DAMAGES["disk emptied"](cluster.machine(node_id).disk)
+    cluster.start(node_id)
+    assert_recovers(cluster, VALUES if len(replicas) > 1 else [])
+    cluster.produce(b"new")
+
+
+def test_removing_the_directory_repairs_a_corrupt_record_that_no_read_has_found() -> None:
+    cluster = DamagedCluster()
+    disk = cluster.machine(1).disk
+    DAMAGES["record corrupt"](disk)
+    cluster.stop([1])
+    DAMAGES["directory removed"](disk)
+    cluster.start(1)
+    cluster.wait_until_healthy()
+    assert cluster.values(1) == VALUES
+
+
 def test_corrupt_log_is_kept_when_it_is_replaced() -> None:
     cluster = DamagedCluster()
     cluster.stop([1])

@@ -4,7 +4,8 @@ Invariants
 - A new log goes to the requested or assigned directory, or else to the directory with the fewest logs. It never goes to a failed directory.
   It goes to a cordoned directory only if all are cordoned (the controller does not place replicas on such a broker by itself).
 - The missing log of an existing replica is recreated only if all directories are online, because a failed directory may hold it.
-- `changed` lists the partitions whose directory may differ from the metadata. With one directory, it lists only lost logs.
+- `changed` lists the partitions whose directory may differ from the metadata. With one directory, it lists only lost logs, and logs
+  that were created while the metadata named another directory.
 
 Sources: KIP-858 (assignments), KIP-113 (creating a replica in a requested directory), KIP-1066 (cordoned directories).
 """
@@ -84,6 +85,10 @@ class LogPlacement:
     def lost(self, key: PartitionKey) -> None:
         """Records that an expected log is in none of the online directories, or is offline although its directory is not."""
         self._lost[key] = None
+        self.changed[key] = None
+
+    def mark_reassigned(self, key: PartitionKey) -> None:
+        """Records that a log was created in another directory than the metadata names, for example on a replaced disk."""
         self.changed[key] = None
 
     def mark_recreated(self, key: PartitionKey) -> None:

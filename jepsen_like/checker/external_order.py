@@ -2,7 +2,8 @@
 
 `delta` is the distance in the version order between the last record of one operation and the first record of the next. It should be 1. A
 larger value is a skip, which is normal for sends because other producers write too, and for polls over deleted records. A smaller value is
-a step backwards, which is allowed only for a consumer whose position was removed by an unconfirmed deletion. Unknown positions are ignored.
+a step backwards, which is allowed only for a consumer whose position was removed by a deletion that is unconfirmed, or that a fault may
+have undone. Unknown positions are ignored.
 
 Source: docs/chaos/checker.md.
 """

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 import attrs
@@ -144,6 +144,8 @@ class Deletion(NamedTuple):
     begun: int
     confirmed: float
     offset: int
+    first_fault: float = math.inf
+    """The first index from `begun` on at which a fault is active. From then on, even a confirmed deletion may be undone."""
 
 
 @attrs.define(eq=False)
@@ -168,9 +170,12 @@ class HistoryIndex:
         """Whether a consumer at `position` may have been reset to the log start between two operations.
 
         A leader rejects fetches of records that it has deleted. Until the deletion is confirmed, the next leader may have a lower log start
-        offset.
+        offset. The same holds after a fault, because a replica that is down misses the deletion, and one that crashes may forget it.
         """
-        return any(each.begun < until and each.confirmed > since and position < each.offset for each in self.deletions.get(key, ()))
+        return any(
+            each.begun < until and position < each.offset and (each.confirmed > since or each.first_fault < until)
+            for each in self.deletions.get(key, ())
+        )
 
     def option(self, name: str) -> bool:
         """Whether an option of the history is on."""
@@ -206,13 +211,27 @@ def index_history(history: History) -> HistoryIndex:
                     if value not in seen:
                         seen[value] = each
     indexed = HistoryIndex(options=history.options, completions=completions, writer_of=writer_of, ok_read=ok_read, committed={})
+    faults = [op for op in history.operations if op.process == NEMESIS and op.f != "heal" and isinstance(op.value, dict)]
     for each in completions:
         if each.f == "delete" and each.known:
             for key, offset in (each.value or {}).items():
-                deletion = Deletion(begun=each.invoke_index, confirmed=each.index if each.ok else math.inf, offset=offset)
+                deletion = Deletion(
+                    begun=each.invoke_index,
+                    confirmed=each.index if each.ok else math.inf,
+                    offset=offset,
+                    first_fault=_first_fault(faults, since=each.invoke_index),
+                )
                 indexed.deletions.setdefault(key, []).append(deletion)
     _find_committed(indexed)
     return indexed
+
+
+def _first_fault(faults: Sequence[Op], *, since: int) -> float:
+    """Returns the first index from `since` on at which a fault is active, or infinity. `faults` are the starts and ends of all faults."""
+    earlier_phases = [op.value.get("phase") for op in faults if op.index < since]
+    if earlier_phases.count("begin") > earlier_phases.count("end"):
+        return since
+    return next((op.index for op in faults if op.index >= since), math.inf)
 
 
 def _find_committed(indexed: HistoryIndex) -> None:

@@ -282,3 +282,15 @@ class TestDeletedRecords:
     def test_consumer_may_not_rewind_below_a_confirmed_deletion(self) -> None:
         script = Script().send(1, (0, 10), (1, 11), (2, 12)).poll(2, *ALL).op(4, "delete", {"x": 3}, {"x": 3})
         assert "nonmonotonic-poll" in script.poll(3, (0, 10), (1, 11)).poll(3, (0, 10)).kinds()
+
+    def test_consumer_may_rewind_if_a_fault_may_have_undone_the_deletion(self) -> None:
+        crashed_later = sent().poll(2, *ALL).poll(3, (0, 10)).op(4, "delete", {"x": 3}, {"x": 3}).poll(3, (1, 11))
+        crashed_later.nemesis("kill-all", "begin").nemesis("kill-all", "end")
+        assert crashed_later.poll(3, (0, 10)).kinds() == set()
+        already_down = sent().poll(2, *ALL).nemesis("kill", "begin").op(4, "delete", {"x": 3}, {"x": 3})
+        assert already_down.poll(3, (0, 10), (1, 11)).poll(3, (0, 10)).kinds() == set()
+
+    def test_faults_before_the_deletion_or_after_the_rewind_excuse_nothing(self) -> None:
+        script = sent().poll(2, *ALL).nemesis("kill-all", "begin").nemesis("kill-all", "end").op(4, "delete", {"x": 3}, {"x": 3})
+        script.poll(3, (0, 10), (1, 11)).poll(3, (0, 10)).nemesis("kill-all", "begin")
+        assert "nonmonotonic-poll" in script.kinds()

@@ -11,6 +11,7 @@ from raftkafka.base.errors import ApiError
 from raftkafka.base.ids import LOST_DIRECTORY_ID, PartitionKey
 from raftkafka.server.disk import PosixDisk
 from raftkafka.storage.bounds_file import BOUNDS_FILE, MIN_ROWS, BoundsFile, LogBounds, LogState, RecordedLog, read_bounds
+from raftkafka.storage.checkpoints import LOG_START_OFFSET_FILE
 from raftkafka.storage.log_manager import LogManager
 from raftkafka.storage.record_batch import HEADER_SIZE
 from tests.storage.compact_world import CompactWorld
@@ -71,6 +72,25 @@ def test_only_an_empty_log_may_vanish_in_a_power_failure_after_a_clean_shutdown(
     manager.load(0)
     manager.create(KEY, "events", world.config, 0, is_new=False)
     assert manager.lost == (not (is_empty and has_rebooted))
+
+
+@pytest.mark.parametrize("was_restarted", [True, False])
+def test_late_start_after_a_power_failure_is_corrupt_unless_the_broker_restarted_the_log(was_restarted: bool) -> None:
+    """The power failure has kept the checkpoint of the recovery point, but not that of the log start offset."""
+    world = LogWorld()
+    if was_restarted:
+        world.log.truncate_fully_and_start_at(100)
+    for number in range(30):
+        world.append(b"value-%d" % number)
+    world.flush()
+    world.disk.crash(random.Random(0))
+    world.disk.delete(f"data/{LOG_START_OFFSET_FILE}")
+    if not was_restarted:
+        world.disk.remove_externally(f"{DIRECTORY}/{0:020}.log")
+    manager = LogManager(disk=world.disk, log_dirs=["data"])
+    manager.load(0)
+    (log,) = manager
+    assert log.is_corrupt == (not was_restarted)
 
 
 def test_batch_from_before_the_restart_is_verified_when_it_is_read() -> None:

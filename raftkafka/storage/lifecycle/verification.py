@@ -241,7 +241,9 @@ def _may_vanish(previous: RecordedLogs, key: PartitionKey) -> bool:
 def _checkpointed_bounds(directory: LogDirectory, log: PartitionLog) -> LogBounds:
     """Returns the offsets that the checkpoints require of a log. They are up to date only after a clean shutdown."""
     place = TopicPartition(log.topic, log.partition)
-    start_offset = directory.log_start_offsets.get(place, 0)
+    # A power failure can keep a new recovery point and lose the log start offset that was written with it, for example after a log restart.
+    # The leader epochs are durable up to the recovery point, so they show where the log began.
+    start_offset = max(directory.log_start_offsets.get(place, 0), log.epochs.loaded_start_offset)
     end_offset = (directory.high_watermarks if directory.clean else directory.recovery_points).get(place, 0)
     if end_offset <= start_offset:  # The checkpoints know no records, so the log may have restarted at any offset since.
         return LogBounds(start_offset=log.log_start_offset)

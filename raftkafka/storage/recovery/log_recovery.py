@@ -133,6 +133,7 @@ def _load_derived(
     try:
         if epochs is not None:
             log.epochs.load(epochs)
+            log.epochs.loaded_start_offset = min((epoch_start for _, epoch_start in epochs), default=0)
         if scanned is not None:
             if scanned.checkpoint is not None:
                 log.epochs.clear()

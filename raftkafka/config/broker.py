@@ -299,7 +299,7 @@ class BrokerSettings:
         4 << 20,
         "[1,...]",
         kafka_default=20 << 20,
-        doc="The number of bytes appended to the metadata log after which the node writes a snapshot. 5,000 entries also cause one.",
+        doc="The number of bytes appended to the metadata log after which the node writes a snapshot, unless 5,000 entries come first.",
     )
     metadata_log_max_snapshot_interval_ms: int = declare(
         LONG, 3_600_000, "[0,...]", doc="The time after which the node writes a snapshot if the metadata has changed."

@@ -128,13 +128,13 @@ def test_follower_whose_fetch_was_held_is_not_silent():
 
 
 def test_cluster_with_a_node_of_an_earlier_release_is_never_idle(monkeypatch):
-    """An earlier release would start an election if a heartbeat round were long. Its responses lack the last field."""
+    """An earlier release would start an election if a heartbeat round were long. Its responses lack the last two fields."""
     world = start().world
     old_directory_id = dict(running_nodes(world))[victim_of(world, "broker")].components.raft.state.directory_id
     monkeypatch.setattr(
         "raftkafka.broker.quorum.control_frames.encode_raft",
         lambda message: codec.encode_message(message)[
-            : -1 if isinstance(message, AppendResponse) and message.directory_id == old_directory_id else None
+            : -2 if isinstance(message, AppendResponse) and message.directory_id == old_directory_id else None
         ],
     )
     assert not world.run_until(lambda: idle_count(world) > 0, timeout_ms=5_000)

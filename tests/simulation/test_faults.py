@@ -14,7 +14,7 @@ from raftkafka.faults.kinds import InvalidFault, Runtime, kinds_of
 from raftkafka.simulation.cluster_queries import newest_image, partitions_of, running_nodes
 from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan, FaultSettings, draw_plan
 from raftkafka.simulation.network import NetworkSettings
-from raftkafka.simulation.profiles import Profile
+from raftkafka.simulation.profiles import Profile, load_profile
 from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.script import parse_script
 from raftkafka.simulation.world import CLIENT_PORT, CONTROLLER_PORT, World
@@ -189,3 +189,14 @@ def test_abandoned_transaction_may_stay_open_after_its_coordinators_clock_was_se
     profile = attrs.evolve(SHORT, workload=workload, properties=properties, duration_ms=600)
     plan = FaultPlan.parse("\n".join(f"590 ms +0 wall-clock-jump {name} -600000 ms" for name in FIVE[:3]))
     assert run_seed(3, profile=profile, plan=plan).violations == ()
+
+
+@pytest.mark.slow
+def test_broker_that_a_full_disk_left_without_log_bounds_may_lose_its_eligibility() -> None:
+    """It registers as after a kill, and only then finds that it cannot prove its logs complete."""
+    profile = attrs.evolve(load_profile("two-replicas"), duration_ms=1_000)
+    plan = FaultPlan.parse("400 ms +300 stop n1\n600 ms +200 disk-full n1")
+    lines: list[str] = []
+    result = run_seed(3, profile=profile, plan=plan, sink=lines.append)
+    assert any("left no log-bounds file" in line for line in lines)
+    assert result.violations == ()

@@ -37,6 +37,7 @@ from raftkafka.simulation.invariants.transaction_checker import TransactionCheck
 from raftkafka.simulation.machine import Machine, SimProcess
 from raftkafka.simulation.workload.clients import Clients
 from raftkafka.simulation.world import World
+from raftkafka.storage.bounds_file import BOUNDS_FILE
 
 MIN_VOTERS = 3
 """A smaller quorum elects no leader while one voter is rejoining."""
@@ -66,6 +67,8 @@ class Invariants:
         self._seen: dict[str, _CheckedProcess] = {}
         self._losses: dict[str, int] = {}
         self._losses_at_start: dict[str, int] = {}
+        self._left_log_bounds: dict[str, bool] = {}
+        """Whether the last process of each machine left its `log-bounds` files. A full disk prevents that."""
         self._metadata: MetadataChecker | None = None
         self._groups = GroupChecker()
         self._transactions = TransactionChecker()
@@ -189,6 +192,8 @@ class Invariants:
             must_retract_clean_shutdown=lambda: components.lifecycle is not None and components.lifecycle.must_retract_clean_shutdown,
             is_scanning_logs_after_kill=lambda: components.logs.verification.was_killed and not components.logs.ready,
         )
+        if process.is_unclean_restart and not self._left_log_bounds.get(machine.name, True):
+            memory.processes[node_id].started_with_loss = True  # The broker cannot prove its logs complete, and must assume a loss.
         responses = process.frame_listener = ResponseChecker(memory, components.services, self._producers)
         return _CheckedProcess(
             process=process,
@@ -227,6 +232,8 @@ class Invariants:
             seen.ended = True
             seen.raft.ended()
             seen.replicas.ended()
+            directories = seen.node.components.logs.placement.directories
+            self._left_log_bounds[machine.name] = all(machine.disk.exists(directory.file(BOUNDS_FILE)) for directory in directories)
         losses = self._losses.get(machine.name, 0)
         if machine.loss_count == losses:
             return

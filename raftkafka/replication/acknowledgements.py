@@ -74,8 +74,7 @@ class Acknowledgements:
             while acks and acks[-1].required_offset > offset:
                 rejected.appendleft(acks.pop())
             for waiter in rejected:
-                # This broker may be the leader again when the producer's next batch arrives.
-                self._replicas.gaps.rejected(*partition.key, waiter.header, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+                self._record_possible_gap(waiter)
                 if waiter.request is not None:
                     waiter.result.error_code = int(ErrorCode.NOT_LEADER_OR_FOLLOWER)
                     waiter.result.current_leader = self._replicas.leader_hint(partition.key)
@@ -93,8 +92,16 @@ class Acknowledgements:
                 for waiter in (*partition.acks, *partition.disk_acks):
                     if waiter.is_idempotent and waiter.request is not None:
                         waiter.result.error_code = int(ErrorCode.REQUEST_TIMED_OUT)
+                        self._record_possible_gap(waiter)
                         self._complete(waiter)
                 self._replicas.mark_dirty(partition)
+
+    def _record_possible_gap(self, waiter: AckWaiter) -> None:
+        """Records that a failed waiter's batch may be missing if this broker is the leader again when the next batch arrives.
+
+        A waiter that times out needs this too, because it has left its queue by the time that its batch is truncated.
+        """
+        self._replicas.gaps.rejected(*waiter.partition.key, waiter.header, ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def _complete(self, waiter: AckWaiter) -> None:
         request = waiter.request
@@ -113,6 +120,7 @@ class Acknowledgements:
             for waiter in request.waiters:
                 if waiter.request is not None:
                     waiter.request = None
+                    self._record_possible_gap(waiter)
                     self._replicas.mark_dirty(waiter.partition)
                     leader = waiter.partition.leader
                     is_short = leader is not None and leader.short_of_replicas

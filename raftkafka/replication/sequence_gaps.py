@@ -44,7 +44,7 @@ class SequenceGaps:
         self.errors: dict[tuple[bytes | str, int, int, int, int], ErrorCode] = {}
 
     def rejected(self, topic: bytes | str, partition: int, records: Buffer, code: ErrorCode) -> None:
-        """Records that a batch which is not in the log was rejected with this error. `records` may be the header alone."""
+        """Records that a batch which may be missing from the log was rejected with this error. `records` may be the header alone."""
         if code in RETRIABLE_ERRORS and self._is_enabled:
             self.add(topic, partition, records, code)
 

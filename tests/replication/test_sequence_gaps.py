@@ -80,6 +80,26 @@ def test_truncated_batch_leaves_no_gap_when_its_broker_leads_again() -> None:
     assert send(world, 1, 2) == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
+@pytest.mark.parametrize("expires", ["request", "session"])
+def test_batch_that_timed_out_before_its_truncation_leaves_no_gap(expires: str) -> None:
+    world = cluster(appended=1)
+    world.partition_network((1, 2), (1, 3))
+    records = batch("1", producer_id=7, producer_epoch=0, base_sequence=1)
+    truncated = world.produce(1, records=records, timeout_ms=50 if expires == "request" else 30_000)
+    for is_expired in (expires == "session", False):
+        world[1].manager.session_expired = lambda now_ms, is_expired=is_expired: is_expired  # type: ignore[misc]
+        world[1].manager.check_session(world.now_ms)
+    world.advance(100)
+    assert truncated.produced.error_code == ErrorCode.REQUEST_TIMED_OUT
+    world.elect(2)
+    world.heal()
+    world.advance(700)
+    world.elect(1)
+    world.advance(100)
+    assert send(world, 1, 2) == ErrorCode.NOT_LEADER_OR_FOLLOWER
+    assert [send(world, 1, sequence) for sequence in (1, 2)] == [ErrorCode.NONE] * 2
+
+
 def test_each_topic_has_its_own_gaps() -> None:
     world = cluster(appended=0)
     other = PartitionKey(TopicId(b"another-topic-id"), 0)

@@ -31,16 +31,14 @@ def damage_of(node: NodeLayout) -> str:
 
 def notices_missing_log(node: NodeLayout) -> bool:
     """Whether a node without a metadata log will rejoin the quorum, instead of voting as if it had never run."""
-    from raftkafka.base.errors import DiskError
-    from raftkafka.raft.checkpoint import read_checkpoint
-    from raftkafka.server.disk import PosixDisk
+    from raftkafka.raft.checkpoint import CHECKPOINT_FILE, decode_checkpoint
 
     if damage_of(node):
         return True
     directory = _metadata_directory(node)
     try:
-        checkpoint = read_checkpoint(PosixDisk(str(directory.parent)), directory.name)
-    except DiskError:
+        checkpoint = decode_checkpoint((directory.parent / CHECKPOINT_FILE).read_bytes())
+    except OSError:
         return False
     return checkpoint is not None and (checkpoint.end_offset > 0 or not (directory / "vote").exists())
 

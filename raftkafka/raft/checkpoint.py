@@ -45,7 +45,11 @@ def encode_checkpoint(checkpoint: Checkpoint) -> bytes:
 def read_checkpoint(disk: Disk, directory: str) -> Checkpoint | None:
     """Returns the last valid checkpoint, or None if there is none."""
     path = checkpoint_path(directory)
-    data = disk.read_file(path) if disk.exists(path) else b""
+    return decode_checkpoint(disk.read_file(path)) if disk.exists(path) else None
+
+
+def decode_checkpoint(data: bytes) -> Checkpoint | None:
+    """Returns the last valid checkpoint in the content of a file, or None if there is none."""
     checkpoint = None
     position = 0
     while (found := next_frame_position(data, position)) is not None:

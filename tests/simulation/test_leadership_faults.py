@@ -9,18 +9,21 @@ import pytest
 
 from raftkafka.base.ids import NodeId
 from raftkafka.cluster.faults.plans import parse_plan
+from raftkafka.controller.balancing.replica_plan import PlacedPartition
 from raftkafka.coordinator.partitions import partition_for
 from raftkafka.faults.kinds import GENERAL_KINDS, LEADER_MOVES
+from raftkafka.protocol.messages.list_partition_reassignments import OngoingPartitionReassignment
 from raftkafka.simulation.cluster_queries import newest_image, partitions_of
 from raftkafka.simulation.events import US_PER_SECOND, Task
 from raftkafka.simulation.faults import Fault, FaultPlan, FaultSettings, draw_plan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
-from raftkafka.simulation.workload.admin.replica_mover import ReplicaMover
+from raftkafka.simulation.workload.admin.replica_mover import ReplicaMover, with_target
 from raftkafka.simulation.workload.clients import GROUP, GROUP_PARTITIONS
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.world import World
+from tests.simulation.state_builders import KEY
 
 NODES = ("n1", "n2", "n3")
 QUIET = Profile(duration_ms=1_500, core_share=0.0, workload=WorkloadSettings(batches_per_second=10))
@@ -163,6 +166,13 @@ def test_scaler_finishes_beside_random_leadership_faults() -> None:
 def test_faults_end_although_their_topics_are_deleted() -> None:
     profile = attrs.evolve(QUIET, duration_ms=4_000, faults=RANDOM)
     assert run_seed(1, profile=with_workload(profile, admin_interval_ms=50)).violations == ()
+
+
+def test_drain_takes_the_replicas_from_a_reassignment_that_is_newer_than_the_metadata() -> None:
+    stale = PlacedPartition(key=KEY, name="records-0", replicas=(NodeId(6), NodeId(1)), leader=NodeId(6))
+    ongoing = OngoingPartitionReassignment(partition_index=0, replicas=[3, 4, 1, 6], adding_replicas=[3, 4], removing_replicas=[1, 6])
+    assert with_target(stale, ongoing, drained=NodeId(2)).replicas == (3, 4)
+    assert with_target(stale, ongoing, drained=NodeId(1)).replicas == (3, 4, 1)
 
 
 @pytest.mark.slow

@@ -128,11 +128,8 @@ class ReplicaMover:
         """
         if not any(self._may_be_resized(each.name) for each in partitions):
             return partitions
-        removing = {name: set(each.removing_replicas) - {drained} for name, each in (await self._reassignments()).items()}
-        return [
-            attrs.evolve(each, replicas=tuple(node_id for node_id in each.replicas if node_id not in removing.get(each.name, ())))
-            for each in partitions
-        ]
+        ongoing = await self._reassignments()
+        return [with_target(each, ongoing[each.name], drained=drained) if each.name in ongoing else each for each in partitions]
 
     async def _execute(self, moves: Sequence[ReplicaMove], nodes: Sequence[NodeId]) -> None:
         """Runs the moves in batches, with a random throttle or no throttle on `nodes`."""
@@ -241,3 +238,12 @@ def _is_decided(response: Any) -> bool:
     """Returns whether each resource was either altered or no longer exists."""
     gone = (ErrorCode.NONE, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     return all(each.error_code in gone for each in response.responses)
+
+
+def with_target(partition: PlacedPartition, reassignment: OngoingPartitionReassignment, *, drained: NodeId) -> PlacedPartition:
+    """Returns the partition with the replicas that a reassignment keeps, and its replica on `drained`.
+
+    The replicas come from the reassignment, because the partition's metadata may be older and have none of them.
+    """
+    removing = set(reassignment.removing_replicas) - {drained}
+    return attrs.evolve(partition, replicas=tuple(NodeId(node_id) for node_id in reassignment.replicas if node_id not in removing))

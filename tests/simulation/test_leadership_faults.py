@@ -168,6 +168,25 @@ def test_faults_end_although_their_topics_are_deleted() -> None:
     assert run_seed(1, profile=with_workload(profile, admin_interval_ms=50)).violations == ()
 
 
+@pytest.mark.slow
+def test_drain_drops_a_replica_of_a_partition_that_has_grown_to_all_brokers(monkeypatch: pytest.MonkeyPatch) -> None:
+    drains: list[Task] = []
+    is_drained = False
+
+    def drain_n1(world: World) -> None:
+        nonlocal is_drained
+        is_drained |= bool(drains) and drains[0].ended
+        if not drains and world.start_us:
+            moves = world.partition_moves
+            monkeypatch.setattr(type(moves), "may_be_resized", lambda self, partition: True)
+            mover = ReplicaMover(world.add_client(), Recording(world.heap, world.trace, {}), moves)
+            drains.append(world.heap.spawn(mover.drain(NodeId(1))))
+
+    profile = attrs.evolve(QUIET, node_count=4, duration_ms=2_000, workload=attrs.evolve(QUIET.workload, replication_factor=4))
+    assert run_seed(3, profile=profile, plan=FaultPlan.parse(""), observers=(drain_n1,)).violations == ()
+    assert is_drained
+
+
 def test_drain_takes_the_replicas_from_a_reassignment_that_is_newer_than_the_metadata() -> None:
     stale = PlacedPartition(key=KEY, name="records-0", replicas=(NodeId(6), NodeId(1)), leader=NodeId(6))
     ongoing = OngoingPartitionReassignment(partition_index=0, replicas=[3, 4, 1, 6], adding_replicas=[3, 4], removing_replicas=[1, 6])

@@ -6,7 +6,8 @@ Any request may be lost or rejected while faults are injected. Each step is idem
 Invariant: a partition keeps its replication factor. Stale metadata may show a partition in the middle of a reassignment, with extra
 replicas that a plan would then keep. The lowest replica count ever seen is therefore taken as the replication factor, and any other
 placement is read again. A leadership fault or the reassigner may change the number of replicas. If one of them has moved a partition, the
-mover plans with the replicas that it has, and the controller rejects a plan that would change their number.
+mover plans with the replicas that it has, and the controller rejects a plan that would change their number. Only a
+partition that has grown to all brokers loses a replica.
 """
 
 from __future__ import annotations
@@ -42,6 +43,8 @@ MAX_THROTTLED_POLLS = 30
 """The number of polls after which the throttle is removed, on the assumption that it keeps a batch from completing."""
 BATCH = 4
 """The number of partitions that are reassigned at a time."""
+MIN_KEPT_REPLICAS = 3
+"""A drain never reduces a partition to fewer replicas."""
 RATES = ("50000", "500000", None)
 """Throttle rates in bytes per second. None means no throttle."""
 
@@ -117,9 +120,22 @@ class ReplicaMover:
                 plan = drain(node_id, brokers, await self._with_targets(placement.partitions, node_id))
             except ApiError as error:
                 self._note(f"cannot drain {node_id} yet: {error}")
+                await self._drop_surplus_replicas(placement, node_id)
                 await self._client.heap.sleep(POLL_INTERVAL_MS)
                 continue
             await self._execute(plan.moves, placement.live)
+
+    async def _drop_surplus_replicas(self, placement: Placement, drained: NodeId) -> None:
+        """Removes the drained broker's replica from each partition that another client has grown to all live brokers.
+
+        A reassignment that is replaced and then cancelled keeps all its replicas, as in Apache Kafka, so no broker is left to take one.
+        """
+        for each in placement.partitions:
+            kept = tuple(node_id for node_id in each.replicas if node_id != drained)
+            is_everywhere = {drained, *placement.live} <= set(each.replicas)
+            if is_everywhere and len(kept) >= MIN_KEPT_REPLICAS and self._may_be_resized(each.name):
+                move = ReplicaMove(key=each.key, name=each.name, old_replicas=each.replicas, new_replicas=kept, size=0, why="surplus")
+                await self._begin([move], may_resize=True)
 
     async def _with_targets(self, partitions: Sequence[PlacedPartition], drained: NodeId) -> Sequence[PlacedPartition]:
         """Leaves out the replicas that another client's reassignment is removing from other brokers.
@@ -152,14 +168,14 @@ class ReplicaMover:
         if rate is not None:
             await self._throttle(nodes, topics, None)
 
-    async def _begin(self, moves: Sequence[ReplicaMove]) -> None:
+    async def _begin(self, moves: Sequence[ReplicaMove], *, may_resize: bool = False) -> None:
         """Submits one batch of reassignments. Rejected partitions are not retried here; the caller may plan them again."""
         by_topic: dict[str, list[ReassignablePartition]] = {}
         for move in moves:
             partition = ReassignablePartition(partition_index=move.key.partition, replicas=list(move.new_replicas))
             by_topic.setdefault(move.name.rpartition("-")[0], []).append(partition)
         topics = [ReassignableTopic(name=topic, partitions=partitions) for topic, partitions in by_topic.items()]
-        request = AlterPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, allow_replication_factor_change=False, topics=topics)
+        request = AlterPartitionReassignmentsRequest(timeout_ms=TIMEOUT_MS, allow_replication_factor_change=may_resize, topics=topics)
         while (response := await self._try_to_reassign(request, moves)) is None:
             await self._client.retry_pause()
         codes = [each.error_code for topic in response.responses for each in topic.partitions]

@@ -5,7 +5,7 @@ Invariants
 - The file is created at the first append and opened on first use, so an idle partition needs neither a file nor a descriptor.
 - `_boundaries` caches the file positions of the batch boundaries of recent appends and reads, by offset. So a sequential reader needs only
   one dictionary lookup and one read.
-- A read verifies the checksums of the batches that this process has neither written nor scanned. Of the others it checks only that they
+- A read verifies the checksums of the batches that this process has neither written nor scanned. It checks only that the others
   are present and begin with a header.
 
 Sources: Apache Kafka's file formats.

@@ -13,7 +13,7 @@ from raftkafka.protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
 )
 from raftkafka.simulation.client import RequestLost
-from raftkafka.simulation.workload.metadata_cache import TopicAndPartition
+from raftkafka.simulation.workload.metadata_cache import TopicAndPartition, partition_name
 from raftkafka.simulation.workload.recording import Recording
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.workload.share.deliveries import ShareDeliveries
@@ -80,5 +80,12 @@ class ShareClients:
             member.running = False
 
     def unread(self, logs: Mapping[TopicAndPartition, Sequence[tuple[int, int]]], log_starts: Mapping[str, int]) -> list[str]:
-        """Describes each partition that the group has not finished consuming."""
-        return self.deliveries.unread(logs, log_starts)
+        """Describes each partition that the group has not finished consuming.
+
+        The group may skip records that were deleted, even if a crash has since undone the deletion before its checkpoint.
+        """
+        first_offsets = dict(log_starts)
+        for topic_partition, deleted_offset in self._recording.deleted.items():
+            name = partition_name(topic_partition)
+            first_offsets[name] = max(first_offsets.get(name, 0), deleted_offset)
+        return self.deliveries.unread(logs, first_offsets)

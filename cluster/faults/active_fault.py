@@ -24,7 +24,7 @@ from raftkafka.cluster.faults.conditions import Conditions
 from raftkafka.cluster.faults.targets import Target, find_target
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.faults.kinds import ALL, Actions
+from raftkafka.faults.kinds import ALL, KINDS, Actions
 from raftkafka.faults.parser import Fault, target_of
 
 if TYPE_CHECKING:
@@ -103,6 +103,7 @@ class ActiveFault:
 
     def __init__(self, host: Host, spec: Fault, *, number: int, rng: Random) -> None:
         self.spec = spec
+        self.kind = KINDS[spec.kind]
         self.rng = rng
         self.nodes = host.nodes
         self.record = FaultRecord(number=number, kind=spec.kind)
@@ -139,7 +140,7 @@ class ActiveFault:
     def affected_by_others(self) -> set[int]:
         """Returns the nodes that other faults may have taken out of service, and that have not recovered yet."""
         harmful = [
-            each for each in self.other_faults() if each.conditions.hinders_recovery or each.released.is_set() or each.record.kind == "wipe"
+            each for each in self.other_faults() if each.conditions.hinders_recovery or each.released.is_set() or each.kind.loses_records
         ]
         return {node_id for each in harmful for node_id in each.record.nodes}
 

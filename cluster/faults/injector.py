@@ -229,7 +229,7 @@ class Injector:
             held = getattr(fault.conditions, state)
             if held & set(node_ids):
                 fault.conditions = attrs.evolve(fault.conditions, **{state: held - set(node_ids)})
-                if fault.conditions == Conditions() and fault.spec.kind in ("kill", "stop", "pause"):
+                if fault.conditions == Conditions() and fault.kind.is_node_state:
                     fault.ending.set()
                     self._faults.remove(fault)
         self._apply()

@@ -16,8 +16,6 @@ from raftkafka.faults.parser import Fault, api_key_of, error_code_of, target_of
 
 MIN_DELAY_MS = 10
 DEFAULT_ERROR = "NOT_LEADER_OR_FOLLOWER"
-_RANDOM_LINKS = ("partition", "one-way", "minority", "halves", "ring", "isolate-leader")
-"""The kinds that choose their links at random even with a fixed target."""
 
 
 def link_faults(layout: ClusterLayout, from_ids: Sequence[int], to_ids: Sequence[int], *, one_way: bool, delay_ms: int) -> list[Fault]:
@@ -145,7 +143,7 @@ def _bridge(fault: ActiveFault, bridge_ids: Sequence[int]) -> None:
 def _cut(fault: ActiveFault, text: str, target: Target, cuts: Collection[Link]) -> None:
     if not cuts:
         raise ClusterError(f"{fault.spec.kind} would affect no link, because there are too few other nodes.")
-    if fault.spec.kind in _RANDOM_LINKS or fault.spec.peer == "any":
+    if fault.kind.has_random_links or fault.spec.peer == "any":
         receivers = {sender: sorted(receiver for each, receiver in cuts if each == sender) for sender, _ in sorted(cuts)}
         fault.record.resolved = tuple(Fault(kind="cut-one-way", target=f"n{each}", peer=target_of(ids)) for each, ids in receivers.items())
     fault.impose(text, target, Conditions(cuts=frozenset(cuts)))

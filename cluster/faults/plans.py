@@ -11,7 +11,7 @@ from random import Random
 import attrs
 
 from raftkafka.cluster.faults.scenarios import SCENARIOS
-from raftkafka.faults.kinds import FAILOVER_KINDS, KINDS, InvalidFault, Runtime, suggestion
+from raftkafka.faults.kinds import KINDS, InvalidFault, Runtime, suggestion
 from raftkafka.faults.parser import Fault, parse_fault
 from raftkafka.faults.plan_format import parse_plan_lines, split_fault_line
 
@@ -129,4 +129,4 @@ def scenario_plan(name: str, *, seed: int = 0, failover_s: float = 0.0) -> tuple
 
 
 def _detection_s(fault: Fault, failover_s: float) -> float:
-    return failover_s if fault.kind in FAILOVER_KINDS else 0.0
+    return failover_s if KINDS[fault.kind].needs_detection else 0.0

@@ -169,6 +169,6 @@ def disk_full(fault: ActiveFault) -> None:
 def shift_clock(fault: ActiveFault) -> None:
     target = fault.target()
     conditions = Conditions(clock_offsets_ms=dict.fromkeys(target.nodes, fault.amount))
-    if fault.spec.kind == "wall-clock-jump":
+    if fault.kind.stays_until_healed:
         fault.lasting = conditions
     fault.impose(f"shift by {fault.amount:+} ms the wall clock of {target.text}", target, conditions)

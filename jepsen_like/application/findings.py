@@ -9,13 +9,12 @@ import attrs
 
 from jepsen_like.application.kinds import Kind, Severity
 from jepsen_like.application.observations import FaultSpan, grouped
-from raftkafka.faults.kinds import SECTIONS
+from raftkafka.faults.kinds import KINDS
 from raftkafka.storage.record_batch import Record
 
 AFTER_RECOVERY_S = 1.0
 """Clients react to a fault for a little longer than the cluster needs to recover from it."""
 _SHOWN_BYTES = 40
-_CLIENT_FAULTS = frozenset(next(kinds for kinds in SECTIONS.values() if "drop-response" in kinds))
 
 
 Timeline = Sequence[tuple[float, str]]
@@ -83,7 +82,7 @@ def fault_during(faults: Sequence[FaultSpan], begin_s: float, end_s: float) -> F
 
 def cause_of_leader_change(faults: Sequence[FaultSpan], at_s: float, *, old_leader: int) -> FaultSpan | None:
     """Among overlapping faults, prefers one that affects the old leader. A fault of clients or their connections moves no leader."""
-    candidates = [each for each in _candidates(faults, at_s, at_s) if each.kind not in _CLIENT_FAULTS and each.instance is None]
+    candidates = [each for each in _candidates(faults, at_s, at_s) if not KINDS[each.kind].targets_clients and each.instance is None]
     return min(candidates, key=lambda each: (each.until_s < at_s, old_leader not in each.nodes), default=None)
 
 
@@ -91,7 +90,7 @@ def cause_of_retry(faults: Sequence[FaultSpan], begin_s: float, end_s: float, *,
     """Among overlapping faults, prefers one that affects the node's responses."""
     candidates = _candidates(faults, begin_s, end_s)
     return min(
-        candidates, key=lambda each: (each.until_s < begin_s, node_id not in each.nodes, each.kind not in _CLIENT_FAULTS), default=None
+        candidates, key=lambda each: (each.until_s < begin_s, node_id not in each.nodes, not KINDS[each.kind].targets_clients), default=None
     )
 
 

@@ -40,6 +40,13 @@ class Needs(enum.Enum):
     )
 
 
+class Exit(enum.Enum):
+    """How a fault ends, or may end, the process of a node."""
+
+    GRACEFUL = enum.auto()
+    UNCLEAN = enum.auto()
+
+
 @attrs.frozen
 class Amount:
     """The number that a kind takes. The simulator's random plans pick one of `choices`. Real processes accept `low` to `high`.
@@ -74,6 +81,58 @@ class Kind:
     """Whether the fault matters only if it lasts for seconds. The simulator's random plans then avoid very short durations."""
     roles: tuple[str, ...] = ()
     """The targets that the simulator's random plans choose besides a machine. Only a kind that has some accepts a role there."""
+    section: str = ""
+    """The title of its part of the table. The table fills this in."""
+
+    # The effects of the fault. Other modules read these fields, and keep no lists of names.
+    exit: Exit | None = None
+    is_node_state: bool = False
+    """Whether it only keeps its nodes down or paused, so that it ends when they are started or resumed."""
+    only_stalls: bool = False
+    """Whether it only keeps processes from running for a while."""
+    needs_detection: bool = False
+    """Whether it causes a failover only if it lasts until the cluster has detected it."""
+    isolates_node: bool = False
+    """Whether a node returns with its old state, and may have been replaced as a leader without knowing it."""
+    moves_leaders: bool = False
+    """Whether it moves partition leaders with admin requests, while every node stays healthy."""
+    loses_records: bool = False
+    """Whether a replica may be missing records afterwards that it has acknowledged."""
+    breaks_files: bool = False
+    """Whether it corrupts files or makes writes fail, so that a correct broker may take a log offline. A crash never does."""
+    has_random_links: bool = False
+    """Whether it chooses its links at random even with a fixed target."""
+    refuses_connections: bool = False
+    holds_messages: bool = False
+    disrupts_clients: bool = False
+    """Whether it affects every client of its nodes, in a way that the nodes cannot record."""
+    stays_until_healed: bool = False
+    """Whether its effect on real processes outlasts its duration."""
+
+    @property
+    def harms_disk(self) -> bool:
+        """Whether a broker may be unable to prove afterwards that its logs are complete."""
+        return self.loses_records or self.breaks_files
+
+    @property
+    def is_graceful(self) -> bool:
+        """Whether the cluster hands over its work in an orderly way, so that nothing fails."""
+        return self.exit is Exit.GRACEFUL or self.moves_leaders
+
+    @property
+    def alters_responses(self) -> bool:
+        """Whether it only changes the responses to some requests."""
+        return self.needs is Needs.CONTROL_SOCKET
+
+    @property
+    def targets_clients(self) -> bool:
+        """Whether it happens between clients and brokers."""
+        return self.section == _BETWEEN_CLIENTS_AND_BROKERS
+
+    @property
+    def is_network_fault(self) -> bool:
+        """Whether it drops, delays or resets the traffic of links."""
+        return self.section == _BETWEEN_NODES or (self.targets_clients and not self.alters_responses)
 
 
 def _ms(default: int, *choices: int, high: int = 60_000) -> Amount:
@@ -96,6 +155,13 @@ def _on_requests(summary: str, *options: str, amount: Amount | None = None) -> K
     )
 
 
+def _with_titles(sections: Mapping[str, Mapping[str, Kind]]) -> dict[str, dict[str, Kind]]:
+    """Returns the table with the field `section` filled in."""
+    return {title: {name: attrs.evolve(kind, section=title) for name, kind in kinds.items()} for title, kinds in sections.items()}
+
+
+_BETWEEN_NODES = "Between nodes"
+_BETWEEN_CLIENTS_AND_BROKERS = "Between clients and brokers"
 _SIMULATOR, _REAL, _FILE = Runtime.SIMULATOR, Runtime.REAL, Needs.FAULT_FILE
 _SELECTOR = Amount("", None, tuple(range(1, 1_000)))
 _CLIENT = Amount("", None, tuple(range(2, 10)))
@@ -111,38 +177,75 @@ _RELEASE_DELAY = Amount("ms", 0, (0, 2, 20, 100, 400))
 
 _cluster_wide = partial(Kind, target=ALL, is_cluster_wide=True)
 _on_link = partial(Kind, has_peer=True, min_nodes=2)
-_on_partitions = partial(Kind, target="leader", min_nodes=2, roles=_LEADER_ROLES)
+_on_partitions = partial(Kind, target="leader", min_nodes=2, roles=_LEADER_ROLES, moves_leaders=True)
 _on_instance = partial(Kind, only=Runtime.APPLICATION, duration_s=(0.5, 2), options=("at",))
-_holding = partial(Kind, only=_SIMULATOR, amount=_RELEASE_DELAY, options=("message", "until", "reset"))
-_refusal = partial(Kind, only=_SIMULATOR, amount=_PORT, min_nodes=2, is_lasting=True)
+_holding = partial(Kind, only=_SIMULATOR, amount=_RELEASE_DELAY, options=("message", "until", "reset"), holds_messages=True)
+_refusal = partial(Kind, only=_SIMULATOR, amount=_PORT, min_nodes=2, is_lasting=True, refuses_connections=True)
+_crash = partial(Kind, exit=Exit.UNCLEAN)
+_isolation = partial(Kind, min_nodes=2, needs_detection=True, isolates_node=True)
+_on_clients = partial(Kind, only=_REAL, needs=_FILE, disrupts_clients=True)
 
-SECTIONS: Mapping[str, Mapping[str, Kind]] = {
+_TABLE = {
     "Processes": {
-        "kill": Kind("crash a node with SIGKILL, and restart it later", duration_s=(4, 10)),
-        "kill-with-lag": Kind(
+        "kill": _crash(
+            "crash a node with SIGKILL, and restart it later",
+            duration_s=(4, 10),
+            is_node_state=True,
+            needs_detection=True,
+            disrupts_clients=True,
+        ),
+        "kill-with-lag": _crash(
             "stop a node's replication for this long and then crash it, so that its last acks=1 records are truncated",
             "leader",
             (2, 6),
             only=_REAL,
             amount=_ms(300),
+            needs_detection=True,
+            disrupts_clients=True,
         ),
-        "kill-all": _cluster_wide("crash all nodes at once; the page cache survives", duration_s=(1, 3)),
+        "kill-all": _cluster_wide(
+            "crash all nodes at once; the page cache survives", duration_s=(1, 3), exit=Exit.UNCLEAN, disrupts_clients=True
+        ),
         "kill-all-staggered": _cluster_wide(
-            "crash all nodes at once, and restart them one by one in random order", only=_SIMULATOR, amount=_SELECTOR, is_lasting=True
+            "crash all nodes at once, and restart them one by one in random order",
+            only=_SIMULATOR,
+            amount=_SELECTOR,
+            is_lasting=True,
+            exit=Exit.UNCLEAN,
         ),
-        "kill-mid-step": Kind("crash a node between two file changes of one step", only=_SIMULATOR, amount=_SELECTOR),
-        "power-off": Kind("crash a node and lose what it has not fsynced", only=_SIMULATOR),
-        "stop": Kind("shut a node down gracefully, and restart it later", duration_s=(1, 6)),
+        "kill-mid-step": _crash("crash a node between two file changes of one step", only=_SIMULATOR, amount=_SELECTOR),
+        "power-off": _crash("crash a node and lose what it has not fsynced", only=_SIMULATOR, loses_records=True),
+        "stop": Kind(
+            "shut a node down gracefully, and restart it later",
+            duration_s=(1, 6),
+            exit=Exit.GRACEFUL,
+            is_node_state=True,
+            disrupts_clients=True,
+        ),
         "rolling-restart": _cluster_wide(
             "restart every node gracefully; each is down for this long, and recovers before the next one stops",
             duration_s=(1, 3),
             amount=_ms(500, 200, 1_000, 3_000),
+            exit=Exit.GRACEFUL,
+            disrupts_clients=True,
         ),
-        "pause": Kind("pause a node with SIGSTOP, and resume it later", duration_s=(3, 15)),
-        "stall": Kind("pause a node again and again for this long", amount=_STALL),
-        "stall-all": _cluster_wide("pause all nodes together again and again for this long", amount=_STALL),
+        "pause": Kind(
+            "pause a node with SIGSTOP, and resume it later",
+            duration_s=(3, 15),
+            is_node_state=True,
+            only_stalls=True,
+            needs_detection=True,
+            isolates_node=True,
+            disrupts_clients=True,
+        ),
+        "stall": Kind("pause a node again and again for this long", amount=_STALL, only_stalls=True),
+        "stall-all": _cluster_wide("pause all nodes together again and again for this long", amount=_STALL, only_stalls=True),
         "busy": _cluster_wide(
-            "deschedule every node often for about this long", only=_SIMULATOR, amount=_ms(50, 20, 50, 150), is_lasting=True
+            "deschedule every node often for about this long",
+            only=_SIMULATOR,
+            amount=_ms(50, 20, 50, 150),
+            is_lasting=True,
+            only_stalls=True,
         ),
         "set": _cluster_wide("change a config of the cluster or of its producers permanently", only=_SIMULATOR, has_setting=True),
     },
@@ -155,36 +258,72 @@ SECTIONS: Mapping[str, Mapping[str, Kind]] = {
             is_lasting=True,
         ),
         "reassign": _on_partitions("move a partition off its leader, and later back", duration_s=(2, 6)),
-        "unclean-election": Kind(
+        "unclean-election": _crash(
             "let a follower miss the records of this long, crash the leader and elect that follower, which loses acknowledged records",
             "leader",
             (5, 8),
             only=_REAL,
             amount=_ms(2_000, high=HOUR_MS),
+            loses_records=True,
         ),
         "election-timeout": Kind("let the Raft election timer of a node expire now; a leader has none", only=_SIMULATOR),
     },
     "Disks and clocks": {
-        "wipe": Kind("crash a node and delete its partition logs, if other in-sync replicas have the records", "any", (1, 5), min_nodes=3),
-        "lose-disk": Kind("crash a node and replace its disk, so that it returns with a new directory id", only=_SIMULATOR, min_nodes=3),
-        "flip-bit": Kind("crash a node and flip a bit in a log that recovery scans", only=_SIMULATOR, amount=_SELECTOR, min_nodes=3),
-        "damage-derived-files": Kind("restart a node with damaged indexes, snapshots or checkpoints", only=_SIMULATOR, amount=_SELECTOR),
+        "wipe": _crash(
+            "crash a node and delete its partition logs, if other in-sync replicas have the records",
+            "any",
+            (1, 5),
+            min_nodes=3,
+            needs_detection=True,
+            loses_records=True,
+            disrupts_clients=True,
+        ),
+        "lose-disk": _crash(
+            "crash a node and replace its disk, so that it returns with a new directory id",
+            only=_SIMULATOR,
+            min_nodes=3,
+            loses_records=True,
+        ),
+        "flip-bit": _crash(
+            "crash a node and flip a bit in a log that recovery scans",
+            only=_SIMULATOR,
+            amount=_SELECTOR,
+            min_nodes=3,
+            loses_records=True,
+            breaks_files=True,
+        ),
+        "damage-derived-files": _crash(
+            "restart a node with damaged indexes, snapshots or checkpoints", only=_SIMULATOR, amount=_SELECTOR, breaks_files=True
+        ),
         "damage-replica": Kind(
             "remove, shorten or corrupt a file of a replica, on a running or a stopped node", only=_SIMULATOR, amount=_SELECTOR, min_nodes=3
         ),
-        "fail-directory": Kind("fail a log directory, which later recovers or is replaced", only=_SIMULATOR, amount=_SELECTOR),
-        "fail-sync": Kind("make every fsync of a node fail", only=_SIMULATOR),
+        "fail-directory": Kind(
+            "fail a log directory, which later recovers or is replaced",
+            only=_SIMULATOR,
+            amount=_SELECTOR,
+            exit=Exit.UNCLEAN,
+            breaks_files=True,
+        ),
+        "fail-sync": Kind("make every fsync of a node fail", only=_SIMULATOR, exit=Exit.UNCLEAN, loses_records=True, breaks_files=True),
         "slow-disk": Kind(
             "make every append and fsync of a node this much slower", amount=_ms(50, 20, 200, 1_000, high=2_000), needs=_FILE
         ),
         "slow-fsync": _cluster_wide(
-            "make every fsync of all nodes this much slower", amount=_ms(250, 100, 250, 500, high=10_000), needs=_FILE, is_lasting=True
+            "make every fsync of all nodes this much slower",
+            amount=_ms(250, 100, 250, 500, high=10_000),
+            needs=_FILE,
+            is_lasting=True,
+            only_stalls=True,
         ),
         "disk-full": Kind(
             "leave a node this much free space; it exits when a write fails, and is restarted later",
             duration_s=(3, 8),
             amount=Amount("bytes", 0, (0, 1_000, 20_000), high=1 << 40),
             needs=_FILE,
+            exit=Exit.UNCLEAN,
+            needs_detection=True,
+            breaks_files=True,
         ),
         "clock-skew": Kind(
             "shift a node's wall clock, and later shift it back", amount=_clock_offset(-5_000, -300, 300, 5_000), needs=_FILE
@@ -194,25 +333,44 @@ SECTIONS: Mapping[str, Mapping[str, Kind]] = {
             duration_s=(2, 4),
             amount=_clock_offset(-600_000, -5_000, 5_000, 600_000),
             needs=_FILE,
+            stays_until_healed=True,
         ),
         "clock-rate": Kind(
             "make a node's clocks run fast or slow", only=_SIMULATOR, amount=Amount("ppm", 100_000, (-100_000, -1_000, 1_000, 100_000))
         ),
     },
-    "Between nodes": {
-        "isolate": Kind("isolate a node from all other nodes", min_nodes=2),
-        "isolate-in": Kind("drop a node's inbound traffic from other nodes", min_nodes=2),
-        "isolate-out": Kind("drop a node's outbound traffic to other nodes", min_nodes=2),
-        "isolate-leader": _cluster_wide("isolate a partition leader", amount=_SELECTOR, min_nodes=2),
-        "isolate-controller": _cluster_wide("isolate the active controller", min_nodes=2),
-        "cut": _on_link("drop the traffic between a node and its peer"),
-        "cut-one-way": _on_link("drop the traffic from a node to its peer"),
-        "one-way": Kind("drop the outbound or the inbound traffic of a node, on some or all of its links", only=_REAL),
-        "minority": Kind("isolate a node and its peer from the other nodes", has_peer=True, min_nodes=5),
-        "halves": _cluster_wide("isolate the largest possible minority from the majority", only=_REAL),
-        "bridge": Kind("split the other nodes into two halves that reach only this node", min_nodes=3),
-        "ring": _cluster_wide("let every node reach a different majority", amount=_SELECTOR, min_nodes=4),
-        "partition": _cluster_wide("one of isolate, isolate-leader, bridge, one-way, ring and halves, chosen at random", only=_REAL),
+    _BETWEEN_NODES: {
+        "isolate": _isolation("isolate a node from all other nodes"),
+        "isolate-in": _isolation("drop a node's inbound traffic from other nodes"),
+        "isolate-out": _isolation("drop a node's outbound traffic to other nodes"),
+        "isolate-leader": _cluster_wide(
+            "isolate a partition leader", amount=_SELECTOR, min_nodes=2, needs_detection=True, isolates_node=True, has_random_links=True
+        ),
+        "isolate-controller": _cluster_wide("isolate the active controller", min_nodes=2, needs_detection=True, isolates_node=True),
+        "cut": _on_link("drop the traffic between a node and its peer", needs_detection=True),
+        "cut-one-way": _on_link("drop the traffic from a node to its peer", needs_detection=True),
+        "one-way": Kind(
+            "drop the outbound or the inbound traffic of a node, on some or all of its links",
+            only=_REAL,
+            needs_detection=True,
+            has_random_links=True,
+        ),
+        "minority": Kind(
+            "isolate a node and its peer from the other nodes", has_peer=True, min_nodes=5, needs_detection=True, has_random_links=True
+        ),
+        "halves": _cluster_wide(
+            "isolate the largest possible minority from the majority", only=_REAL, needs_detection=True, has_random_links=True
+        ),
+        "bridge": Kind("split the other nodes into two halves that reach only this node", min_nodes=3, needs_detection=True),
+        "ring": _cluster_wide(
+            "let every node reach a different majority", amount=_SELECTOR, min_nodes=4, needs_detection=True, has_random_links=True
+        ),
+        "partition": _cluster_wide(
+            "one of isolate, isolate-leader, bridge, one-way, ring and halves, chosen at random",
+            only=_REAL,
+            needs_detection=True,
+            has_random_links=True,
+        ),
         "slow-network": _on_link("delay the traffic from a node to its peer", amount=_ms(100, 5, 50, 500)),
         "slow-links": _cluster_wide(
             "add this much to the round trip between any two nodes", amount=_ms(100, 100, 260, 500), min_nodes=2, is_lasting=True
@@ -232,11 +390,11 @@ SECTIONS: Mapping[str, Mapping[str, Kind]] = {
         "hold-inbound": _holding("hold back a message on its way to a node, and deliver it this long after an event"),
         "hold-outbound": _holding("hold back a message that a node has sent, and deliver it this long after an event"),
     },
-    "Between clients and brokers": {
+    _BETWEEN_CLIENTS_AND_BROKERS: {
         "isolate-client": _cluster_wide("hold back the traffic of one client; the amount 4 means c4", only=_SIMULATOR, amount=_CLIENT),
-        "isolate-clients": Kind("drop the traffic between a broker and all clients", "leader", (3, 8), only=_REAL, needs=_FILE),
-        "delay-clients": Kind("delay everything that a broker sends to clients", "leader", only=_REAL, amount=_ms(300), needs=_FILE),
-        "drop-client-connections": Kind("reset all client connections of a broker", ALL, (1, 2), only=_REAL, needs=_FILE),
+        "isolate-clients": _on_clients("drop the traffic between a broker and all clients", "leader", (3, 8)),
+        "delay-clients": _on_clients("delay everything that a broker sends to clients", "leader", amount=_ms(300)),
+        "drop-client-connections": _on_clients("reset all client connections of a broker", ALL, (1, 2)),
         "drop-response": _on_requests("execute requests, and close the connection instead of responding", "execute"),
         "delay-responses": _on_requests("delay the responses to requests", amount=_ms(500, high=HOUR_MS)),
         "inject-error": _on_requests("reject requests with an error code", "error", "execute"),
@@ -247,6 +405,7 @@ SECTIONS: Mapping[str, Mapping[str, Kind]] = {
         "pause-instance": _on_instance("pause an instance until it has lost its partitions, and resume it later"),
     },
 }
+SECTIONS: Mapping[str, Mapping[str, Kind]] = _with_titles(_TABLE)
 KINDS: Mapping[str, Kind] = {name: kind for section in SECTIONS.values() for name, kind in section.items()}
 ALIASES = {"rolling": "rolling-restart"}
 MOMENTS = {
@@ -267,50 +426,6 @@ RELEASE_EVENTS = {
     "disconnect": "the sender has closed the connection, for example after a request timeout",
 }
 """The values of the option `until`, which names the event after which held messages are released."""
-
-HOLDS = ("hold-inbound", "hold-outbound")
-NETWORK_PARTITIONS = (
-    *("isolate", "isolate-in", "isolate-out", "isolate-leader", "isolate-controller", "cut", "cut-one-way", "one-way", "minority"),
-    *("halves", "bridge", "ring", "partition"),
-)
-FAILOVER_KINDS = ("kill", "kill-with-lag", "pause", "wipe", "disk-full", *NETWORK_PARTITIONS)
-"""Faults that cause a failover only if they last until the cluster has detected them."""
-DATA_LOSS_KINDS = ("power-off", "wipe", "lose-disk", "flip-bit", "fail-sync")
-"""Faults after which a simulated replica may be missing records that it acknowledged."""
-FILE_BREAKING_KINDS = ("flip-bit", "damage-derived-files", "fail-sync", "disk-full", "fail-directory")
-"""Faults that corrupt files or make writes fail, so that a correct broker may take a log offline. A crash or a power failure never does."""
-DISK_HARMING_KINDS = ("damage-derived-files", "disk-full", "fail-directory", *DATA_LOSS_KINDS)
-"""Faults after which a simulated broker may be unable to prove that its logs are complete."""
-UNCLEAN_SHUTDOWN_KINDS = ("kill", "kill-mid-step", "kill-all", "kill-all-staggered", *DISK_HARMING_KINDS)
-"""Faults that end a simulated process without a clean shutdown."""
-LEADER_MOVES = ("elect-leader", "flap-leader", "reassign")
-"""Faults that move partition leaders with admin requests, while every node stays healthy."""
-RESTARTS = ("kill", "stop", "kill-all-staggered", "power-off")
-"""The plainest faults after which a simulated node returns as a new process."""
-ISOLATIONS = ("isolate", "isolate-in", "isolate-out", "isolate-leader", "isolate-controller", "pause")
-"""Faults after which a node returns with its old state, and may have been replaced as a leader without knowing it."""
-REFUSALS = ("refuse", "refuse-in", "refuse-out", "refuse-node")
-"""Faults that refuse connections to a live process."""
-BASIC_KINDS = (
-    "kill",
-    "power-off",
-    "pause",
-    "stop",
-    "cut",
-    "cut-one-way",
-    "drop-connections",
-    "slow-network",
-    "slow-disk",
-    "wall-clock-jump",
-)
-"""The faults of a profile that names none."""
-GENERAL_KINDS = (
-    *BASIC_KINDS,
-    *("kill-all", "rolling-restart", "wipe", "flip-bit", "fail-sync", "disk-full", "isolate", "isolate-in", "isolate-out"),
-    *("isolate-leader", "isolate-controller", "minority", "ring", "bridge", "clog", "swizzle-clog", "heavy-tails", "clock-skew"),
-    *("clock-rate", "stall", "stall-all", "busy", "slow-fsync", "slow-links", *REFUSALS),
-)
-"""The faults of a profile with `kinds = "all"`, which need neither special nodes nor an explicit plan. Seeds depend on the order."""
 
 
 def kinds_of(runtime: Runtime) -> dict[str, Kind]:

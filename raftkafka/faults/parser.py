@@ -18,7 +18,7 @@ from collections.abc import Iterable, Mapping, Sequence
 import attrs
 
 from raftkafka.base.errors import ErrorCode
-from raftkafka.faults.kinds import ALL, HOLDS, KINDS, MOMENTS, RELEASE_EVENTS, InvalidFault, Kind, Runtime, kind_named, kinds_of, suggestion
+from raftkafka.faults.kinds import ALL, KINDS, MOMENTS, RELEASE_EVENTS, InvalidFault, Kind, Runtime, kind_named, kinds_of, suggestion
 
 MAX_TEXT_LENGTH = 1_000
 MAX_NODE_ID = 25
@@ -171,7 +171,7 @@ def _parse_arguments(name: str, words: list[str], runtime: Runtime) -> Fault:
         raise InvalidTarget(f"node {min(both)} is on both sides.")
     options = _checked_options(name, [word for word in words if _OPTION.fullmatch(word)])
     fault = Fault(kind=name, target=target, peer=peer, amount=amount, setting=setting)
-    if name in HOLDS:
+    if KINDS[name].holds_messages:
         return attrs.evolve(fault, hold=_parse_hold_options(options))
     return attrs.evolve(fault, requests=_parse_request_options(options))
 

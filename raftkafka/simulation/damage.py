@@ -48,7 +48,7 @@ class DamageRecord:
     machines: dict[str, None] = attrs.Factory(dict)
     """The machines that have ever been damaged. Only they may send a corrupt batch."""
     machines_with_disk_faults: dict[str, None] = attrs.Factory(dict)
-    """The machines that have ever had a fault of `FILE_BREAKING_KINDS`."""
+    """The machines that have ever had a fault that `breaks_files`."""
     has_intact_peer: Callable[[PartitionKey, NodeId], bool] = lambda key, node_id: False
     """Returns whether the partition survives the loss of this replica. The invariant checkers, which see every log, provide it."""
     quorum_survives: Callable[[NodeId], bool] = lambda node_id: False

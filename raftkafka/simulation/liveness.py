@@ -21,7 +21,7 @@ import attrs
 from raftkafka.base.texts import joined, phrase
 from raftkafka.controller.balancing.auto_reassignment import current_auto_move
 from raftkafka.controller.topics.reassignment import is_reassigning
-from raftkafka.faults.kinds import DATA_LOSS_KINDS
+from raftkafka.faults.kinds import KINDS
 from raftkafka.metadata.image import MetadataImage, PartitionRegistration
 from raftkafka.simulation.cluster_queries import (
     can_form_quorum,
@@ -157,7 +157,7 @@ class Liveness:
         """
         now_ms = (self.world.heap.now_us - self.world.start_us) // US_PER_MS
         reach_ms = self.profile.faults.power_off_distance_ms
-        is_near_loss = any(fault.kind in DATA_LOSS_KINDS and fault.end_ms + reach_ms > now_ms for fault in self.nemesis.plan.faults)
+        is_near_loss = any(KINDS[fault.kind].loses_records and fault.end_ms + reach_ms > now_ms for fault in self.nemesis.plan.faults)
         for name in rest:
             machine = self.world.machines[name]
             if is_near_loss or self.rng.random() < 0.5:

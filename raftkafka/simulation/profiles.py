@@ -23,8 +23,8 @@ from raftkafka.base.data_files import CONFIGS
 from raftkafka.base.formats import NewerFormat, require_known_format
 from raftkafka.base.former_names import current_path
 from raftkafka.base.text_files import UnreadableText, read_text_file
-from raftkafka.faults.kinds import GENERAL_KINDS, InvalidFault, Runtime, kind_named
-from raftkafka.simulation.faults.draw import FaultSettings
+from raftkafka.faults.kinds import InvalidFault, Runtime, kind_named
+from raftkafka.simulation.faults.draw import GENERAL_KINDS, FaultSettings
 from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.preload import PreloadSettings
 from raftkafka.simulation.search.swarm import draw_swarm

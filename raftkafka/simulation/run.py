@@ -17,7 +17,7 @@ from jepsen_like.history import History
 from raftkafka.base.rules import BROKEN_RULES_KEY, Rule
 from raftkafka.base.texts import joined, named, phrase
 from raftkafka.decisions.table import Replacements
-from raftkafka.faults.kinds import HOLDS, LEADER_MOVES
+from raftkafka.faults.kinds import KINDS
 from raftkafka.simulation.checks import violations_of
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.cluster_queries import (
@@ -51,7 +51,6 @@ from raftkafka.simulation.world import MakeNode, Violation, World, WorldSettings
 
 LOSSES = ("lost-write", "unseen")
 """The checker's names for a lost record, before and after the last offset that was read back."""
-GRACEFUL_KINDS = ("stop", "rolling-restart", *LEADER_MOVES)
 START_TIMEOUT_MS = 60_000
 MAX_MOVES_PER_PARTITION = 3
 """The average number of moves per partition within which load balancing must converge."""
@@ -156,7 +155,7 @@ class Run:
         self.world = World(seed, make_node=make_node or cluster.make_node, settings=settings, sink=sink, detailed=detailed)
         self.world.trace.listeners.append(self._log_restarts.observed)
         self.plan = plan if plan is not None else self._draw_plan()
-        if any(fault.kind in HOLDS for fault in self.plan.faults):
+        if any(KINDS[fault.kind].holds_messages for fault in self.plan.faults):
             self.world.read_traffic()
         self._nemesis: Nemesis | None = None
         self._meetings = MeetingRecorder()
@@ -256,7 +255,7 @@ class Run:
         """Records the start or end of a fault in the history, so that readers can relate client errors to faults."""
         if self._detection is not None:
             self._detection.fault_changed(fault)
-        self.clients.recording.has_failed |= fault.kind not in GRACEFUL_KINDS
+        self.clients.recording.has_failed |= not KINDS[fault.kind].is_graceful
         nodes = list(fault.machines or self.world.machines)
         self.clients.recording.nemesis(fault.kind, {"fault": fault.kind, "nodes": nodes, "phase": phase})
 

@@ -13,11 +13,10 @@ from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.faults.runner import PlanRunner
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
-from raftkafka.faults.kinds import KINDS, NETWORK_PARTITIONS, Needs
+from raftkafka.faults.kinds import KINDS
 from raftkafka.faults.parser import Fault
 from raftkafka.testing.injected_fault import affected_count
 
-_LASTING_KINDS = ("wall-clock-jump",)
 _RECORD_FIELDS = ("number", "kind", "text", "nodes", "partitions", "began_s", "ended_s", "recovered_s")
 """The documented fields of a record. The others are internal to chaos runs."""
 
@@ -49,7 +48,7 @@ class ManagedFaults:
         for fault in self.injector.faults:
             if fault.record.number != number:
                 continue
-            if _only_alters_responses(fault.spec.kind):
+            if fault.kind.alters_responses:
                 self.injector.remove([fault])
             elif not self.injector.end(fault, patient=False) and not self._is_hindered(fault):
                 raise ClusterError(f"the cluster has not recovered from this fault: {fault.record.text}.")
@@ -65,8 +64,7 @@ class ManagedFaults:
         return [{name: getattr(record, name) for name in _RECORD_FIELDS} for record in records]
 
     def remove_network_faults(self) -> None:
-        kinds = (*NETWORK_PARTITIONS, "isolate-clients")
-        self.injector.remove([fault for fault in self.injector.faults if fault.spec.kind in kinds or fault.conditions.delays_ms])
+        self.injector.remove([fault for fault in self.injector.faults if _is_network_fault(fault)])
 
     def remove_all(self) -> None:
         """Stops all plans, removes all faults and starts all nodes."""
@@ -84,8 +82,8 @@ class ManagedFaults:
 
     def _began(self, record: FaultRecord) -> None:
         self.records.append(record)
-        self._lasting += [fault for fault in self.injector.faults if fault.record is record and record.kind in _LASTING_KINDS]
-        self.needs_recovery |= not _only_alters_responses(record.kind)
+        self._lasting += [fault for fault in self.injector.faults if fault.record is record and KINDS[record.kind].stays_until_healed]
+        self.needs_recovery |= not KINDS[record.kind].alters_responses
 
 
 class _PlanOutcome:
@@ -116,11 +114,13 @@ def _is_in_force(fault: ActiveFault) -> bool:
 def _described(fault: ActiveFault) -> dict[str, Any]:
     """Returns the arguments of an `InjectedFault`. A node that the test has started or resumed since is no longer part of its fault."""
     record, requests, held = fault.record, fault.spec.requests, fault.conditions.down | fault.conditions.paused
-    nodes = [each for each in record.nodes if each in held] if record.kind in ("kill", "stop", "pause") else record.nodes
+    nodes = [each for each in record.nodes if each in held] if fault.kind.is_node_state else record.nodes
     counting = {"counter_file": str(counter_file(fault)), "skip": requests.skip, "times": requests.times}
-    needs_restore = record.kind in _LASTING_KINDS
+    needs_restore = KINDS[record.kind].stays_until_healed
     return {"number": record.number, "kind": record.kind, "text": record.text, "nodes": nodes, "needs_restore": needs_restore, **counting}
 
 
-def _only_alters_responses(kind: str) -> bool:
-    return KINDS[kind].needs is Needs.CONTROL_SOCKET
+def _is_network_fault(fault: ActiveFault) -> bool:
+    """Returns whether the table lists a fault as a network fault, or it affects links and ends no process."""
+    affects_links = bool(fault.conditions.cuts or fault.conditions.delays_ms)
+    return fault.kind.is_network_fault or (affects_links and fault.kind.exit is None)

@@ -17,6 +17,7 @@ from raftkafka.base.atomic_files import write_atomically
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.layout import ClusterLayout
 from raftkafka.cluster.node_files import http_address, settings_of
+from raftkafka.faults.kinds import KINDS
 from raftkafka.security.basic import authorization
 from raftkafka.testing.merged_trace import Fault, MergedTrace
 from raftkafka.trace.page import page
@@ -24,7 +25,6 @@ from raftkafka.trace.page import page
 KEPT_S = 300.0
 KEPT_BYTES = 64 << 20
 RECONNECT_S = 0.1
-_SHOWN_AS_NODE_STATES = ("kill", "stop", "pause")
 
 
 class Recording:
@@ -60,7 +60,7 @@ class Recording:
         joined = MergedTrace([_name(node.node_id) for node in self._layout.nodes], since_us=since_us)
         for _, line in lines:
             joined.take(json.loads(line))
-        faults = [_span(record) for record in list(self._faults) if record.kind not in _SHOWN_AS_NODE_STATES]
+        faults = [_span(record) for record in list(self._faults) if not KINDS[record.kind].is_node_state]
         path.parent.mkdir(parents=True, exist_ok=True)
         write_atomically(path, page(title, joined.content(title=title, faults=faults, machines=self._machines)))
         return path

@@ -14,7 +14,7 @@ from raftkafka.cluster.faults.active_fault import ACTIONS
 from raftkafka.cluster.faults.plans import DEFAULT_FAULTS, MAX_STEPS, faults_named, parse_plan, random_plan, scenario_plan
 from raftkafka.cluster.faults.scenarios import SCENARIOS
 from raftkafka.cluster.layout import MAX_NODES
-from raftkafka.faults.kinds import FAILOVER_KINDS, InvalidFault, Runtime, kinds_of
+from raftkafka.faults.kinds import InvalidFault, Runtime, kinds_of
 from raftkafka.faults.parser import MAX_NODE_ID, Fault, Requests, parse_fault
 from raftkafka.simulation import faults as simulated
 
@@ -23,7 +23,7 @@ RELEASED_NAMES = "kill,kill-all,pause,stop,rolling,partition,isolate,isolate-lea
 
 
 def test_every_kind_has_an_action_and_survives_formatting() -> None:
-    assert set(ACTIONS) == set(KINDS) >= set(FAILOVER_KINDS)
+    assert set(ACTIONS) == set(KINDS)
     for text in [
         *KINDS,
         "cut n1 n2+n3",

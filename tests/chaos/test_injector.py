@@ -12,15 +12,16 @@ import attrs
 import pytest
 
 from raftkafka.cluster.faults import queries
-from raftkafka.cluster.faults.active_fault import FaultRecord
-from raftkafka.cluster.faults.conditions import Conditions
+from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault, FaultRecord
+from raftkafka.cluster.faults.conditions import Conditions, both_ways
 from raftkafka.cluster.faults.injector import Injector
 from raftkafka.cluster.faults.plans import Step, parse_plan
 from raftkafka.cluster.faults.runner import PlanRunner
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.snapshot import ClusterView, PartitionView, QuorumView
-from raftkafka.faults.kinds import InvalidFault, Needs
-from raftkafka.faults.parser import parse_fault
+from raftkafka.faults.kinds import KINDS, InvalidFault, Kind, Needs
+from raftkafka.faults.parser import Fault, parse_fault
+from raftkafka.testing.managed_faults import ManagedFaults
 
 
 class FakeNodes:
@@ -223,3 +224,18 @@ def test_network_fault_affects_the_right_links(text: str, cuts: set[object], del
     injector.begin(parse_fault(text))
     assert (nodes.applied.cuts, set(nodes.applied.delays_ms)) == (cuts, delayed)
     injector.heal()
+
+
+@pytest.mark.parametrize("section", ["Between nodes", "Processes"])
+def test_heal_removes_a_network_fault_that_was_added_as_the_guide_says(monkeypatch: pytest.MonkeyPatch, section: str) -> None:
+    def cut_first_link(fault: ActiveFault) -> None:
+        fault.impose("cut the first link", fault.target(), Conditions(cuts=both_ways([1], [2])))
+
+    monkeypatch.setitem(KINDS, "cut-first-link", Kind("drop the traffic between nodes 1 and 2", section=section))
+    monkeypatch.setitem(ACTIONS, "cut-first-link", cut_first_link)
+    nodes = FakeNodes(3)
+    faults = ManagedFaults(nodes)
+    faults.begin(Fault(kind="cut-first-link", target="n1"))
+    assert nodes.applied.cuts
+    faults.remove_network_faults()
+    assert nodes.applied == Conditions()

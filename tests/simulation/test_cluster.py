@@ -10,7 +10,7 @@ import sys
 
 import pytest
 
-from raftkafka.faults.kinds import UNCLEAN_SHUTDOWN_KINDS
+from raftkafka.faults.kinds import KINDS, Exit
 from raftkafka.simulation.faults import Fault, FaultPlan, FaultSettings, draw_plan
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
@@ -90,7 +90,7 @@ def test_no_unclean_shutdown_is_planned_near_a_power_failure() -> None:
     settings = FaultSettings(duration_ms=400_000, kinds=("power-off", "kill", "stop"))
     for seed in range(10):
         plan = draw_plan(random.Random(seed), settings, ("n1", "n2", "n3"))
-        unclean = [fault for fault in plan.faults if fault.kind in UNCLEAN_SHUTDOWN_KINDS]
+        unclean = [fault for fault in plan.faults if KINDS[fault.kind].exit is Exit.UNCLEAN]
         for earlier, later in itertools.pairwise(unclean):
             if "power-off" in (earlier.kind, later.kind):
                 assert later.at_ms >= earlier.at_ms + earlier.duration_ms + settings.power_off_distance_ms

@@ -13,6 +13,7 @@ from raftkafka.faults import kinds
 from raftkafka.faults.kinds import InvalidFault, Runtime, kinds_of
 from raftkafka.simulation.cluster_queries import newest_image, partitions_of, running_nodes
 from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan, FaultSettings, draw_plan
+from raftkafka.simulation.faults.draw import GENERAL_KINDS
 from raftkafka.simulation.network import NetworkSettings
 from raftkafka.simulation.profiles import Profile, load_profile
 from raftkafka.simulation.run import run_seed
@@ -31,7 +32,7 @@ def test_plan_round_trips_through_text(seed: int) -> None:
 
 def test_every_fault_kind_has_an_action() -> None:
     assert set(ACTIONS) == set(kinds_of(Runtime.SIMULATOR))
-    assert {*kinds.GENERAL_KINDS, *kinds.UNCLEAN_SHUTDOWN_KINDS} <= set(ACTIONS)
+    assert set(GENERAL_KINDS) <= set(ACTIONS)
     assert all(kind.amount.choices for kind in kinds_of(Runtime.SIMULATOR).values() if kind.amount)
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import attrs
 import pytest
 
-from raftkafka.faults.kinds import DATA_LOSS_KINDS
+from raftkafka.faults.kinds import KINDS
 from raftkafka.simulation.faults import FaultPlan
 from raftkafka.simulation.profiles import Profile, ProfileError, load_profile, profile_from, profile_names
 from raftkafka.simulation.run import run_seed
@@ -27,7 +27,7 @@ def test_all_stored_profiles_load_and_have_a_description() -> None:
 @pytest.mark.slow
 def test_profiles_with_disk_loss_require_two_in_sync_replicas_for_group_offsets() -> None:
     profiles = [profile for profile in map(load_profile, profile_names()) if not profile.must_fail and profile.workload.group_members]
-    losing = [profile for profile in profiles if set(DATA_LOSS_KINDS).intersection(profile.faults.kinds)]
+    losing = [profile for profile in profiles if any(KINDS[kind].loses_records for kind in profile.faults.kinds)]
     assert {"default", "power", "swarm"} <= {profile.name for profile in losing}
     assert [profile.name for profile in losing if int(profile.properties.get("min.insync.replicas", "1")) < 2] == []
 

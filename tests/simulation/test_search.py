@@ -14,7 +14,7 @@ from click.testing import CliRunner, Result
 from raftkafka.base.observed import observed
 from raftkafka.cli.commands import commands
 from raftkafka.cli.sim_input import RunInput, run_input
-from raftkafka.faults.kinds import HOLDS, RELEASE_EVENTS, Runtime, kinds_of
+from raftkafka.faults.kinds import KINDS, RELEASE_EVENTS, Runtime, kinds_of
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.profiles import SEARCH, Profile, load_profile
@@ -31,6 +31,7 @@ NOT_A_WORKLOAD = {
     "crowded_brokers": "places the replicas for the lessons and the balancing profiles",
     "transactions_careless": "is one of the search's limits",
 }
+HOLDS = [name for name, kind in KINDS.items() if kind.holds_messages]
 
 
 def call(*arguments: str) -> Result:

@@ -14,6 +14,7 @@ import attrs
 
 from jepsen_like.application.findings import AFTER_RECOVERY_S, counted
 from jepsen_like.application.observations import NORMAL_CODES, Commit, Delivery, End, FaultSpan, Observations, Process, Request, grouped
+from raftkafka.faults.kinds import KINDS
 from raftkafka.protocol.api_keys import ApiKey
 
 BEFORE_S = 10.0
@@ -22,12 +23,6 @@ SLOWER_S = 0.02
 """A response was delayed if it took this much longer than twice the usual time."""
 DATA_KEYS = frozenset({ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.SHARE_FETCH})
 _TIMED_KEYS = frozenset({ApiKey.PRODUCE, ApiKey.OFFSET_COMMIT, ApiKey.TXN_OFFSET_COMMIT, ApiKey.END_TXN, ApiKey.HEARTBEAT})
-_ON_CONNECTIONS = frozenset({"kill", "kill-all", "kill-with-lag", "stop", "rolling-restart", "pause", "wipe"}) | {
-    "isolate-clients",
-    "delay-clients",
-    "drop-client-connections",
-}
-"""The faults that affect every client of their nodes, in a way that the nodes cannot record."""
 
 
 @attrs.frozen(kw_only=True)
@@ -130,7 +125,7 @@ def _is_affected(
         return seen.identity(client).instance == fault.instance
     begin, end = (bisect_left(requests, at_s, key=lambda each: each.at_s) for at_s in (fault.at_s - 1, fault.until_s))
     used = [each for each in requests[begin:end] if each.api_key in DATA_KEYS | _TIMED_KEYS]
-    if fault.kind in _ON_CONNECTIONS and any(each.connection.broker.node_id in fault.nodes for each in used):
+    if KINDS[fault.kind].disrupts_clients and any(each.connection.broker.node_id in fault.nodes for each in used):
         return True
     during = [each for each in used if each.at_s >= fault.at_s]
     unacknowledged = "0" in seen.traits.get(client, {}).get("acks", ())

@@ -6,7 +6,7 @@ Each plan first picks a subset of the fault kinds, and a fault rate. This also e
 These are the plans of the profiles. `simulation.search` avoids fewer combinations.
 
 A plan always allows the cluster to recover:
-- Brokers acknowledge records from the page cache, so a node may lose acknowledged records in `DATA_LOSS_KINDS` faults and must fetch
+- Brokers acknowledge records from the page cache, so a node may lose acknowledged records in a fault that `loses_records`, and must fetch
   them from other replicas. No other node shuts down uncleanly within `power_off_distance_ms` of such a fault, because KIP-966 makes no
   stronger guarantee.
 - A wipe keeps the metadata log and the vote. A voter that returned with an empty disk and the same identity could vote twice, or form a
@@ -21,8 +21,29 @@ import random
 
 import attrs
 
-from raftkafka.faults.kinds import ALL, BASIC_KINDS, DATA_LOSS_KINDS, KINDS, UNCLEAN_SHUTDOWN_KINDS
+from raftkafka.faults.kinds import ALL, KINDS, Exit
 from raftkafka.simulation.faults.values import Fault, FaultPlan
+
+BASIC_KINDS = (
+    "kill",
+    "power-off",
+    "pause",
+    "stop",
+    "cut",
+    "cut-one-way",
+    "drop-connections",
+    "slow-network",
+    "slow-disk",
+    "wall-clock-jump",
+)
+"""The faults of a profile that names none. Seeds depend on the order."""
+GENERAL_KINDS = (
+    *BASIC_KINDS,
+    *("kill-all", "rolling-restart", "wipe", "flip-bit", "fail-sync", "disk-full", "isolate", "isolate-in", "isolate-out"),
+    *("isolate-leader", "isolate-controller", "minority", "ring", "bridge", "clog", "swizzle-clog", "heavy-tails", "clock-skew"),
+    *("clock-rate", "stall", "stall-all", "busy", "slow-fsync", "slow-links", "refuse", "refuse-in", "refuse-out", "refuse-node"),
+)
+"""The faults of a profile with `kinds = "all"`, which need neither special nodes nor an explicit plan. Seeds depend on the order."""
 
 
 @attrs.frozen(kw_only=True)
@@ -61,8 +82,8 @@ def draw_plan(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...
         fault = draw_fault(rng, settings, rng.choice(kinds), nodes, at_ms)
         if settings.distance_ms and faults and at_ms < faults[-1].end_ms + settings.distance_ms:
             continue
-        if fault.kind in UNCLEAN_SHUTDOWN_KINDS:
-            is_lossy = fault.kind in DATA_LOSS_KINDS
+        if KINDS[fault.kind].exit is Exit.UNCLEAN:
+            is_lossy = KINDS[fault.kind].loses_records
             if at_ms < (lossy_from_ms if is_lossy else unclean_from_ms):
                 continue
             lossy_from_ms = max(lossy_from_ms, fault.end_ms + settings.power_off_distance_ms)

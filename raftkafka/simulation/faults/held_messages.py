@@ -14,7 +14,7 @@ from functools import partial
 import attrs
 
 from raftkafka.base.observed import ObservedEvent, observed
-from raftkafka.faults.kinds import HOLDS
+from raftkafka.faults.kinds import KINDS
 from raftkafka.faults.message_types import PROTOCOLS, is_response, protocol_of
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.release_events import DISCONNECT, EVENT_TESTS, EventTest
@@ -38,7 +38,7 @@ def with_message_type(world: World, fault: Fault) -> Fault:
     If the hold names a protocol that is in use, the type belongs to that protocol. Its chance does not depend on how many messages
     it has, because otherwise nearly all holds would take a fetch or a heartbeat.
     """
-    if fault.kind not in HOLDS or fault.hold.message not in (None, *PROTOCOLS):
+    if not KINDS[fault.kind].holds_messages or fault.hold.message not in (None, *PROTOCOLS):
         return fault
     since_us = world.now_us - RECENT_MS * US_PER_MS
     recent = [envelope for envelope, sent_us in world.traffic.last_sent_us.items() if sent_us >= since_us and _concerns(fault, envelope)]
@@ -51,7 +51,7 @@ def with_message_type(world: World, fault: Fault) -> Fault:
     return attrs.evolve(fault, hold=attrs.evolve(fault.hold, message=message_type))
 
 
-@ACTIONS.register(*HOLDS)
+@ACTIONS.register("hold-inbound", "hold-outbound")
 def hold_messages(world: World, fault: Fault) -> Undo:
     if fault.hold.message in (None, *PROTOCOLS):
         return skipped

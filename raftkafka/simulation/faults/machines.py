@@ -58,16 +58,14 @@ def kill_all_staggered(world: World, fault: Fault) -> Undo:
     """
     rng = random.Random(f"staggered/{fault.amount}")
     order = [world.machines[name] for name in rng.sample(world.members, len(world.members))]
-    for machine in world.machines.values():
-        machine.kill()
+    start_all = kill_all(world, fault)
     latest_us = fault.duration_ms * US_PER_MS // 2
     scheduled = [world.heap.after(rng.randint(0, latest_us), machine.start) for machine in order[:-1]]
 
     def undo() -> None:
         for event in scheduled:
             event.cancel()
-        for machine in world.machines.values():
-            machine.start()
+        start_all()
 
     return undo
 

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Protocol
 
 from raftkafka.base.texts import joined, phrase
-from raftkafka.faults.kinds import DATA_LOSS_KINDS, FILE_BREAKING_KINDS, LEADER_MOVES
+from raftkafka.faults.kinds import KINDS
 from raftkafka.simulation.cluster_queries import can_lose_records
 from raftkafka.simulation.events import US_PER_MS, Event
 from raftkafka.simulation.faults import disks, leadership, machines, network, raft, recovery, stalls  # noqa: F401  (they register the actions)
@@ -64,7 +64,7 @@ class Nemesis:
         for event in self._scheduled:
             event.cancel()
         for number, (fault, _) in list(self._active.items()):
-            if not fault.machines or fault.kind in LEADER_MOVES or any(name not in except_for for name in fault.machines):
+            if not fault.machines or KINDS[fault.kind].moves_leaders or any(name not in except_for for name in fault.machines):
                 self._end(number)
 
     def _begin(self, number: int, fault: Fault) -> None:
@@ -83,13 +83,13 @@ class Nemesis:
         if any(not world.machines[name].in_service for name in fault.machines):
             world.trace.line(fault.location, phrase("events.skips-out-of-service", kind=fault.kind))
             return skipped
-        if self._protects_last_replica and fault.kind in DATA_LOSS_KINDS and not can_lose_records(world, fault.node):
+        if self._protects_last_replica and KINDS[fault.kind].loses_records and not can_lose_records(world, fault.node):
             world.trace.line(fault.location, phrase("events.skips-last-replica", kind=fault.kind))
             return skipped
         if endangers_intact_replicas(world, fault):
             world.trace.line(fault.location, phrase("events.skips-during-damage", kind=fault.kind))
             return skipped
-        if fault.kind in FILE_BREAKING_KINDS:
+        if KINDS[fault.kind].breaks_files:
             world.damage.machines_with_disk_faults[fault.node] = None
         return ACTIONS[fault.kind](world, fault)
 

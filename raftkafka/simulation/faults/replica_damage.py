@@ -22,7 +22,7 @@ import attrs
 from raftkafka.base.errors import CorruptRecord
 from raftkafka.base.ids import PartitionKey
 from raftkafka.base.texts import phrase
-from raftkafka.faults.kinds import DISK_HARMING_KINDS
+from raftkafka.faults.kinds import KINDS
 from raftkafka.raft.checkpoint import CHECKPOINT_FILE, checkpoint_path
 from raftkafka.simulation.cluster import METADATA_DIR
 from raftkafka.simulation.cluster_queries import machine_of, node_id_of
@@ -99,7 +99,7 @@ def damage_replica(world: World, fault: Fault) -> Undo:
 
 def endangers_intact_replicas(world: World, fault: Fault) -> bool:
     """Returns whether a fault could destroy what a damaged replica needs: the records on another node, or its `quorum-checkpoint`."""
-    return fault.kind in DISK_HARMING_KINDS and (_is_peer_damaged(world, fault.node) or bool(world.damage.damaged_voters()))
+    return KINDS[fault.kind].harms_disk and (_is_peer_damaged(world, fault.node) or bool(world.damage.damaged_voters()))
 
 
 def _is_peer_damaged(world: World, name: str) -> bool:
@@ -109,7 +109,7 @@ def _is_peer_damaged(world: World, name: str) -> bool:
 def _damage(world: World, fault: Fault, rng: random.Random) -> bool:
     """Damages a file, and returns whether that was possible."""
     machine = world.machines[fault.node]
-    is_peer_harmed = any(kind in DISK_HARMING_KINDS and node != fault.node for kind, node in world.active_faults)
+    is_peer_harmed = any(KINDS[kind].harms_disk and node != fault.node for kind, node in world.active_faults)
     if is_peer_harmed or _is_peer_damaged(world, fault.node) or machine.disk.failing:
         world.trace.line(fault.node, phrase("events.skips-during-damage", kind=fault.kind))
         return False
@@ -137,7 +137,7 @@ def _damage(world: World, fault: Fault, rng: random.Random) -> bool:
 
 def _is_metadata_expendable(world: World, machine: Machine) -> bool:
     """Returns whether the node's Raft files are undamaged so far, and the quorum survives their loss."""
-    is_any_disk_harmed = any(kind in DISK_HARMING_KINDS for kind, _ in world.active_faults)
+    is_any_disk_harmed = any(KINDS[kind].harms_disk for kind, _ in world.active_faults)
     if is_any_disk_harmed or world.damage.damaged_voters():
         return False
     return world.damage.quorum_survives(node_id_of(machine.name))

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable
 import attrs
 
 from raftkafka.base.texts import joined, named
-from raftkafka.faults.kinds import ALL, KINDS, LEADER_MOVES, Actions, InvalidFault, Runtime
+from raftkafka.faults.kinds import ALL, KINDS, Actions, InvalidFault, Runtime
 from raftkafka.faults.parser import HoldOptions, InvalidTarget, node_ids_in, option_words, parse_fault
 from raftkafka.faults.plan_format import parse_plan_lines, split_fault_line
 from raftkafka.simulation.faults.settings import setting_error
@@ -57,7 +57,7 @@ class Fault:
     @property
     def machines(self) -> tuple[str, ...]:
         """The names of the affected machines. It is empty for a fault of the whole cluster, or one that names only roles."""
-        if self.kind in LEADER_MOVES:
+        if KINDS[self.kind].moves_leaders:
             return tuple(f"n{node_id}" for target in (self.node, self.peer) for node_id in node_ids_in(target))
         return tuple(name for name in (self.node, self.peer) if name and name != ALL)
 

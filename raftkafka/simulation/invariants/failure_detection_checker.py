@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 
 from raftkafka.base.observed import ObservedEvent
-from raftkafka.faults.kinds import REFUSALS
+from raftkafka.faults.kinds import KINDS
 from raftkafka.metadata.session_timeouts import granted_timeout_ms
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults.values import Fault
@@ -23,7 +23,6 @@ FENCED, ELECTED, LAPSED = "broker-fenced", "controller-active", "session-lost"
 SETTLING_MS = 4_000
 """The time after the clients start during which the timeouts may still be adapting."""
 ELECTION_LIMIT_MS = 40_000
-SINGLE_NODE_STALLS = frozenset({"stall", "stall-all", "busy", "pause", "slow-fsync"})
 
 
 class FailureDetectionChecker:
@@ -71,13 +70,13 @@ class FailureDetectionChecker:
 
     def _fenced(self, node_id: int, why: str) -> None:
         failure_detection.shared_stalls_do_not_fence(node_id, why, only_shared_stalls=self._had_only_shared_stalls())
-        if self._kinds and self._kinds.issubset(REFUSALS):
+        if self._kinds and all(KINDS[kind].refuses_connections for kind in self._kinds):
             self._fencings[node_id] += 1
             failure_detection.no_flapping(node_id, self._fencings[node_id], why)
 
     def _had_only_shared_stalls(self) -> bool:
         if len(self._world.machines) == 1:
-            return self._kinds <= SINGLE_NODE_STALLS
+            return all(KINDS[kind].only_stalls for kind in self._kinds)
         return self._kinds == {"stall-all"}
 
     def _check_election(self) -> None:

@@ -15,7 +15,7 @@ from collections.abc import Sequence
 
 import attrs
 
-from raftkafka.faults.kinds import ALL, HOLDS, ISOLATIONS, KINDS, LEADER_MOVES, RELEASE_EVENTS, UNCLEAN_SHUTDOWN_KINDS
+from raftkafka.faults.kinds import ALL, KINDS, RELEASE_EVENTS
 from raftkafka.faults.message_types import CONTROL, CONTROL_TYPES, COORDINATION, PROTOCOLS, RAFT, RAFT_TYPES
 from raftkafka.faults.parser import HoldOptions
 from raftkafka.simulation.faults.draw import FaultSettings, draw_fault
@@ -50,8 +50,8 @@ NAMED_TYPE_SHARE = 0.5
 RESET_SHARE = 0.2
 LIKELY_EVENT_SHARE = 0.8
 """How often a hold waits for an event that a fault of its episode is likely to cause."""
-INBOUND, OUTBOUND = HOLDS
-RESTARTING_KINDS = (*UNCLEAN_SHUTDOWN_KINDS, "stop", "rolling-restart")
+INBOUND = "hold-inbound"
+OUTBOUND = "hold-outbound"
 
 
 def draw_episodes(rng: random.Random, settings: FaultSettings, nodes: tuple[str, ...]) -> FaultPlan:
@@ -84,9 +84,9 @@ def draw_episodes(rng: random.Random, settings: FaultSettings, nodes: tuple[str,
 
 def _range_for_leader_change(kind: str, usual_range_ms: tuple[int, int]) -> tuple[int, int]:
     """Returns the durations with which a kind changes leaders without wasting the run's time."""
-    if kind in ISOLATIONS:
+    if KINDS[kind].isolates_node:
         return ISOLATION_MS
-    return SHORT_MS if kind in LEADER_MOVES else usual_range_ms
+    return SHORT_MS if KINDS[kind].moves_leaders else usual_range_ms
 
 
 def _aimed_at(node: str, fault: Fault) -> Fault:
@@ -104,16 +104,16 @@ def _end_of(faults: Sequence[Fault]) -> int:
 
 def _inbound_share(fault: Fault) -> float:
     """Returns how often a hold across this fault takes a message to its node, rather than one from it."""
-    if fault.kind in RESTARTING_KINDS:
+    if KINDS[fault.kind].exit is not None:
         return 0.1  # A message to a process that has exited is lost. One from that process still arrives.
-    return 0.75 if fault.kind in LEADER_MOVES else 0.5
+    return 0.75 if KINDS[fault.kind].moves_leaders else 0.5
 
 
 def _likely_events(fault: Fault) -> tuple[str, ...]:
     """Returns the release events that a fault is likely to cause."""
-    if fault.kind in LEADER_MOVES:
+    if KINDS[fault.kind].moves_leaders:
         return "leader-change", "leader-return", "leader-return"
-    if fault.kind in RESTARTING_KINDS:
+    if KINDS[fault.kind].exit is not None:
         return "restart", "unfencing", "leader-change", "controller-change", "isr-change"
     return "disconnect", "unfencing", "leader-change", "controller-change", "isr-change"
 

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Sequence
 import attrs
 
 from raftkafka.base.observed import ObservedEvent
-from raftkafka.faults.kinds import HOLDS, RELEASE_EVENTS
+from raftkafka.faults.kinds import KINDS, RELEASE_EVENTS
 from raftkafka.faults.message_types import CONTROL_TYPES, MESSAGE_TYPES, RAFT_TYPES
 from raftkafka.simulation.faults.held_messages import HELD, RELEASED
 from raftkafka.simulation.faults.values import Fault
@@ -58,14 +58,14 @@ class MeetingRecorder:
         self._held_types: Counter[str] = Counter()
 
     def fault_injected(self, fault: Fault) -> None:
-        if fault.kind in HOLDS:
+        if KINDS[fault.kind].holds_messages:
             return
         self._meet(fault.kind, (*self._active_kinds.elements(), *self._held_types.elements()))
         self._kinds.add(fault.kind)
         self._active_kinds[fault.kind] += 1
 
     def fault_undone(self, fault: Fault) -> None:
-        if fault.kind not in HOLDS:
+        if not KINDS[fault.kind].holds_messages:
             self._active_kinds[fault.kind] -= 1
 
     def observed(self, who: str, event: ObservedEvent) -> None:

@@ -9,19 +9,26 @@ import random
 
 import attrs
 
-from raftkafka.faults.kinds import HOLDS, ISOLATIONS, LEADER_MOVES, RESTARTS, SECTIONS, Runtime, kinds_of
+from raftkafka.faults.kinds import KINDS, SECTIONS, Runtime, kinds_of
 from raftkafka.simulation.search.exclusions import REQUIREMENTS, UNUSED_FAULTS, is_excluded, is_overload
 from raftkafka.simulation.search.ingredients import INGREDIENTS
 
 KIND_COUNTS = (2, 3, 4, 6)
-WAYS_TO_LOSE_LEADERSHIP = (LEADER_MOVES, RESTARTS, ISOLATIONS)
-"""Most bugs in replication need a leader change besides something else, so the first kind of every swarm is from one of these groups."""
+WAYS_TO_LOSE_LEADERSHIP = (
+    ("elect-leader", "flap-leader", "reassign"),
+    ("kill", "stop", "kill-all-staggered", "power-off"),
+    ("isolate", "isolate-in", "isolate-out", "isolate-leader", "isolate-controller", "pause"),
+)
+"""Most bugs in replication need a leader change besides something else, so the first kind of every swarm is from one of these groups.
+
+They are a selection of the plainest admin requests, restarts and isolations. Seeds depend on the order.
+"""
 KIND_WEIGHTS = {"damage-replica": 5}
 """The chance of a kind within its section, if it is not 1. This kind stands for dozens of combinations of a file and an operation."""
 INGREDIENT_SHARES = (0.1, 0.15, 0.25)
 """The probability that a run includes an ingredient of weight 1. Each seed picks one of these."""
 
-SEARCHED_KINDS = tuple(kind for kind in kinds_of(Runtime.SIMULATOR) if kind not in UNUSED_FAULTS and kind not in HOLDS)
+SEARCHED_KINDS = tuple(kind for kind in kinds_of(Runtime.SIMULATOR) if kind not in UNUSED_FAULTS and not KINDS[kind].holds_messages)
 """The kinds that a swarm picks from. Every plan may also hold messages."""
 
 

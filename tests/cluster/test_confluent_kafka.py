@@ -192,13 +192,30 @@ def test_group_resumes_after_the_committed_offset(shared_cluster: RealCluster, t
         assert [each.value() for each in read(client, 4)] == [b"6", b"7", b"8", b"9"]
 
 
-def test_static_member_returns_to_its_partitions(shared_cluster: RealCluster, topic: str, fresh_name: Names) -> None:
+def test_static_member_returns_to_its_partitions_without_a_rebalance(shared_cluster: RealCluster, topic: str, fresh_name: Names) -> None:
     group = fresh_name("group")
-    produce_all(producer(shared_cluster), topic, [b"x"] * 4, partition=0)
-    for _ in range(2):
-        with consumer(shared_cluster, group, **{"group.instance.id": "the-one"}) as client:
-            client.subscribe([topic])
-            read(client, 4)
+    # The session must outlast the restart, however slow the machine is.
+    static = {"group.instance.id": "restarted", "session.timeout.ms": 300_000}
+    rebalances: list[list[TopicPartition]] = []
+
+    def wait_for_two_partitions_each(member: Consumer) -> set[int]:
+        def is_shared() -> bool:
+            member.poll(0.05)
+            other.poll(0.05)
+            return (len(member.assignment()), len(other.assignment())) == (2, 2)
+
+        member.subscribe([topic])
+        wait_until(is_shared, what="two partitions each")
+        return {each.partition for each in member.assignment()}
+
+    with consumer(shared_cluster, group, **{"heartbeat.interval.ms": 200}) as other:
+        other.subscribe([topic], on_assign=lambda _, partitions: rebalances.append(partitions))
+        with consumer(shared_cluster, group, **static) as member:
+            before = wait_for_two_partitions_each(member)
+        rebalances.clear()
+        with consumer(shared_cluster, group, **static) as member:
+            assert wait_for_two_partitions_each(member) == before
+        assert rebalances == [], "the other member must not notice the restart"
 
 
 def test_offsets_by_time_and_watermarks(shared_cluster: RealCluster, topic: str) -> None:

@@ -280,18 +280,36 @@ def test_apache_kafka_tools_manage_users_and_acls(secured_cluster: RealCluster) 
         )
         tool("kafka-acls", "--remove", "--force", "--allow-principal", f"User:{name}", "--topic", TOPIC, "--producer")
         assert "operation=WRITE" not in tool("kafka-acls", "--list", "--principal", f"User:{name}")
+        _assert_not_logged(secured_cluster, {"c-secret"})
     finally:
         (folder / "carol.properties").unlink()
 
 
 def test_no_log_contains_a_password(secured_cluster: RealCluster) -> None:
-    """Checks the logs that the earlier tests in this module have produced."""
+    """Sends a correct and a wrong password with each mechanism to every broker, and then searches the brokers' logs."""
     folder = secured_cluster.layout.directory / FOLDER
-    files = "".join((folder / file).read_text() for file in (ADMIN, USER))
-    secrets = {BOB_PASSWORD, "c-secret", *re.findall('password="([^"]*)"', files)}
-    assert len(secrets) == 4
+    wrong_password = "mistyped-secret"
     for node in secured_cluster.layout.nodes:
-        log = node.log_path.read_text()
+        for mechanism in MECHANISMS:
+            settings = _rdkafka(secured_cluster, mechanism, bootstrap_servers=node.address)
+            assert TOPIC in Producer(settings).list_topics(timeout=TIMEOUT_S).topics
+            _fail_to_authenticate(settings | {"sasl.password": wrong_password})
+    files = "".join((folder / file).read_text() for file in (ADMIN, USER))
+    secrets = {BOB_PASSWORD, wrong_password, *re.findall('password="([^"]*)"', files)}
+    assert len(secrets) == 4
+    _assert_not_logged(secured_cluster, secrets)
+
+
+def _fail_to_authenticate(settings: dict[str, Any]) -> None:
+    """Connects with these settings, and returns when the broker has rejected them."""
+    codes: list[int] = []
+    producer = Producer(settings | {"error_cb": lambda error: codes.append(error.code())})
+    wait_until(lambda: producer.poll(0.05) >= 0 and KafkaError._AUTHENTICATION in codes, what="an authentication error")
+
+
+def _assert_not_logged(cluster: RealCluster, secrets: set[str]) -> None:
+    for node_id in cluster.node_ids:
+        log = cluster.log_of(node_id)
         assert log and not [secret for secret in secrets if secret in log]
 
 

@@ -100,17 +100,22 @@ def free_ports() -> Callable[[int], list[int]]:
     return unused_ports
 
 
+@pytest.fixture(scope="session", autouse=True)
+def _signals_reach_child_processes() -> None:
+    """Replaces ignored signals with handlers, because a child process inherits an ignored signal but not a handler.
+
+    A shell starts a background job with SIGINT and SIGQUIT ignored, and `nohup` ignores SIGHUP. This process still survives the last two.
+    """
+    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+    for number in (signal.SIGHUP, signal.SIGQUIT):
+        if signal.getsignal(number) is signal.SIG_IGN:
+            signal.signal(number, lambda *_: None)
+
+
 @pytest.fixture(autouse=True)
 def _restored_sigterm() -> Iterator[None]:
     """A console consumer that runs in this process ends with SIGTERM ignored, which the processes of later tests would inherit."""
     before = signal.getsignal(signal.SIGTERM)
     yield
     signal.signal(signal.SIGTERM, before)
-
-
-@pytest.fixture
-def interruptible() -> Iterator[None]:
-    """Restores the SIGINT handler. A shell starts background processes with SIGINT ignored, and their children inherit that."""
-    before = signal.signal(signal.SIGINT, signal.default_int_handler)
-    yield
-    signal.signal(signal.SIGINT, before)

@@ -64,7 +64,6 @@ def test_killed_run_leaves_no_process_and_no_data(tmp_path: Path) -> None:
     assert list((tmp_path / "data").iterdir()) == []
 
 
-@pytest.mark.usefixtures("interruptible")
 def test_ctrl_c_ends_a_run_whose_clients_are_frozen(tmp_path: Path) -> None:
     with frozen_run(tmp_path, "jepsen_like.chaos.clients.main") as (run, children):
         run.send_signal(signal.SIGINT)

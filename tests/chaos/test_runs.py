@@ -82,7 +82,6 @@ def test_histories_of_each_group_type_are_valid(consumers: str, tmp_path: Path) 
     assert names <= succeeded
 
 
-@pytest.mark.usefixtures("interruptible")
 @pytest.mark.long
 def test_ctrl_c_ends_a_run_with_a_report_and_no_process(tmp_path: Path) -> None:
     arguments = command(tmp_path, "--time", "120", "--faults", "pause")

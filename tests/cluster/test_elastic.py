@@ -116,7 +116,6 @@ def test_a_node_loses_its_disk_and_all_are_restarted_under_load(
     assert not load.consumer_errors
 
 
-@pytest.mark.usefixtures("interruptible")
 def test_interrupted_scale_out_resumes_and_a_dead_node_can_be_removed(own_cluster: Callable[..., RealCluster]) -> None:
     cluster = own_cluster()
     cluster.create_topic("big", partitions=4, replicas=3)

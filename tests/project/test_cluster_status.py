@@ -134,7 +134,6 @@ def watched(*options: str, until: str, times: int) -> tuple[str, int]:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("interruptible")
 def test_watch_redraws_in_place_until_control_c(layout: ClusterLayout) -> None:
     save_layout(layout)
     text, code = watched(until="No node responds. Start the cluster with", times=3)
@@ -145,7 +144,6 @@ def test_watch_redraws_in_place_until_control_c(layout: ClusterLayout) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("interruptible")
 def test_watch_with_json_prints_one_line_per_update(layout: ClusterLayout) -> None:
     save_layout(layout)
     text, code = watched("--json", until='{"cluster": "other", "well": false, "view": null}\r\n', times=3)

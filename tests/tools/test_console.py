@@ -102,7 +102,6 @@ def test_invalid_line_stops_the_producer_after_earlier_lines_are_sent(cluster: R
     assert consume(cluster, topic) == ["good"]
 
 
-@pytest.mark.usefixtures("interruptible")
 @pytest.mark.parametrize(("number", "exit_code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
 def test_producer_prompts_on_a_terminal_and_flushes_on_a_signal(
     cluster: RealCluster, fresh_name: Callable[[str], str], number: signal.Signals, exit_code: int
@@ -138,7 +137,6 @@ def test_consumer_that_is_interrupted_right_after_a_write_counts_those_records(
     assert capsys.readouterr().err == "Processed a total of 1 messages\n"
 
 
-@pytest.mark.usefixtures("interruptible")
 @pytest.mark.parametrize(("number", "exit_code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
 def test_interrupted_consumer_prints_its_record_count(
     cluster: RealCluster, topic: str, fresh_name: Callable[[str], str], number: signal.Signals, exit_code: int

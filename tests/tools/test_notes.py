@@ -171,7 +171,6 @@ def test_last_command_stops_the_node(at_terminal: Terminal) -> None:
     wait_until(lambda: not at_terminal.nodes(), timeout_s=TIMEOUT_S, what="the node exits")
 
 
-@pytest.mark.usefixtures("interruptible")
 def test_every_command_of_the_page_prints_what_the_page_says(at_terminal: Terminal) -> None:
     for step in steps_without_stop():
         if isinstance(step, PageScript):

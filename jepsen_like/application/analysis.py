@@ -11,6 +11,7 @@ import attrs
 
 from jepsen_like.application import kinds
 from jepsen_like.application.checks import progress, retries, transactions
+from jepsen_like.application.checks.client_bugs import with_remedies_for_hangs
 from jepsen_like.application.checks.consumers import check_consumers
 from jepsen_like.application.checks.end_to_end import EndToEnd, Pipeline, Unfinished, check_end_to_end
 from jepsen_like.application.checks.evidence import evidence_of
@@ -147,6 +148,7 @@ def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
         *check_stalls(seen, stalls, max_outage_s=criteria.max_outage_s),
         *check_storms(seen),
     ]
+    incidents = list(with_remedies_for_hangs(seen, incidents))
     found = [attrs.evolve(each, allowed_by=_allowed_by(seen, each, criteria)) for each in findings_of(incidents)]
     clients = client_sections(seen, found, stalls, producers.notes)
     evidence = evidence_of(seen, needs_faults=criteria.needs_faults)

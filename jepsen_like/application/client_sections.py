@@ -8,10 +8,11 @@ from collections.abc import Iterator, Mapping, Sequence
 import attrs
 
 from jepsen_like.application import kinds
+from jepsen_like.application.checks.client_bugs import find_hangs, hang_note
 from jepsen_like.application.checks.evidence import moved_times
 from jepsen_like.application.checks.stalls import Stall
 from jepsen_like.application.findings import Finding
-from jepsen_like.application.libraries import recognize
+from jepsen_like.application.libraries import libraries_of
 from jepsen_like.application.observations import NORMAL_CODES, Client, Observations, error_name, grouped
 from jepsen_like.application.traits import TRAIT_ORDER
 
@@ -39,6 +40,7 @@ def client_sections(
     """Returns a section for each client that has sent a request, in order of name."""
     sends, commits = grouped(seen.sends, lambda each: each.client), grouped(seen.commits, lambda each: each.client)
     deliveries, moved = grouped(seen.deliveries, lambda each: each.client), moved_times(seen)
+    hangs = list(find_hangs(seen))
     sections = []
     for client, requests in sorted(grouped(seen.requests, lambda each: each.client).items()):
         traits, share, identity = seen.traits.get(client, {}), seen.shares.get(client), seen.identity(client)
@@ -52,18 +54,18 @@ def client_sections(
             "records acquired": share.acquired if share else 0,
             "records acquired again": share.redelivered if share else 0,
         }
-        software = {each.rpartition(" ")[0] for each in traits.get("library", ())}
+        hang_notes = [hang_note(seen, hang) for hang in hangs if hang.client == client]
         sections.append(
             ClientSection(
                 client=client,
                 identity=identity,
-                libraries=recognize(identity.client_id, software, seen.versions.get(client, {})),
+                libraries=libraries_of(seen, client),
                 settings={name: sorted(traits[name]) for name in TRAIT_ORDER if name in traits},
                 totals={name: count for name, count in totals.items() if count},
                 errors=dict(Counter(error_name(each.error) for each in requests if each.error not in NORMAL_CODES).most_common()),
                 findings=own,
                 stalls=[each for each in stalls if each.client == client],
-                notes=[*dict.fromkeys(notes.get(client, ())), *_risks(traits, own)],
+                notes=[*dict.fromkeys(notes.get(client, ())), *hang_notes[:1], *_risks(traits, own)],
                 active_s=moved.get(client, ()),
             )
         )

@@ -7,6 +7,7 @@ from collections.abc import Collection, Mapping
 from fnmatch import fnmatchcase
 from pathlib import Path
 
+from jepsen_like.application.observations import Observations
 from raftkafka.protocol.api_keys import ApiKey
 
 _FACTS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
@@ -14,6 +15,13 @@ _FACTS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="u
 LIBRARIES: Mapping[str, str] = {library: facts["name"] for library, facts in _FACTS["libraries"].items()}
 """The display name for each library id."""
 REMEDIES: Mapping[str, Mapping[str, str]] = _FACTS["remedies"]
+
+
+def libraries_of(seen: Observations, client: str) -> tuple[str, ...]:
+    """Returns the ids of the libraries that a client of a run may be using."""
+    names_with_versions = seen.traits.get(client, {}).get("library", ())
+    software_names = {text.rpartition(" ")[0] for text in names_with_versions}
+    return recognize(seen.identity(client).client_id, software_names, seen.versions.get(client, {}))
 
 
 def recognize(client_id: str, software_names: Collection[str], versions: Mapping[int, Collection[int]]) -> tuple[str, ...]:

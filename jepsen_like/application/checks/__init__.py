@@ -4,4 +4,5 @@
 - `end_to_end`: whether the output has each input. `timelines` tells what happened to one record.
 - `producers`, `retries`, `transactions`, `consumers`, `members`, `stalls` and `storms`: the mistakes that requests reveal.
 - `lifecycle`: how the application's processes ended.
+- `client_bugs`: the known bug of a client library that explains other findings.
 """

@@ -41,7 +41,7 @@ class Report:
             causes.append(("Fault", f"and {len(finding.faults) - MAX_FAULTS_SHOWN} more, which report.json lists"))
         events = [(f"{at_s - self.verdict.start_s:.3f} s", text) for at_s, text in finding.timeline]
         settings = settings_for(kind.remedy)
-        advice = [("Advice", kind.advice), *((LIBRARIES[each], settings[each]) for each in self.libraries(finding) if settings)]
+        advice = [("Advice", kind.advice), *((LIBRARIES[each], settings[each]) for each in self.libraries(finding) if each in settings)]
         allowed = [("Allowed", f"by {finding.allowed_by}")] if finding.allowed_by else []
         if finding.client is None and not allowed and any(name == kind.name for name, _ in self.verdict.criteria.allowed):
             allowed = [("Not allowed", f"This finding belongs to the whole application, not to a client id. Use --allow {kind.name}.")]

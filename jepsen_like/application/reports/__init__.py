@@ -1,0 +1,7 @@
+"""The reports of a run.
+
+Read in this order:
+- `report`: the content and the wording that all formats share.
+- `text_report` and `html_report`: the reports for people.
+- `ci_reports`: JSON and JUnit XML, for programs.
+"""

@@ -14,6 +14,7 @@ from typing import NamedTuple, TypeVar
 
 import attrs
 
+from jepsen_like.application.measuring.measurements import Measurements
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import CorruptRecord, ErrorCode
 from raftkafka.storage.record_batch import BatchHeader, Record, decode_records
@@ -287,6 +288,8 @@ class Observations:
     """When the cluster was healthy after the last fault. It is infinite if the run did not get there."""
     output_grew_s: float = -math.inf
     """When the output last gained an id while the run was waiting for it."""
+    measured: Measurements = attrs.field(factory=Measurements)
+    """How the application behaved before the first fault."""
     faults: list[FaultSpan] = attrs.field(factory=list)
     skipped_faults: list[str] = attrs.field(factory=list)
     processes: list[Process] = attrs.field(factory=list)

@@ -28,10 +28,9 @@ from jepsen_like.application.observations import (
     error_name,
     grouped,
 )
+from jepsen_like.application.thresholds import SETTLE_S
 from raftkafka.protocol.api_keys import ApiKey
 
-SETTLE_S = 3.0
-"""How long the application keeps running on the healed cluster. It must then catch up with the records that exist."""
 STUCK_S = 30.0
 """Work that has not advanced for this long on a healthy cluster has stopped. No library backs off for longer by default."""
 REGULAR_COMMITS_S = 10.0

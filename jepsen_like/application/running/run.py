@@ -23,7 +23,6 @@ from jepsen_like.application import kinds
 from jepsen_like.application.analysis import Criteria, Ending, analyze
 from jepsen_like.application.capture_files import LiveCaptures, read_captures
 from jepsen_like.application.checks.evidence import moved_times
-from jepsen_like.application.checks.progress import SETTLE_S
 from jepsen_like.application.inputs import MAX_RECORDS
 from jepsen_like.application.kinds import Severity
 from jepsen_like.application.logs import Logs
@@ -43,6 +42,7 @@ from jepsen_like.application.running.output import OutputReader
 from jepsen_like.application.running.process import BOOTSTRAP_VARIABLE, Command
 from jepsen_like.application.running.sessions import expire, sessions_of, transactional_ids_of
 from jepsen_like.application.settings import Application
+from jepsen_like.application.thresholds import SETTLE_S
 from jepsen_like.chaos.reaper import Reaper
 from jepsen_like.chaos.reporting.progress import ProgressLine
 from jepsen_like.chaos.run import (

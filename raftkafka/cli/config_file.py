@@ -1,19 +1,18 @@
 """The option `--config`, which reads the other options of a command from a TOML file.
 
 A key is an option's name. A table stands for a prefix, so `topic` under `[input]` is `--input-topic`. The command line overrides the file.
+A repeatable option whose metavar contains `=` takes NAME=VALUE pairs, which the file may give as a table, such as `[set]` or `[env]`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 import click
 
 MAX_BYTES = 1 << 20
-_PAIRS = "set"
-"""The option that takes `key=value` pairs, which the file gives as a table."""
 
 
 def load_config(context: click.Context, parameter: click.Parameter, path: Path | None) -> Path | None:
@@ -37,8 +36,10 @@ def load_config(context: click.Context, parameter: click.Parameter, path: Path |
         each.opts[0].removeprefix("--"): each for each in context.command.params if each is not parameter and each.opts[0] != "--list"
     }
     defaults: dict[str, Any] = {}
-    for keys, value in _entries(data, stop_at=_PAIRS):
-        name, written = "-".join(keys).replace("_", "-"), ".".join(keys)[:200]
+    pair_options = {name for name, option in options.items() if option.multiple and "=" in (option.metavar or "")}
+    for keys, value in _entries(data, pair_options):
+        name = _option_name(keys)
+        written = ".".join(keys)[:200]
         if name not in options:
             misplaced = f"Move {keys[-1]} above the first table. " if len(keys) > 1 and keys[-1] in options else ""
             raise click.UsageError(
@@ -58,18 +59,38 @@ def load_config(context: click.Context, parameter: click.Parameter, path: Path |
     return path
 
 
-def _entries(table: Mapping[str, Any], *, stop_at: str = "") -> Iterator[tuple[tuple[str, ...], Any]]:
+def _option_name(keys: tuple[str, ...]) -> str:
+    return "-".join(keys).replace("_", "-")
+
+
+def _entries(
+    table: Mapping[str, Any], pair_options: Collection[str] = (), parents: tuple[str, ...] = ()
+) -> Iterator[tuple[tuple[str, ...], Any]]:
+    """Yields each value of nested tables with the keys that lead to it. The table of one of `pair_options` is a single value."""
     for key, value in table.items():
-        if isinstance(value, dict) and key != stop_at:
-            yield from (((key, *keys), each) for keys, each in _entries(value))
+        keys = (*parents, key)
+        if isinstance(value, dict) and _option_name(keys) not in pair_options:
+            yield from _entries(value, pair_options, keys)
         else:
-            yield (key,), value
+            yield keys, value
+
+
+def _pairs(table: Mapping[str, Any]) -> list[str]:
+    """Returns a table as NAME=VALUE texts. TOML reads a name with dots as nested tables, so their keys are joined again."""
+    pairs = []
+    for keys, value in _entries(table):
+        name = ".".join(keys)
+        _require("=" not in name, "a name without =", name)
+        _require(not isinstance(value, list), f"a single value for {name[:80]}", value)
+        text = str(value).lower() if isinstance(value, bool) else str(value)
+        pairs.append(f"{name}={text}")
+    return pairs
 
 
 def _checked(option: click.Parameter, value: Any, directory: Path) -> Any:
     """Returns the value as the option takes it. A relative path starts at the file's directory."""
     if isinstance(value, dict):
-        return [f"{'.'.join(keys)}={str(each).lower() if isinstance(each, bool) else each}" for keys, each in _entries(value)]
+        return _pairs(value)
     if option.multiple:
         values = value if isinstance(value, list) else [value]
         _require(all(isinstance(each, str) for each in values), "a list of strings", value)

@@ -20,9 +20,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     commands = parser.add_subparsers(required=True, metavar="COMMAND")
     checking = commands.add_parser("check", help="Check a history. Exit code 0: valid, 1: invalid, 2: bad input, 3: unknown.")
     checking.add_argument("history", type=Path, metavar="HISTORY", help="A history as JSON lines.")
-    checking.add_argument("--out", type=Path, metavar="DIRECTORY", help="Also write plots, as SVG files.")
+    checking.add_argument("--out", type=Path, action="append", default=[], metavar="DIRECTORY", help="Also write plots, as SVG files.")
     given = parser.parse_args(arguments)
-    code, text = check_command(given.history, given.out)
+    if len(set(given.out)) > 1:
+        sys.stderr.write(f"Warning: --out is given {len(given.out)} times, but it takes one value. Only the last one is used.\n")
+    code, text = check_command(given.history, given.out[-1] if given.out else None)
     (sys.stderr if code == BAD_INPUT else sys.stdout).write(text)
     return code
 

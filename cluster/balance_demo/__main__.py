@@ -8,10 +8,11 @@ from pathlib import Path
 import click
 
 from raftkafka.cluster.output_files import writable_file
+from raftkafka.cluster.repeated_options import StandaloneCommand
 from raftkafka.operating_system import exit_on_windows
 
 
-@click.command()
+@click.command(cls=StandaloneCommand)
 @click.option(
     "--time",
     "seconds",
@@ -38,4 +39,5 @@ def main(seconds: float, picture_path: Path | None) -> None:
 
 
 exit_on_windows()
-main()
+if __name__ == "__main__":
+    main()

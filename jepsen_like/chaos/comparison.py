@@ -22,6 +22,7 @@ from jepsen_like.checker.operations import index_history
 from jepsen_like.checker.outages import outages
 from jepsen_like.history import History, read_history
 from raftkafka.cluster.faults.plans import parse_plan
+from raftkafka.cluster.repeated_options import StandaloneCommand
 
 FAULTS = (
     ("stop leader", 3),
@@ -89,7 +90,7 @@ def _run(system: str, output: Path) -> list[Impact]:
     return impacts(read_history(run_chaos(options).directory / "history.jsonl"))
 
 
-@click.command()
+@click.command(cls=StandaloneCommand)
 @click.option("--output", type=click.Path(path_type=Path), default=Path("reports/chaos"), help="The directory for the two reports.")
 def compare(output: Path) -> None:
     """Compare the failures of raftkafka --like-kafka with those of Apache Kafka. This needs Java and takes about eight minutes."""

@@ -1,4 +1,4 @@
-"""A click group whose help lists its commands by task, with their full summaries."""
+"""The click group of all our commands. Its help lists them by task, with their full summaries."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 import click
+
+from raftkafka.cluster.repeated_options import check_repeated_options
 
 
 class SectionedGroup(click.Group):
@@ -26,6 +28,12 @@ class SectionedGroup(click.Group):
         super().__init__(*arguments, **options)
         self.sections = sections or {}
         self.external = external or {}
+
+    def resolve_command(self, ctx: click.Context, args: list[str]) -> tuple[str | None, click.Command | None, list[str]]:
+        name, command, arguments = super().resolve_command(ctx, args)
+        if command is not None and not ctx.resilient_parsing:
+            check_repeated_options(command, arguments, ctx)
+        return name, command, arguments
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         listed = {name for names in self.sections.values() for name in names}

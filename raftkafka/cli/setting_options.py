@@ -6,16 +6,20 @@ from collections.abc import Sequence
 
 import click
 
+from raftkafka.cluster.repeated_options import warn
+
 LIKE_KAFKA_HELP = "Use Apache Kafka's timeouts and behaviour in failures. For example, replacing a crashed leader takes about 9 s."
 
 
 def _pairs(_context: click.Context, _parameter: click.Parameter, texts: Sequence[str]) -> dict[str, str]:
-    """Parses `key=value` pairs. A later value of a key replaces an earlier one."""
-    pairs = {}
+    """Parses `key=value` pairs. A later value of a key replaces an earlier one, with a warning."""
+    pairs: dict[str, str] = {}
     for text in texts:
         key, equals, value = text.partition("=")
         if not equals or not key.strip():
             raise click.BadParameter(f"{text!r} is not a key=value pair, such as retention.ms=60000.")
+        if pairs.get(key.strip(), value.strip()) != value.strip():
+            warn(f"--set has several values for {key.strip()!r}. Only the last one is used.")
         pairs[key.strip()] = value.strip()
     return pairs
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import click
 
 from raftkafka.cluster.output_files import writable_file
+from raftkafka.cluster.repeated_options import comma_joined
 from raftkafka.operating_system import usable_cpu_count
 
 EXIT_CODES = "Exit codes: 0 success, 1 invariant violation, 2 bad input."
@@ -24,7 +25,12 @@ profile_option = click.option(
     help="The profile to run; see `raftkafka profiles`. NAME+mixed adds every kind of client.",
 )
 break_option = click.option(
-    "--break", "broken", default="", metavar="RULE[,RULE]", help="Disable these safety rules; see `raftkafka rules`."
+    "--break",
+    "broken",
+    multiple=True,
+    callback=comma_joined,
+    metavar="RULE[,RULE]",
+    help="Disable these safety rules; see `raftkafka rules`.",
 )
 plan_option = click.option("--plan", "plan_file", metavar="FILE", help="Inject the faults in this file instead of random faults.")
 processes_option = click.option(

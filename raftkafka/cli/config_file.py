@@ -12,25 +12,23 @@ from typing import Any
 
 import click
 
+from raftkafka.cluster.repeated_options import is_on_command_line, warn
+
 MAX_BYTES = 1 << 20
 
 
 def load_config(context: click.Context, parameter: click.Parameter, path: Path | None) -> Path | None:
     """The callback of the option. Raises a usage error that names the file and the key."""
-    import tomllib
-
-    from raftkafka.base.text_files import UnreadableText, read_text_file
+    from raftkafka.base.toml_files import InvalidToml, read_toml_file
     from raftkafka.faults.kinds import suggestion
 
     if path is None:
         return None
     try:
-        if path.stat().st_size > MAX_BYTES:
-            raise click.UsageError(f"{path} is larger than the limit of {MAX_BYTES >> 20} MiB.")
-        data = tomllib.loads(read_text_file(path, comment_marks="#"))
+        data = read_toml_file(path, max_bytes=MAX_BYTES)
     except OSError as error:
         raise click.UsageError(f"{path} cannot be read: {error.strerror}.") from None
-    except (UnreadableText, tomllib.TOMLDecodeError, RecursionError) as error:
+    except InvalidToml as error:
         raise click.UsageError(f"{path} is not valid TOML: {error}.") from None
     options = {
         each.opts[0].removeprefix("--"): each for each in context.command.params if each is not parameter and each.opts[0] != "--list"
@@ -53,6 +51,8 @@ def load_config(context: click.Context, parameter: click.Parameter, path: Path |
             option.type_cast_value(context, defaults[option.name or ""])
         except click.BadParameter as error:
             raise click.UsageError(f"{path}: {written}: {error.message}") from None
+        if option.multiple and is_on_command_line(context, option):
+            warn(f"--{name} on the command line replaces all values of {written} in {path}.")
     if not defaults:
         raise click.UsageError(f"{path} has no keys.")
     context.default_map = defaults

@@ -11,7 +11,6 @@ from __future__ import annotations
 import difflib
 import functools
 import random
-import tomllib
 import typing
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -22,7 +21,7 @@ import attrs
 from raftkafka.base.data_files import CONFIGS
 from raftkafka.base.formats import NewerFormat, require_known_format
 from raftkafka.base.former_names import current_path
-from raftkafka.base.text_files import UnreadableText, read_text_file
+from raftkafka.base.toml_files import InvalidToml, read_toml_file
 from raftkafka.faults.kinds import InvalidFault, Runtime, kind_named
 from raftkafka.simulation.faults.draw import GENERAL_KINDS, FaultSettings
 from raftkafka.simulation.network import NetworkSettings
@@ -112,11 +111,9 @@ def load_profile(name_or_path: str) -> Profile:
     if not path.is_file():
         raise ProfileError(f"there is no profile {name_or_path!r}; {_nearest(name_or_path, profile_names())}")
     try:
-        values = tomllib.loads(read_text_file(path, comment_marks="#"))
-    except (OSError, UnreadableText, tomllib.TOMLDecodeError) as error:
+        values = read_toml_file(path)
+    except (OSError, InvalidToml) as error:
         raise ProfileError(f"{path}: {error}") from None
-    except RecursionError:
-        raise ProfileError(f"{path}: the brackets are nested too deeply") from None
     try:
         return profile_from(path.stem, values)
     except (ProfileError, InvalidFault) as error:

@@ -14,7 +14,7 @@ from raftkafka.cluster.layout import ClusterError
 INITIAL_DELAY_KEY = "group.initial.rebalance.delay.ms"
 """Local clusters set this to 0, so `like.kafka` alone would not restore Apache Kafka's default."""
 
-_CHOSEN_BY_THE_CLUSTER = frozenset(
+CHOSEN_BY_THE_CLUSTER = frozenset(
     {
         "advertised.listeners",
         "broker.id",
@@ -79,7 +79,7 @@ def check_settings(settings: Mapping[str, str]) -> None:
     entries = [PropertyEntry(key, value, "the cluster") for key, value in _MINIMAL_NODE.items()]
     for key, value in settings.items():
         entry = PropertyEntry(key, value, "--set")
-        if key in _CHOSEN_BY_THE_CLUSTER:
+        if key in CHOSEN_BY_THE_CLUSTER:
             raise ClusterError(f"--set: {key}: the cluster chooses the ids, addresses and directories of its nodes, so it cannot be set.")
         if not f"{key}{value}".isprintable() or any(character in key for character in " :\\"):
             raise ClusterError(f"--set: {key!r}: a key or value contains a control character or a separator. Remove it.")

@@ -5,14 +5,16 @@ Invariant: the same seed, faults and duration give the same random plan.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from random import Random
 
 import attrs
 
+from raftkafka.cluster.faults.plan_settings import PlanSettings, plan_settings, require_settings
 from raftkafka.cluster.faults.scenarios import SCENARIOS
+from raftkafka.cluster.layout import NodeLayout
 from raftkafka.faults.kinds import KINDS, InvalidFault, Runtime, suggestion
-from raftkafka.faults.parser import Fault, parse_fault
+from raftkafka.faults.parser import POSSIBLE_NODE_IDS, Fault, parse_fault
 from raftkafka.faults.plan_format import parse_plan_lines, split_fault_line
 
 DEFAULT_FAULTS = "kill,pause,stop,rolling,partition,delay,kill-all"
@@ -26,12 +28,6 @@ QUIET_AT_THE_END_S = 3.0
 KAFKA_FAILOVER_S = 9.0
 """The time after which Apache Kafka's controller fences a silent broker."""
 
-_INSTEAD_OF_KEYWORD = {
-    "break": "To disable a safety rule, use `raftkafka chaos --break RULE`, or the broker config raftkafka.broken.rules.",
-    "set": "To change a broker config, start the cluster with `--set KEY=VALUE`, or with `settings` in a test.",
-}
-"""The lines that change what a plan tests. Only the simulator applies them, and a real run without them would test something else."""
-
 
 @attrs.frozen(kw_only=True)
 class Step:
@@ -44,42 +40,73 @@ class Step:
     lane: int | None = None
     """The steps of one lane never overlap: a step that recovers late postpones the later ones. A step without a lane starts on time."""
 
+    @property
+    def notices(self) -> tuple[str, ...]:
+        return self.fault.notices
+
+
+@attrs.frozen(kw_only=True)
+class Plan:
+    """A user's plan. The caller applies or checks its `settings`, and shows its `notices`."""
+
+    steps: tuple[Step, ...]
+    settings: PlanSettings
+    notices: tuple[str, ...]
+
 
 def plan_length_s(steps: Sequence[Step]) -> float:
     """Returns the time at which the last fault is removed, if no step is postponed."""
     return max((step.at_s + step.duration_s for step in steps), default=0.0)
 
 
-def parse_plan(text: str, *, seed: int = 0, lane: int | None = None, runtime: Runtime = Runtime.REAL) -> tuple[Step, ...]:
-    """Parses a plan. Its `seed`, `profile` and `ignore` lines concern only the simulator. Raises `InvalidFault` with the line number."""
-    keyword_lines, steps = parse_plan_lines(text, lambda line: _parse_step(line, runtime))
-    for line in keyword_lines:
-        if advice := _INSTEAD_OF_KEYWORD.get(line.keyword):
-            quoted = repr(" ".join([line.keyword, *line.values])[:200])
-            raise InvalidFault(f"line {line.number}: {quoted} works only in the simulator, so remove this line. {advice}")
-    if not steps:
+def parse_whole_plan(
+    text: str, *, seed: int = 0, lane: int | None = None, runtime: Runtime = Runtime.REAL, node_ids: Collection[int] = POSSIBLE_NODE_IDS
+) -> Plan:
+    """Parses a user's plan for a cluster with these nodes. Raises `InvalidFault` with the line number."""
+    lines = parse_plan_lines(text, lambda line: _parse_step(line, runtime, node_ids), checks_values=False)
+    settings = plan_settings(lines.keyword_lines)
+    if not lines.faults:
         raise InvalidFault("the plan contains no fault.")
-    if len(steps) > MAX_STEPS:
+    if len(lines.faults) > MAX_STEPS:
         raise InvalidFault(f"a plan may have at most {MAX_STEPS} faults.")
     rng = Random(f"plan {seed}")
-    seeded = [attrs.evolve(step, seed=rng.randrange(1 << 32), lane=lane) for step in steps]
-    return tuple(sorted(seeded, key=lambda step: step.at_s))
+    seeded = [attrs.evolve(step, seed=rng.randrange(1 << 32), lane=lane) for step in lines.faults]
+    steps = tuple(sorted(seeded, key=lambda step: step.at_s))
+    return Plan(steps=steps, settings=settings, notices=(*settings.notices, *lines.notices))
 
 
-def _parse_step(line: str, runtime: Runtime) -> Step:
+def plan_for_running_cluster(text: str, nodes: Sequence[NodeLayout], *, seed: int = 0) -> Plan:
+    """Parses a user's plan. Raises `InvalidFault` if it is invalid, or needs rules or configs that the nodes were not started with."""
+    plan = parse_whole_plan(text, seed=seed, node_ids=[node.node_id for node in nodes])
+    require_settings(plan.settings, nodes)
+    return attrs.evolve(plan, notices=(*plan.notices, *plan.settings.node_count_notices(len(nodes))))
+
+
+def plan_notices(text: str, node_ids: Collection[int]) -> list[str]:
+    """Returns the notices of `plan_for_running_cluster`, for a process that knows only the node ids. Raises `InvalidFault`."""
+    plan = parse_whole_plan(text, node_ids=node_ids)
+    return [*plan.notices, *plan.settings.node_count_notices(len(node_ids))]
+
+
+def parse_plan(text: str, *, seed: int = 0, lane: int | None = None, runtime: Runtime = Runtime.REAL) -> tuple[Step, ...]:
+    """Returns only the steps of a plan, for plans that raftkafka itself has written. Raises `InvalidFault` with the line number."""
+    return parse_whole_plan(text, seed=seed, lane=lane, runtime=runtime).steps
+
+
+def _parse_step(line: str, runtime: Runtime, node_ids: Collection[int]) -> Step:
     at_ms, duration_ms, text = split_fault_line(line)
     if not (0 <= at_ms <= MAX_TIME_MS and 0 <= duration_ms <= MAX_TIME_MS):
         raise InvalidFault(f"the start and the duration must be between 0 and {MAX_TIME_MS} ms.")
-    return Step(at_s=at_ms / 1000, duration_s=duration_ms / 1000, fault=parse_fault(text, runtime))
+    return Step(at_s=at_ms / 1000, duration_s=duration_ms / 1000, fault=parse_fault(text, runtime, node_ids=node_ids))
 
 
-def faults_named(text: str, runtime: Runtime = Runtime.REAL) -> tuple[Fault, ...]:
+def faults_named(text: str, runtime: Runtime = Runtime.REAL, *, node_ids: Collection[int] = POSSIBLE_NODE_IDS) -> tuple[Fault, ...]:
     """Parses a comma-separated list of faults. A scenario stands for its faults, and `NO_FAULTS` for none. Raises `InvalidFault`."""
     from_scenarios = _scenario_faults()
     entries = [entry.strip() for entry in text.split(",") if entry.strip()] or [""]
     if [entry.lower() for entry in entries] == [NO_FAULTS]:
         return ()
-    return tuple(fault for entry in entries for fault in from_scenarios.get(entry) or [parse_fault(entry, runtime)])
+    return tuple(fault for entry in entries for fault in from_scenarios.get(entry) or [parse_fault(entry, runtime, node_ids=node_ids)])
 
 
 def _scenario_faults() -> dict[str, list[Fault]]:

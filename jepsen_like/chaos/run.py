@@ -193,7 +193,7 @@ def _nemesis(options: Options, node_ids: Sequence[int]) -> MakeNemesis:
 def checked_plan(options: Options, node_ids: Sequence[int], runtime: Runtime = Runtime.REAL) -> tuple[Step, ...]:
     """Returns the faults of a run. Raises `InvalidOptions` if the cluster cannot execute them."""
     try:
-        plan = _plan(options, runtime)
+        plan = _plan(options, runtime, node_ids)
         supports = supported_needs(is_raftkafka=options.system == "raftkafka", has_control_sockets=not options.cluster)
         for step in plan:
             require_supported(step.fault, node_ids=node_ids, supports=supports)
@@ -202,7 +202,7 @@ def checked_plan(options: Options, node_ids: Sequence[int], runtime: Runtime = R
     return plan
 
 
-def _plan(options: Options, runtime: Runtime) -> tuple[Step, ...]:
+def _plan(options: Options, runtime: Runtime, node_ids: Sequence[int]) -> tuple[Step, ...]:
     if options.system not in SYSTEMS:
         raise InvalidOptions(f"there is no system {options.system!r}. The systems are: {', '.join(SYSTEMS)}.")
     if options.broken_rules and options.system != "raftkafka":
@@ -211,7 +211,7 @@ def _plan(options: Options, runtime: Runtime) -> tuple[Step, ...]:
         raise InvalidOptions("a run needs at least one node and a positive duration.")
     return options.script or random_plan(
         seed=options.seed,
-        faults=faults_named(options.faults, runtime),
+        faults=faults_named(options.faults, runtime, node_ids=node_ids),
         time_s=options.time_s,
         interval_s=options.fault_interval_s,
         overlap=options.overlap,
@@ -386,7 +386,7 @@ def _note_events(options: Options, cluster: Nodes, directory: Path, recording: R
     events = node_events((line for log in logs for line in log.splitlines()), start_epoch_s=recording.start_epoch_s)
     write_atomically(directory / "events.txt", "".join(f"{event}\n" for event in events))
     report.notes.append(event_counts(events))
-    if not options.script and not faults_named(options.faults):
+    if not options.script and not faults_named(options.faults, node_ids=()):
         report.unprovoked_fencings.extend(late_fencings(events))
 
 

@@ -14,9 +14,10 @@ from click.core import ParameterSource
 from raftkafka.base.advice import own_name
 from raftkafka.cli.application_options import application_options, check_application_options
 from raftkafka.cli.application_runs import run_application_tests
-from raftkafka.cli.fault_options import fault_list, fixed_plan, overlap_option, scenario_option
+from raftkafka.cli.fault_options import MAX_CHAOS_NODES, fault_list, fixed_plan, overlap_option, scenario_option, with_plan_lines
 from raftkafka.cli.setting_options import like_kafka_option, set_option
 from raftkafka.cluster.output_files import writable_folder
+from raftkafka.cluster.repeated_options import comma_joined
 
 BAD_INPUT = 2
 UNKNOWN = 3
@@ -55,7 +56,7 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
     help="Send this many records a second from pipelined producers to all three kinds of group, on default settings.",
 )
 @click.option("--system", default="raftkafka", show_default=True, help="raftkafka, or kafka for Apache Kafka.")
-@click.option("--break", "broken_rules", default="", help="Comma-separated safety rules to disable in the nodes.")
+@click.option("--break", "broken_rules", multiple=True, callback=comma_joined, help="Comma-separated safety rules to disable in the nodes.")
 @like_kafka_option
 @set_option
 @click.option(
@@ -67,7 +68,7 @@ def _positive_seconds(_context: click.Context, _parameter: click.Parameter, seco
     help="Fail the run if an outage lasts longer. By default, outages are only reported.",
 )
 @click.option("--seed", type=int, default=1, show_default=True, help="The random seed for faults and client operations.")
-@click.option("--nodes", "node_count", type=click.IntRange(1, 9), default=3, show_default=True, help="The number of nodes.")
+@click.option("--nodes", "node_count", type=click.IntRange(1, MAX_CHAOS_NODES), default=3, show_default=True, help="The number of nodes.")
 @click.option("--name", "cluster", default="", help="Test this running cluster (from `raftkafka cluster up`) under its own client load.")
 @click.option("--plan", "plan_file", metavar="FILE", help="Inject the faults in this file, which has the format of `raftkafka sim --plan`.")
 @click.option("--workers", type=click.IntRange(0, 100), help="The number of concurrent clients. Default: 5, or 0 with --name.")
@@ -184,6 +185,7 @@ def chaos(
         ),
         directory=output,
     )
+    options = with_plan_lines(click.get_current_context(), options)
     try:
         rules_named(broken_rules)
         if application is not None:

@@ -7,7 +7,7 @@ import os
 import click
 
 from raftkafka.cli.cluster_commands import name_option, reports_errors
-from raftkafka.cli.fault_options import fault_list, read_plan
+from raftkafka.cli.fault_options import fault_list, plan_text, print_notices
 from raftkafka.cli.setting_options import like_kafka_option, set_option
 from raftkafka.cluster.layout import DEFAULT_NODES, MAX_NODES
 from raftkafka.cluster.repair import current_layout
@@ -37,7 +37,7 @@ def inject(name: str, words: tuple[str, ...], time_s: float | None, plan_file: s
     import secrets
 
     from raftkafka.cluster.faults import command
-    from raftkafka.cluster.faults.plans import Step, scenario_plan
+    from raftkafka.cluster.faults.plans import Step, plan_for_running_cluster, scenario_plan
     from raftkafka.cluster.faults.scenarios import SCENARIOS
     from raftkafka.faults.kinds import KINDS, InvalidFault
     from raftkafka.faults.parser import parse_fault
@@ -54,14 +54,18 @@ def inject(name: str, words: tuple[str, ...], time_s: float | None, plan_file: s
     layout = current_layout(name, connects=True)
     try:
         if plan_file is not None:
-            steps = read_plan(plan_file, seed=seed)
+            plan = plan_for_running_cluster(plan_text(plan_file), layout.nodes, seed=seed)
+            print_notices(plan_file, plan.notices)
+            steps = plan.steps
         elif is_scenario:
             steps = scenario_plan(text, seed=seed, failover_s=command.failover_s(layout))
         else:
-            steps = (Step(at_s=0, duration_s=DEFAULT_TIME_S if time_s is None else time_s, fault=parse_fault(text), seed=seed, lane=0),)
+            fault = parse_fault(text, node_ids=[node.node_id for node in layout.nodes])
+            print_notices(fault.kind, fault.notices)
+            steps = (Step(at_s=0, duration_s=DEFAULT_TIME_S if time_s is None else time_s, fault=fault, seed=seed, lane=0),)
         command.inject(layout, steps, say=click.echo)
     except InvalidFault as error:
-        raise click.UsageError(str(error)) from None
+        raise click.UsageError(str(error) if plan_file is None else f"{plan_file}: {error}") from None
 
 
 @click.command("disposable")

@@ -2,14 +2,23 @@
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Iterable, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
+import attrs
 import click
+from click.core import ParameterSource
 
 if TYPE_CHECKING:
-    from raftkafka.cluster.faults.plans import Step
+    from jepsen_like.chaos.run import Options
+    from raftkafka.cluster.faults.plans import Plan, Step
+    from raftkafka.cluster.layout import NodeLayout
 
 MAX_OVERLAP = 8
+MAX_CHAOS_NODES = 9
+_PLAN_TEXT = "raftkafka.plan_text"
 
 scenario_option = click.option(
     "--scenario", metavar="NAME", help="Inject the faults of a named scenario, such as leader-crash; see --list."
@@ -44,7 +53,7 @@ def fixed_plan(context: click.Context) -> tuple[Step, ...]:
         if is_given:
             raise click.UsageError(f"{option} cannot be combined with {chosen}, which gives the time of each fault.")
     if given["plan_file"] is not None:
-        return read_plan(given["plan_file"], seed=given["seed"], has_application=given["application"] is not None)
+        return _chaos_plan(context).steps
     is_like_kafka = given["system"] == "kafka" or given["like_kafka"]
     try:
         return scenario_plan(given["scenario"], seed=given["seed"], failover_s=KAFKA_FAILOVER_S if is_like_kafka else 0.0)
@@ -52,19 +61,101 @@ def fixed_plan(context: click.Context) -> tuple[Step, ...]:
         raise click.UsageError(str(error)) from None
 
 
-def read_plan(path: str, *, seed: int, has_application: bool = False) -> tuple[Step, ...]:
-    """Reads a plan file. Raises a usage error if it is unreadable or invalid."""
+def with_plan_lines(context: click.Context, options: Options) -> Options:
+    """Returns the options of a chaos run with the rules, configs and node count of its plan, and prints the notices about its faults."""
+    from raftkafka.base.rules import names_of
+
+    path = context.params["plan_file"]
+    if path is None:
+        _print_notices_of_faults(options)
+        return options
+    plan = _chaos_plan(context)
+    print_notices(path, plan.notices)
+    if options.cluster:
+        return options
+    wanted, node_count = plan.settings, _node_count(context, plan)
+    overridden = [key for key, value in wanted.configs.items() if options.settings.get(key, value) != value]
+    print_notices(path, [f"--set overrides the plan's value of {key}." for key in overridden])
+    print_notices(path, wanted.node_count_notices(node_count))
+    # A key of --set comes last, so that it also wins over another name of the same config.
+    settings = {**{key: value for key, value in wanted.configs.items() if key not in options.settings}, **options.settings}
+    broken_rules = ",".join(filter(None, [options.broken_rules, names_of(wanted.broken_rules)]))
+    return attrs.evolve(options, broken_rules=broken_rules, settings=settings, node_count=node_count)
+
+
+def plan_text(path: str) -> str:
+    """Returns the text of a plan file. Raises a usage error if it is unreadable."""
+    from raftkafka.base.former_names import current_path
     from raftkafka.base.text_files import UnreadableText, read_text_file
-    from raftkafka.cluster.faults.plans import parse_plan
-    from raftkafka.faults.kinds import InvalidFault, Runtime
 
     try:
-        runtime = Runtime.APPLICATION if has_application else Runtime.REAL
-        return parse_plan(read_text_file(path, comment_marks="#"), seed=seed, runtime=runtime)
+        return read_text_file(current_path(Path(path)), comment_marks="#")
     except (OSError, UnreadableText) as error:
         raise click.UsageError(f"the plan cannot be read: {error}") from None
+
+
+def print_notices(source: str, notices: Iterable[str]) -> None:
+    """Prints the notices about a file or a fault to standard error."""
+    for notice in notices:
+        click.echo(f"Notice: {source}: {notice}", err=True)
+
+
+def _chaos_plan(context: click.Context) -> Plan:
+    """Parses the plan of `raftkafka chaos` for the nodes that the run will have. Raises a usage error."""
+    from raftkafka.cluster.faults.plans import parse_whole_plan, plan_for_running_cluster
+    from raftkafka.faults.kinds import InvalidFault, Runtime
+
+    path, seed = context.params["plan_file"], context.params["seed"]
+    if _PLAN_TEXT not in context.meta:  # A pipe can be read only once.
+        context.meta[_PLAN_TEXT] = plan_text(path)
+    text = context.meta[_PLAN_TEXT]
+    runtime = Runtime.REAL if context.params["application"] is None else Runtime.APPLICATION
+    try:
+        if context.params["cluster"]:
+            return plan_for_running_cluster(text, _nodes_of(context.params["cluster"]), seed=seed)
+        node_count = _node_count(context, parse_whole_plan(text, runtime=runtime, node_ids=()))
+        plan = parse_whole_plan(text, seed=seed, runtime=runtime, node_ids=range(1, node_count + 1))
     except InvalidFault as error:
         raise click.UsageError(f"{path}: {error}") from None
+    _check_configs(path, plan)
+    return plan
+
+
+def _check_configs(path: str, plan: Plan) -> None:
+    from raftkafka.cluster.layout import ClusterError
+    from raftkafka.cluster.settings import node_settings
+
+    try:
+        node_settings(plan.settings.configs, like_kafka=False)
+    except ClusterError as error:
+        raise click.UsageError(f"{path}: {str(error).replace('--set: ', '')}") from None
+
+
+def _node_count(context: click.Context, plan: Plan) -> int:
+    """Returns the number of nodes to start: that of `--nodes` if it is given, and otherwise the plan's if a run can have it."""
+    is_default = context.get_parameter_source("node_count") is ParameterSource.DEFAULT
+    if is_default and plan.settings.node_count is not None and 1 <= plan.settings.node_count <= MAX_CHAOS_NODES:
+        return plan.settings.node_count
+    return int(context.params["node_count"])
+
+
+def _nodes_of(cluster: str) -> Sequence[NodeLayout]:
+    from raftkafka.cluster.layout import ClusterError, existing_layout
+
+    try:
+        return existing_layout(cluster).nodes
+    except ClusterError as error:
+        raise click.UsageError(str(error)) from None
+
+
+def _print_notices_of_faults(options: Options) -> None:
+    from raftkafka.cluster.faults.plans import faults_named
+    from raftkafka.faults.kinds import InvalidFault, Runtime
+
+    node_ids = [node.node_id for node in _nodes_of(options.cluster)] if options.cluster else range(1, options.node_count + 1)
+    with contextlib.suppress(InvalidFault):  # The run reports that.
+        for fault in faults_named(options.faults, Runtime.APPLICATION, node_ids=node_ids):
+            print_notices("--faults", fault.notices)
 
 
 def fault_list() -> str:

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-
 import attrs
 import click
 
 from raftkafka.base.advice import suggested_command
-from raftkafka.base.former_names import current_path
+from raftkafka.base.former_names import CURRENT_NAMES
 from raftkafka.base.rules import Rule, UnknownRule, rule_named
-from raftkafka.base.text_files import UnreadableText, read_text_file
 from raftkafka.broker.config.loader import ConfigError
+from raftkafka.cli.fault_options import plan_text, print_notices
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.faults import FaultPlan
@@ -103,11 +101,15 @@ def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_f
     for fault in script.plan.faults:
         if not set(fault.machines) <= set(machines):
             raise click.UsageError(f"{plan_file}: '{fault}' names a machine that this run lacks. Its machines are {', '.join(machines)}.")
+    broken_rules = rules_of(broken or ",".join(script.broken_rules))
+    enabled = {rule.value for rule in Rule} - {rule.value for rule in broken_rules}
+    if left_out := [name for name in script.broken_rules if CURRENT_NAMES.get(name, name) in enabled]:
+        print_notices(str(plan_file), [f"--break replaces the plan's `break` line, so these rules stay enabled: {', '.join(left_out)}."])
     return RunInput(
         seed=seed,
         profile_name=name,
         profile=profile,
-        broken_rules=rules_of(broken or ",".join(script.broken_rules)),
+        broken_rules=broken_rules,
         plan=script.plan,
         ignored_invariants=script.ignored_invariants,
     )
@@ -142,10 +144,10 @@ def rules_of(names: str) -> tuple[Rule, ...]:
 
 
 def script_of(path: str) -> Script:
-    """Reads and parses a plan file."""
+    """Reads and parses a plan file, and prints its notices."""
     try:
-        return parse_script(read_text_file(current_path(Path(path)), comment_marks="#"))
-    except (OSError, UnreadableText) as error:
-        raise click.UsageError(f"the plan cannot be read: {error}") from None
+        script = parse_script(plan_text(path))
     except InvalidFault as error:
         raise click.UsageError(f"{path}: {error}") from None
+    print_notices(path, script.notices)
+    return script

@@ -13,7 +13,7 @@ Invariant: `parse_fault(str(fault)) == fault`.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 import attrs
 
@@ -23,6 +23,7 @@ from raftkafka.faults.kinds import ALL, KINDS, MOMENTS, RELEASE_EVENTS, InvalidF
 MAX_TEXT_LENGTH = 1_000
 MAX_NODE_ID = 25
 """A bare number up to this one may be meant as a node, because a local cluster can have that many."""
+POSSIBLE_NODE_IDS = range(1, MAX_NODE_ID + 1)
 
 TARGETS = (
     "n2, n1+n2, any, all, controller, leader[:TOPIC[:PARTITION]], follower[:TOPIC[:PARTITION]], group-coordinator[:GROUP], "
@@ -91,6 +92,8 @@ class Fault:
     hold: HoldOptions = HoldOptions()
     setting: str = ""
     """The `key=value` of a `set` fault."""
+    notices: tuple[str, ...] = attrs.field(default=(), eq=False)
+    """What the author should know about how the text was read."""
 
     def __str__(self) -> str:
         kind = KINDS[self.kind]
@@ -104,8 +107,11 @@ class Fault:
         return (*node_ids_in(self.target), *node_ids_in(self.peer))
 
 
-def parse_fault(text: str, runtime: Runtime = Runtime.REAL) -> Fault:
-    """Parses one fault, and fills in the default target and amount. Raises `InvalidFault`."""
+def parse_fault(text: str, runtime: Runtime = Runtime.REAL, *, node_ids: Collection[int] = POSSIBLE_NODE_IDS) -> Fault:
+    """Parses one fault, and fills in the default target and amount. Raises `InvalidFault`.
+
+    A bare number that could be either an amount or one of `node_ids` is rejected.
+    """
     if runtime is not Runtime.SIMULATOR and len(text) > MAX_TEXT_LENGTH:
         raise InvalidFault(f"a fault may have at most {MAX_TEXT_LENGTH} characters, but this one has {len(text)}.")
     if not text.strip():
@@ -113,7 +119,7 @@ def parse_fault(text: str, runtime: Runtime = Runtime.REAL) -> Fault:
     first, *words = text.split()
     name = kind_named(first, runtime)
     try:
-        return _parse_arguments(name, words, runtime)
+        return _parse_arguments(name, words, runtime, node_ids)
     except InvalidFault as error:
         raise type(error)(f"{text.strip()!r}: {error}") from None
 
@@ -155,10 +161,11 @@ def error_code_of(name: str | int) -> ErrorCode:
     return code
 
 
-def _parse_arguments(name: str, words: list[str], runtime: Runtime) -> Fault:
+def _parse_arguments(name: str, words: list[str], runtime: Runtime, node_ids: Collection[int]) -> Fault:
     kind = KINDS[name]
     setting = words.pop() if kind.has_setting and words and "=" in words[-1] else ""
     rest = [word for word in words if not _OPTION.fullmatch(word)]
+    notices = _bare_number_notices(rest, kind, node_ids)
     amount = _take_amount(rest, kind, runtime)
     checked = _checked_instance if kind.only is Runtime.APPLICATION else _checked_target
     targets = [checked(word) for word in rest[: 1 + kind.has_peer]]
@@ -168,16 +175,37 @@ def _parse_arguments(name: str, words: list[str], runtime: Runtime) -> Fault:
     if kind.is_cluster_wide and target != ALL:
         raise InvalidFault(f"the target of {name} must be all.")
     if both := set(node_ids_in(target)) & set(node_ids_in(peer)):
-        raise InvalidTarget(f"node {min(both)} is on both sides.")
-    options = _checked_options(name, [word for word in words if _OPTION.fullmatch(word)])
-    fault = Fault(kind=name, target=target, peer=peer, amount=amount, setting=setting)
-    if KINDS[name].holds_messages:
+        if runtime is not Runtime.SIMULATOR or kind.roles:
+            raise InvalidTarget(f"node {min(both)} is on both sides.")
+        notices.append(f"node {min(both)} is on both sides, so this fault affects no link between two nodes.")
+    pairs = [word for word in words if _OPTION.fullmatch(word)]
+    options = _checked_options(name, pairs)
+    notices += _replaced_option_notices(pairs, options)
+    fault = Fault(kind=name, target=target, peer=peer, amount=amount, setting=setting, notices=tuple(notices))
+    if kind.holds_messages:
         return attrs.evolve(fault, hold=_parse_hold_options(options))
     return attrs.evolve(fault, requests=_parse_request_options(options))
 
 
+def _bare_number_notices(words: Sequence[str], kind: Kind, node_ids: Collection[int]) -> list[str]:
+    """Checks a small number that stands where a node could. It is the amount if no node can be meant, and is rejected otherwise."""
+    if kind.amount is None or not words or len(words) > 1 + kind.has_peer or not re.fullmatch(r"[0-9]{1,9}", words[-1]):
+        return []
+    value, unit = int(words[-1]), kind.amount.unit
+    if value not in POSSIBLE_NODE_IDS:
+        return []
+    if kind.is_cluster_wide:
+        return [] if unit else [f"{value} is read as the amount and not as a node, because the target of this fault is always {ALL}."]
+    if not unit:
+        return []
+    is_target = any(value in node_ids_in(word) for word in words[:-1])
+    if value in node_ids and not is_target:
+        raise InvalidFault(f"{value} could be a node or an amount. Write '{value} {unit}' for the amount, or 'n{value}' for the target.")
+    return [f"{value} is read as {value} {unit}, because it cannot be a node here."]
+
+
 def _take_amount(words: list[str], kind: Kind, runtime: Runtime) -> int | None:
-    """Removes the amount and its unit from the end of `words`, and returns it. The unit is optional unless the number could be a node."""
+    """Removes the amount and its unit from the end of `words`, and returns it. The unit is optional."""
     amount = kind.amount
     if amount is None:
         return None
@@ -185,13 +213,7 @@ def _take_amount(words: list[str], kind: Kind, runtime: Runtime) -> int | None:
         words[-2:] = [words[-2] + amount.unit]
     if not words or not _INTEGER.fullmatch(words[-1].removesuffix(amount.unit)):
         return amount.default
-    word = words.pop()
-    value = int(word.removesuffix(amount.unit))
-    is_in_place_of_node = len(words) < 1 + kind.has_peer
-    if word.isdecimal() and is_in_place_of_node and 1 <= value <= MAX_NODE_ID and (amount.unit or kind.is_cluster_wide):
-        as_amount = f"{value} {amount.unit}" if amount.unit else f"{ALL} {value}"
-        as_target = ALL if kind.is_cluster_wide else f"n{value}"
-        raise InvalidFault(f"{value} could be a node or an amount. Write {as_amount!r} for the amount, or {as_target!r} for the target.")
+    value = int(words.pop().removesuffix(amount.unit))
     if runtime is not Runtime.SIMULATOR and not amount.low <= value <= amount.high:
         raise InvalidFault(f"the amount must be between {amount.low} and {f'{amount.high} {amount.unit}'.strip()}.")
     return value
@@ -219,6 +241,15 @@ def _checked_options(name: str, words: Sequence[str]) -> dict[str, str]:
             hint = f" Its options are: {', '.join(allowed)}." if allowed else ""
             raise InvalidFault(f"{name} has no option {key}.{hint}")
     return options
+
+
+def _replaced_option_notices(pairs: Sequence[str], options: Mapping[str, str]) -> list[str]:
+    notices = []
+    for pair in dict.fromkeys(pairs):
+        key, _, value = pair.partition("=")
+        if value != options[key]:
+            notices.append(f"{pair!r} has no effect, because the later {f'{key}={options[key]}'!r} replaces it.")
+    return notices
 
 
 def _parse_hold_options(options: Mapping[str, str]) -> HoldOptions:

@@ -10,23 +10,43 @@
     1200 ms +300 kill n2                  a fault that starts at 1.2 s and lasts 0.3 s
 
 All keyword lines are optional. A future format would start with `format 2`.
+
+A `#` begins a comment, unless it is inside a value that can contain it, as in `client=app#1`.
+
+Invariant: text that is not in an ordinary comment has an effect, gets a notice, or is rejected.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TypeVar
+import functools
+import re
+from collections.abc import Callable, Iterable
+from typing import Generic, Protocol, TypeVar
 
 import attrs
 
 from raftkafka.base.formats import NewerFormat, require_known_format
+from raftkafka.base.rules import BROKEN_RULES_KEY
 from raftkafka.faults.kinds import InvalidFault
-
-F = TypeVar("F")
 
 FORMAT = 1
 KEYWORDS = ("format", "seed", "profile", "break", "ignore", "set")
 KEYWORD_ALIASES = {"overlook": "ignore"}
+PROPERTIES_PREFIX = "properties."
+
+_COMMENT = re.compile(r"(?<!\S)#.*", re.DOTALL)
+
+
+class HasNotices(Protocol):
+    """A parsed fault line."""
+
+    @property
+    def notices(self) -> tuple[str, ...]:
+        """What the author should know about how the line was read."""
+
+
+F = TypeVar("F", bound=HasNotices)
+T = TypeVar("T")
 
 
 @attrs.frozen
@@ -37,23 +57,66 @@ class KeywordLine:
     keyword: str
     values: list[str]
 
+    @property
+    def quoted(self) -> str:
+        """The line as a message shows it."""
+        return repr(" ".join([self.keyword, *self.values])[:200])
 
-def parse_plan_lines(text: str, parse_fault_line: Callable[[str], F]) -> tuple[list[KeywordLine], list[F]]:
-    """Returns the keyword lines and the faults of a plan, in the order of the text. Raises `InvalidFault` with the line number."""
-    keyword_lines: list[KeywordLine] = []
-    faults: list[F] = []
-    for number, line in enumerate(text.split("\n"), start=1):
-        content = line.partition("#")[0].strip()
-        first, *values = content.split() or [""]
+
+@attrs.frozen
+class PlanLines(Generic[F]):
+    """The lines of a plan, in the order of the text. Each notice names its line."""
+
+    keyword_lines: list[KeywordLine]
+    faults: list[F]
+    notices: list[str]
+
+
+def parse_plan_lines(text: str, parse_fault_line: Callable[[str], F], *, checks_values: bool = True) -> PlanLines[F]:
+    """Parses a plan. Raises `InvalidFault` with the line number.
+
+    Without `checks_values`, a keyword line other than `format` may have any values. That suits a runtime that does not use them all.
+    """
+
+    def parse_line(number: int, content: str) -> KeywordLine | F:
+        first, *values = content.split()
         keyword = KEYWORD_ALIASES.get(first, first)
+        if keyword not in KEYWORDS:
+            return parse_fault_line(content)
+        if "#" in content and not _can_contain_hash(keyword, values):
+            raise InvalidFault(f"the value of {keyword!r} cannot contain '#'.")
+        if checks_values or keyword == "format":
+            _check_values(keyword, values)
+        return KeywordLine(number, keyword, " ".join(values).replace(",", " ").split() if keyword in ("break", "ignore") else values)
+
+    lines: PlanLines[F] = PlanLines([], [], [])
+    for number, line in enumerate(text.removeprefix("\ufeff").split("\n"), start=1):
+        if not (content := _COMMENT.sub("", line).strip()):
+            continue
         try:
-            if keyword in KEYWORDS:
-                keyword_lines.append(KeywordLine(number, keyword, _checked_values(keyword, values)))
-            elif content:
-                faults.append(parse_fault_line(content))
+            parsed, notices = _with_or_without_hash(content, functools.partial(parse_line, number))
         except InvalidFault as error:
             raise InvalidFault(f"line {number}: {error}") from None
-    return keyword_lines, faults
+        if isinstance(parsed, KeywordLine):
+            lines.keyword_lines.append(parsed)
+        else:
+            lines.faults.append(parsed)
+            notices += parsed.notices
+        lines.notices.extend(f"line {number}: {notice}" for notice in notices)
+    return lines
+
+
+def replaced_line_notices(lines: Iterable[KeywordLine]) -> list[str]:
+    """Returns a notice for each `seed`, `profile` or `set` line whose value a later line replaces."""
+    latest: dict[tuple[str, ...], KeywordLine] = {}
+    notices = []
+    for line in lines:
+        if line.keyword in ("seed", "profile", "set"):
+            subject = (line.keyword, *line.values[:-1])
+            if (earlier := latest.get(subject)) and earlier.values != line.values:
+                notices.append(f"line {earlier.number}: {earlier.quoted} has no effect, because line {line.number} replaces it.")
+            latest[subject] = line
+    return notices
 
 
 def split_fault_line(line: str) -> tuple[int, int, str]:
@@ -65,7 +128,35 @@ def split_fault_line(line: str) -> tuple[int, int, str]:
             raise InvalidFault(f"{line.strip()[:200]!r} is not a valid fault; expected a line like '1200 ms +300 kill n2'.")
 
 
-def _checked_values(keyword: str, values: list[str]) -> list[str]:
+def _with_or_without_hash(content: str, parse: Callable[[str], T]) -> tuple[T, list[str]]:
+    """Parses a whole line, or else the text before a `#` inside a word, which is where a comment has always been allowed to begin."""
+    try:
+        return parse(content), []
+    except InvalidFault:
+        before, mark, comment = content.partition("#")
+        if not mark:
+            raise
+    return parse(before), [f"{(mark + comment)[:200]!r} is read as a comment. Put a space before the '#' if it is one."]
+
+
+def _can_contain_hash(keyword: str, values: list[str]) -> bool:
+    """Returns whether the `#` in a keyword line is part of the path of a profile, or of a valid value of a broker config."""
+    from raftkafka.metadata.config_defs import BROKER_DEFS, InvalidValue, parse_value
+
+    match keyword, values:
+        case "profile", [path]:
+            return ".toml" in path.rpartition("#")[2]
+        case "set", [path, value] if definition := BROKER_DEFS.get(path.removeprefix(PROPERTIES_PREFIX)):
+            try:
+                parse_value(definition, value)
+            except InvalidValue:
+                return False
+            return definition.name != BROKEN_RULES_KEY
+        case _:
+            return False
+
+
+def _check_values(keyword: str, values: list[str]) -> None:
     match keyword, values:
         case "format", [version]:
             try:
@@ -74,13 +165,10 @@ def _checked_values(keyword: str, values: list[str]) -> list[str]:
                 raise InvalidFault(str(error)) from None
         case "seed", [seed]:
             _integer(seed)
-        case "break" | "ignore", [_, *_]:
-            return " ".join(values).replace(",", " ").split()
-        case ("profile", [_]) | ("set", [_, _]):
+        case ("break" | "ignore", [_, *_]) | ("profile", [_]) | ("set", [_, _]):
             pass
         case _:
             raise InvalidFault(f"{keyword!r} needs {'a name and a value' if keyword == 'set' else 'one value'}.")
-    return values
 
 
 def _integer(text: str) -> int:

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 import attrs
 
-from raftkafka.faults.plan_format import parse_plan_lines
+from raftkafka.faults.plan_format import parse_plan_lines, replaced_line_notices
 from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.profiles import PROPERTIES
 from raftkafka.simulation.settings_paths import Value
@@ -29,6 +29,8 @@ class Script:
     ignored_invariants: tuple[str, ...] = ()
     """The ids of invariants to ignore, so that the run continues and shows the consequences of a violation."""
     settings: Mapping[str, Value] = attrs.field(factory=dict)
+    notices: tuple[str, ...] = attrs.field(default=(), eq=False)
+    """What the author should know about how the text was read. Each notice names its line."""
 
     def __str__(self) -> str:
         lines = [f"seed {self.seed}"] if self.seed is not None else []
@@ -44,19 +46,21 @@ class Script:
 
 def parse_script(text: str) -> Script:
     """Parses the output of `str(script)`. Raises `InvalidFault` with the line number."""
-    keyword_lines, faults = parse_plan_lines(text, Fault.parse)
+    lines = parse_plan_lines(text, Fault.parse)
+    keyword_lines = lines.keyword_lines
 
     def values(keyword: str) -> tuple[str, ...]:
         return tuple(value for line in keyword_lines if line.keyword == keyword for value in line.values)
 
     settings = [line.values for line in keyword_lines if line.keyword == "set"]
     return Script(
-        plan=FaultPlan.of(faults),
+        plan=FaultPlan.of(lines.faults),
         seed=int(values("seed")[-1]) if values("seed") else None,
         profile=values("profile")[-1] if values("profile") else None,
         broken_rules=values("break"),
         ignored_invariants=values("ignore"),
         settings={path: value if path.startswith(f"{PROPERTIES}.") else _value(value) for path, value in settings},
+        notices=(*lines.notices, *replaced_line_notices(keyword_lines)),
     )
 
 
@@ -64,6 +68,6 @@ def _value(text: str) -> Value:
     """Returns the text as a number or a boolean if possible, and unchanged otherwise."""
     if text in ("true", "false"):
         return text == "true"
-    if re.fullmatch(r"-?\d+", text):
+    if re.fullmatch(r"-?\d{1,100}", text):
         return int(text)
     return float(text) if re.fullmatch(r"-?\d+\.\d+", text) else text

@@ -22,6 +22,7 @@ from raftkafka.cluster.settings import broker_settings
 from raftkafka.operating_system import WINDOWS_MESSAGE, is_windows
 from raftkafka.testing.client_settings import ClientSettings
 from raftkafka.testing.injected_fault import InjectedFault
+from raftkafka.testing.notices import log_fault_notices, log_plan_notices
 from raftkafka.testing.record import Record, from_json, to_json
 from raftkafka.testing.supervisor_client import SupervisorClient
 from raftkafka.testing.worker_thread import in_thread
@@ -251,6 +252,7 @@ class Cluster:
 
     def inject(self, fault: str, *, seed: int | None = None) -> InjectedFault:
         """Starts any fault of docs/chaos/faults.md, such as `"stall leader:orders:0 300 ms"`. `seed` fixes its random choices."""
+        log_fault_notices(fault, self.node_ids)
         return self._begin("inject", fault=fault, seed=seed)
 
     def active_faults(self) -> list[InjectedFault]:
@@ -263,7 +265,11 @@ class Cluster:
         return list(self._call("run_scenario", name=name, seed=seed))
 
     def run_plan(self, plan: str, *, seed: int = 1) -> list[dict[str, Any]]:
-        """Like `run_scenario`, for the text of a fault plan, such as `"500 ms +2000 kill leader"`."""
+        """Like `run_scenario`, for the text of a fault plan, such as `"500 ms +2000 kill leader"`.
+
+        A line that has no effect is logged as a warning. The cluster must have been started with the plan's `break` and config lines.
+        """
+        log_plan_notices(plan, self.node_ids)
         return list(self._call("run_plan", plan=plan, seed=seed))
 
     # --- error injection

@@ -20,7 +20,7 @@ from raftkafka.base import log_files
 from raftkafka.cluster.control_sockets import ControlSockets
 from raftkafka.cluster.faults.command import failover_s
 from raftkafka.cluster.faults.network_faults import link_faults
-from raftkafka.cluster.faults.plans import parse_plan, scenario_plan
+from raftkafka.cluster.faults.plans import plan_for_running_cluster, scenario_plan
 from raftkafka.cluster.fork_server import ForkServer, preload_client
 from raftkafka.cluster.layout import ClusterError
 from raftkafka.cluster.nodes import Nodes
@@ -188,7 +188,7 @@ class ManagedCluster:
             self._faults.needs_recovery = False
 
     def inject(self, *, fault: str, seed: int | None) -> dict[str, Any]:
-        return self._faults.begin(parse_fault(fault), seed=seed)
+        return self._faults.begin(parse_fault(fault, node_ids=self._open_nodes.node_ids), seed=seed)
 
     def alter_responses(self, *, kind: str, ms: int | None, error: str | int | None, **requests: Any) -> dict[str, Any]:
         """Starts one of the faults that alter responses. Unlike in the text of a fault, the client id may contain any character."""
@@ -205,7 +205,7 @@ class ManagedCluster:
         self._faults.end(number)
 
     def run_plan(self, *, plan: str, seed: int) -> list[dict[str, Any]]:
-        return self._faults.run(parse_plan(plan, seed=seed))
+        return self._faults.run(plan_for_running_cluster(plan, self._open_nodes.layout.nodes, seed=seed).steps)
 
     def run_scenario(self, *, name: str, seed: int) -> list[dict[str, Any]]:
         return self._faults.run(scenario_plan(name, seed=seed, failover_s=failover_s(self._open_nodes.layout)))

@@ -99,20 +99,21 @@ def test_invalid_fault_is_rejected_with_the_reason(text: str, reason: str) -> No
 
 def test_bare_number_that_could_be_a_node_is_never_an_amount() -> None:
     assert MAX_NODE_ID == MAX_NODES
-    with_amount = [name for name, kind in KINDS.items() if kind.amount]
+    with_amount = [name for name, kind in KINDS.items() if kind.amount and not kind.is_cluster_wide]
     for text in [*(f"{name} 2" for name in with_amount), "slow-network n1 2", "slow-network 1 2", "delay-responses 2 api=Fetch"]:
         with pytest.raises(InvalidFault, match="2 could be a node or an amount"):
             parse_fault(text)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("line", ["break vote-once-per-epoch", "set properties.num.io.threads 1", "set node_count 5"])
-@pytest.mark.parametrize("command", [["chaos"], ["chaos", "--run", "true"]], ids=" ".join)
-def test_real_runs_reject_the_lines_that_only_the_simulator_applies(command: list[str], line: str, tmp_path: Path) -> None:
-    (tmp_path / "my.plan").write_text(f"1 ms +1 pause n1\n{line}\n")
-    done = CliRunner().invoke(commands, [*command, "--plan", str(tmp_path / "my.plan"), "--time", "1", "--output", str(tmp_path)])
-    assert done.exit_code == 2
-    assert f"line 2: {line!r} works only in the simulator" in done.output
+def test_bare_number_is_the_amount_of_every_fault_whose_target_is_always_all() -> None:
+    for name in [name for name, kind in KINDS.items() if kind.amount and kind.is_cluster_wide]:
+        assert parse_fault(f"{name} 2") == Fault(kind=name, target="all", amount=2)
+
+
+@pytest.mark.parametrize(("text", "amount"), [("slow-disk 20", 20), ("slow-network n1 4", 4), ("slow-network n2 2", 2)])
+def test_bare_number_is_the_amount_if_it_cannot_be_a_node_of_the_cluster(text: str, amount: int) -> None:
+    fault = parse_fault(text, node_ids=[1, 2, 3])
+    assert (fault.amount, fault.notices) == (amount, (f"{amount} is read as {amount} ms, because it cannot be a node here.",))
 
 
 @pytest.mark.slow

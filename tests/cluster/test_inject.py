@@ -81,4 +81,10 @@ def test_fault_that_cannot_be_injected_is_an_error(cluster: RealCluster, fault: 
 def test_plan_that_disables_a_safety_rule_is_rejected(cluster: RealCluster, tmp_path: Path) -> None:
     (tmp_path / "my.plan").write_text("break truncate-by-epoch\n0 ms +1 pause n1\n")
     code, output = run(cluster, "inject", "--plan", str(tmp_path / "my.plan"))
-    assert (code, "line 1: 'break truncate-by-epoch' works only in the simulator" in output) == (2, True), output
+    assert (code, "need raftkafka.broken.rules=truncate-by-epoch, but node 1" in output) == (2, True), output
+
+
+def test_plan_from_the_simulator_runs_with_notices(cluster: RealCluster, tmp_path: Path) -> None:
+    (tmp_path / "my.plan").write_text("set duration_ms 2000\nset properties.num.io.threads 1\n0 ms +1 slow-links 2\n")
+    code, output = run(cluster, "inject", "--plan", str(tmp_path / "my.plan"))
+    assert (code, "line 1: 'set duration_ms 2000' concerns only the simulator" in output) == (0, True), output

@@ -80,7 +80,7 @@ def test_variant_ignores_case_and_the_normalization_of_file_names() -> None:
         ("student a\n1 ms +0 set all acks=1", "Line 2 is not an allowed fault"),
         ("student a\n1 ms +0 wipe n1", "Line 2 is not an allowed fault"),
         ("student a\n1 ms +0 kill n6", "unknown node"),
-        ("student a\n1 ms +0 cut n1 all", "unknown node"),
+        ("student a\n1 ms +0 cut all n1", "unknown node"),
         ("student a\n-1 ms +0 kill n1", "must start between"),
         ("student a\n" + "1 ms +0 kill n1\n" * 11, "has 11 faults"),
         pytest.param("#" * 100_001, "longer than", id="long"),

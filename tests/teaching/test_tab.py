@@ -53,7 +53,7 @@ def test_configs_are_those_of_the_run() -> None:
 WRONG = (
     *("what\n", "profile nothing\n", "break no-rule\n", "set workload.x 1\n", "set seed\n", "seed x\n"),
     *("10 ms +0 kil n1\n", "10 ms +0 kill\n", "10 ms +0 cut n1\n", "10 ms +0 kill all\n", "10 ms +0 kill n1 n2\n"),
-    *("10 ms +0 xyzzy n1\n", "10 ms +0 halves all\n", "10 ms +0 kill x\n", "10 ms +0 cut n1 n1\n", "10 ms +0 slow-disk 2\n"),
+    *("10 ms +0 xyzzy n1\n", "10 ms +0 halves all\n", "10 ms +0 kill x\n", "10 ms +0 cut all n1\n", "10 ms +0 slow-disk 2\n"),
     *("10 ms +0 set all acks=2\n", "10 ms +0 set all acks\n", "10 ms +0 set all retention=1\n"),
 )
 

@@ -96,12 +96,13 @@ def _inject(body: dict[str, Any]) -> Sequence[str]:
     if not 0 <= seconds <= MAX_SECONDS:
         raise BadRequest(f"`seconds` must be between 0 and {MAX_SECONDS}.")
     try:
-        fault = parse_fault(text)
+        fault = parse_fault(text, node_ids=())
     except InvalidFault as error:
         raise BadRequest(str(error)) from None
     if not text.isprintable():
         raise BadRequest("`fault` must not contain control characters.")
-    return ["inject", "--time", str(seconds), "--", str(fault)]
+    # The command knows the nodes, so it decides whether a doubtful text is ambiguous, and prints its notices.
+    return ["inject", "--time", str(seconds), "--", text if fault.notices else str(fault)]
 
 
 def _is_available(kind: str) -> bool:

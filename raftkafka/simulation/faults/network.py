@@ -23,12 +23,12 @@ SWIZZLE_STEP_MS = 100
 
 @ACTIONS.register("cut")
 def cut(world: World, fault: Fault) -> Undo:
-    return _cut(world, _both_ways([(fault.node, fault.peer)]))
+    return _cut(world, _both_ways(fault.links(world.machines)))
 
 
 @ACTIONS.register("cut-one-way")
 def cut_one_way(world: World, fault: Fault) -> Undo:
-    return _cut(world, [(fault.node, fault.peer)])
+    return _cut(world, fault.links(world.machines))
 
 
 @ACTIONS.register("isolate")
@@ -66,7 +66,7 @@ def isolate_client(world: World, fault: Fault) -> Undo:
 
 @ACTIONS.register("minority")
 def minority(world: World, fault: Fault) -> Undo:
-    return _isolate(world, [fault.node, fault.peer])
+    return _isolate(world, fault.machines)
 
 
 @ACTIONS.register("ring")
@@ -87,7 +87,7 @@ def bridge(world: World, fault: Fault) -> Undo:
 
 @ACTIONS.register("clog")
 def clog(world: World, fault: Fault) -> Undo:
-    return _clog(world, _both_ways([(fault.node, fault.peer)]))
+    return _clog(world, _both_ways(fault.links(world.machines)))
 
 
 @ACTIONS.register("swizzle-clog")
@@ -115,14 +115,21 @@ def swizzle_clog(world: World, fault: Fault) -> Undo:
 
 @ACTIONS.register("drop-connections")
 def drop_connections(world: World, fault: Fault) -> Undo:
-    world.network.drop_connections(fault.node, fault.peer)
+    for node, peer in fault.links(world.machines):
+        world.network.drop_connections(node, peer)
     return lambda: None
 
 
 @ACTIONS.register("slow-network")
 def slow_network(world: World, fault: Fault) -> Undo:
-    world.network.slow(fault.node, fault.peer, fault.amount * US_PER_MS)
-    return lambda: world.network.slow(fault.node, fault.peer, 0)
+    links = fault.links(world.machines)
+
+    def delay(delay_ms: int) -> None:
+        for node, peer in links:
+            world.network.slow(node, peer, delay_ms * US_PER_MS)
+
+    delay(fault.amount)
+    return lambda: delay(0)
 
 
 @ACTIONS.register("heavy-tails")
@@ -139,7 +146,7 @@ def slow_links(world: World, fault: Fault) -> Undo:
 
 @ACTIONS.register("refuse")
 def refuse(world: World, fault: Fault) -> Undo:
-    return _refuse(world, fault, [(fault.node, fault.peer)])
+    return _refuse(world, fault, fault.links(world.machines))
 
 
 @ACTIONS.register("refuse-in")

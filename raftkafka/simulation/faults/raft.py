@@ -17,7 +17,7 @@ def drop_message(world: World, fault: Fault) -> Undo:
 
     def matches(side: Side, data: bytes) -> bool:
         route = side.route or side.peer.route
-        if world.now_us < from_us or (side.machine, side.peer_machine) != (fault.node, fault.peer):
+        if world.now_us < from_us or (side.machine, side.peer_machine) not in fault.links(world.machines):
             return False
         if route is None or route.port != CONTROLLER_PORT:
             return False

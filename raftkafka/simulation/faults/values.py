@@ -36,8 +36,10 @@ def skipped() -> None:
 
 @attrs.frozen(kw_only=True)
 class Fault:
-    """One fault, which starts at `at_ms` and lasts for `duration_ms`. `node` is the affected machine, and `peer` is the
-    second one, if any. For a fault that moves leaders, each may be any target, such as `group-coordinator`.
+    """One fault, which starts at `at_ms` and lasts for `duration_ms`.
+
+    `node` is the affected machine. `peer` is the second one, if any, or `all` for every other machine. For a fault that moves leaders, each
+    may be any target, such as `group-coordinator`.
     """
 
     at_ms: int
@@ -49,6 +51,8 @@ class Fault:
     setting: str = ""
     """The `key=value` of a `set` fault."""
     hold: HoldOptions = attrs.field(factory=HoldOptions)
+    notices: tuple[str, ...] = attrs.field(default=(), eq=False, repr=False)
+    """What the author should know about how the line was read."""
 
     @property
     def end_ms(self) -> int:
@@ -66,6 +70,11 @@ class Fault:
         """The machine under which a trace shows the fault, or `all`."""
         return self.node if self.node in self.machines else ALL
 
+    def links(self, machines: Iterable[str]) -> list[tuple[str, str]]:
+        """Returns the pairs of the node and its peer, or of the node and every other one of `machines` if the peer is `all`."""
+        peers = [name for name in machines if name != self.node] if self.peer == ALL else [self.peer]
+        return [(self.node, peer) for peer in peers]
+
     def __str__(self) -> str:
         amount = KINDS[self.kind].amount
         amount_words = [str(self.amount), amount.unit] if amount and (self.amount or amount.default) else []
@@ -82,7 +91,8 @@ class Fault:
         needs_machines = not kind.is_cluster_wide and not kind.roles
         if needs_machines and kind.has_peer and not fault.peer:
             raise InvalidFault(f"{text!r}: {fault.kind} needs a second machine.")
-        if needs_machines and any(len(node_ids_in(target)) != 1 for target in (fault.target, fault.peer) if target):
+        single_machines = [fault.target] if fault.peer in ("", ALL) else [fault.target, fault.peer]
+        if needs_machines and any(len(node_ids_in(target)) != 1 for target in single_machines):
             raise InvalidTarget(f"{text!r}: in the simulator, each target of {fault.kind} must be one machine, such as n2.")
         if kind.has_setting and (reason := setting_error(fault.setting)):
             raise InvalidFault(f"{text!r}: {reason}")
@@ -95,6 +105,7 @@ class Fault:
             amount=fault.amount or 0,
             setting=fault.setting,
             hold=fault.hold,
+            notices=fault.notices,
         )
 
 
@@ -115,10 +126,10 @@ class FaultPlan:
     @classmethod
     def parse(cls, text: str) -> FaultPlan:
         """Parses a plan that has only faults. Raises `InvalidFault` with the line number."""
-        keyword_lines, faults = parse_plan_lines(text, Fault.parse)
-        if keyword_lines:
-            raise InvalidFault(f"line {keyword_lines[0].number}: expected a fault.")
-        return cls.of(faults)
+        lines = parse_plan_lines(text, Fault.parse)
+        if lines.keyword_lines:
+            raise InvalidFault(f"line {lines.keyword_lines[0].number}: expected a fault.")
+        return cls.of(lines.faults)
 
     def with_fault(self, index: int, fault: Fault) -> FaultPlan:
         """Returns a copy of the plan with another fault at `index`."""

@@ -7,7 +7,7 @@ from typing import Any
 
 import attrs
 
-from raftkafka.cluster.faults.plans import parse_plan, scenario_plan
+from raftkafka.cluster.faults.plans import plan_notices, scenario_plan
 from raftkafka.cluster.faults.scenarios import catalogue
 from raftkafka.faults.kinds import HOUR_MS
 from raftkafka.faults.parser import parse_fault
@@ -84,6 +84,7 @@ _RECORD = fields(
     recovered_s=nullable(number("When its nodes served again. It is null if they did not, for example because of another fault.")),
 )
 _RECORDS = fields(faults=array("The faults that were injected.", _RECORD))
+_NOTICES = array("The parts of the text that have no effect, or that could be read in another way.", string("One notice."))
 _NAMED = {"name": string("The name."), "summary": string("What it does.")}
 
 CLUSTER = fields(
@@ -118,8 +119,9 @@ def _altering(name: str, summary: str, **arguments: Schema) -> Operation:
 
 
 def _inject(session: Session, fault: str, seed: int | None) -> dict[str, Any]:
-    parse_fault(fault)  # The supervisor's errors do not tell invalid input from a failure, so the text is checked here first.
-    return session.keep(session.cluster.inject(fault, seed=seed))
+    # The supervisor's errors do not tell invalid input from a failure, so the text is checked here first.
+    notices = parse_fault(fault, node_ids=session.cluster.node_ids).notices
+    return {**session.keep(session.cluster.inject(fault, seed=seed)), "notices": list(notices)}
 
 
 def _run_scenario(session: Session, name: str, seed: int) -> dict[str, Any]:
@@ -128,8 +130,8 @@ def _run_scenario(session: Session, name: str, seed: int) -> dict[str, Any]:
 
 
 def _run_plan(session: Session, plan: str, seed: int) -> dict[str, Any]:
-    parse_plan(plan)
-    return {"faults": session.cluster.run_plan(plan, seed=seed)}
+    notices = plan_notices(plan, session.cluster.node_ids)
+    return {"faults": session.cluster.run_plan(plan, seed=seed), "notices": notices}
 
 
 OPERATIONS: tuple[Operation, ...] = (
@@ -228,7 +230,7 @@ OPERATIONS: tuple[Operation, ...] = (
         "Start any fault, and wait until it is in effect.",
         _inject,
         fields(fault=string("A fault, such as: kill leader:orders:0"), seed=nullable(_SEED, default=None)),
-        _FAULT,
+        fields(**_FAULT["properties"], notices=_NOTICES),
     ),
     _altering(
         "inject_error",
@@ -278,7 +280,7 @@ OPERATIONS: tuple[Operation, ...] = (
         "Run a fault plan until the cluster has recovered.",
         _run_plan,
         fields(plan=string("One fault per line, such as: 500 ms +2000 kill leader"), seed=_SEED),
-        _RECORDS,
+        fields(**_RECORDS["properties"], notices=_NOTICES),
     ),
     Operation(
         "fault_kinds",

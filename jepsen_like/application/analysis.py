@@ -26,6 +26,7 @@ from jepsen_like.application.kinds import Severity
 from jepsen_like.application.logs import Logs, Outcome
 from jepsen_like.application.observations import End, FaultSpan, Observations
 from jepsen_like.application.settings import Guarantee, Output
+from jepsen_like.application.thresholds import SETTLE_S
 from raftkafka.base.errors import RETRIABLE, ErrorCode
 
 LIMITS = (
@@ -122,6 +123,8 @@ def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
     logs, pipeline = Logs(seen), ending.pipeline
     is_cut_short = bool(seen.gaps or ending.doubts)
     backlogs = [] if is_cut_short else progress.backlogs(seen, logs)
+    guesses = [backlog for backlog in backlogs if backlog.is_guess]
+    backlogs = [backlog for backlog in backlogs if not backlog.is_guess]
     stuck = [each for each in backlogs if progress.is_stuck(seen, each, seen.end_s)]
     slow = [each for each in backlogs if each not in stuck]
     lags = progress.group_lags(seen, logs)
@@ -160,6 +163,8 @@ def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
         for each in slow
         if not each.is_lag or each.since_s < seen.healed_s
     )
+    if not outputs.is_complete:
+        doubts += (backlog.text for backlog in guesses)
     tested_faults = sum(map(bool, evidence.tested.values()))
     reason = f"{_counts(found)} for {counted(len(clients), 'client')} under {counted(tested_faults, 'fault')}."
     if any(map(criteria.fails, found)):
@@ -234,7 +239,7 @@ def _unread_at_exit(seen: Observations, logs: Logs, lags: Sequence[progress.Grou
     """A batch job that has finished leaves nothing unread. A service that gives up with exit code 0 does."""
     if _has_finished(seen) and seen.faults and pipeline is None:
         for lag in lags:
-            recent = (each for sends in logs.stored.values() for each in sends if each.at_s > seen.end_s - progress.SETTLE_S)
+            recent = (each for sends in logs.stored.values() for each in sends if each.at_s > seen.end_s - SETTLE_S)
             if lag.unfetched > sum(each.header.record_count for each in recent if each.partition.topic == lag.topic):
                 yield f"The application exited before group {lag.group} had fetched {counted(lag.unfetched, 'record')} of {lag.topic}."
 

@@ -20,6 +20,7 @@ def blocked(*requests: tuple[float, ApiKey, int], library: str = "librdkafka 2.1
     run.seen.traits["app"] = {"library": {library}}
     run.seen.healed_s = 15
     run.seen.processes.append(Process(instance=1, at_s=0, until_s=100, end=End.STOPPED))
+    run.join(1)
     run.feed(9, "a")
     run.fetch(9.5, 0, 1)
     for at_s, key, error in requests:

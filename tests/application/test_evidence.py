@@ -7,6 +7,7 @@ import pytest
 
 from jepsen_like.application.analysis import Criteria, Result
 from jepsen_like.application.checks.progress import GroupLag
+from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import Client, End, MemberAction, Partition, Process
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
@@ -85,6 +86,7 @@ def consuming(*, fetches_until_s: float, commits_until_s: float = 100, beats_unt
     """One record arrives each second. The cluster has healed at 15 s."""
     run = Run()
     run.seen.healed_s = 15
+    run.seen.measured = Measurements(commit_interval_s=1)
     run.join(0.5)
     for second in range(1, 100):
         run.feed(second, "a")

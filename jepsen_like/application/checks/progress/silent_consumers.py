@@ -1,0 +1,118 @@
+"""Finds the consumers that have sent no request since the faults, although their topics have new records."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+
+import attrs
+
+from jepsen_like.application import thresholds
+from jepsen_like.application.checks.progress import clients
+from jepsen_like.application.checks.progress.backlog import Backlog
+from jepsen_like.application.checks.progress.readings import Reading, has_loaded_and_rests
+from jepsen_like.application.findings import counted
+from jepsen_like.application.logs import Logs
+from jepsen_like.application.observations import MemberAction, MemberEvent, Observations, grouped
+from raftkafka.protocol.api_keys import ApiKey
+
+_CONSUMER_KEYS = frozenset(
+    {
+        ApiKey.FETCH,
+        ApiKey.SHARE_FETCH,
+        ApiKey.JOIN_GROUP,
+        ApiKey.HEARTBEAT,
+        ApiKey.CONSUMER_GROUP_HEARTBEAT,
+        ApiKey.SHARE_GROUP_HEARTBEAT,
+    }
+)
+
+
+@attrs.frozen(kw_only=True)
+class _Consumer:
+    """A client that sent the requests of a consumer from `first_s` until `last_s`."""
+
+    client: str
+    first_s: float
+    last_s: float
+    topics: frozenset[str]
+    last_event: MemberEvent | None
+    """It is None if the consumer has never been a member of a group."""
+
+
+def silent_consumers(seen: Observations, logs: Logs, readings: Sequence[Reading]) -> Iterator[Backlog]:
+    """Yields a backlog for each consumer that has fallen silent while there is work for it."""
+    if not seen.faults:
+        return
+    consumers = _consumers(seen)
+    for consumer in consumers:
+        if not _is_silent(seen, consumer) or _has_finished(seen, logs, consumer, readings):
+            continue
+        if any(_replaces(seen, new=other, old=consumer) for other in consumers):
+            continue
+        count = _count_records_after(logs, consumer.topics, consumer.last_s)
+        if count:
+            text = (
+                f"Its last request as a consumer was at {seen.when(consumer.last_s)}. "
+                f"Since then, its topics have got {counted(count, 'record')}."
+            )
+            yield Backlog(client=consumer.client, since_s=consumer.last_s, text=text, topics=consumer.topics)
+
+
+def _consumers(seen: Observations) -> list[_Consumer]:
+    """Returns the clients that have consumed, without what they did during their final shutdown."""
+    requests = [request for request in seen.requests if request.api_key in _CONSUMER_KEYS and request.at_s <= seen.end_s]
+    last_events = {event.client: event for event in seen.member_events if event.at_s <= seen.end_s}
+    topics = clients.topics_read(seen)
+    return [
+        _Consumer(
+            client=client,
+            first_s=own_requests[0].at_s,
+            last_s=own_requests[-1].at_s,
+            topics=frozenset(topics[client]),
+            last_event=last_events.get(client),
+        )
+        for client, own_requests in grouped(requests, lambda request: request.client).items()
+    ]
+
+
+def _is_silent(seen: Observations, consumer: _Consumer) -> bool:
+    """Whether the consumer has sent nothing on the healed cluster, or has left its group as its last act."""
+    if consumer.last_s < seen.healed_s:
+        return True
+    event = consumer.last_event
+    return event is not None and event.action is MemberAction.LEAVE and event.at_s >= consumer.last_s - thresholds.REQUEST_GAP_S
+
+
+def _has_finished(seen: Observations, logs: Logs, consumer: _Consumer, readings: Sequence[Reading]) -> bool:
+    """Whether the consumer is silent for a reason of its own, or because its process has ended."""
+    if clients.stopped_before_the_faults(seen, consumer.last_s) or not clients.runs_to_the_end(seen, consumer.client):
+        return True
+    if consumer.last_event is not None:
+        return False
+    if not clients.stopped_at_a_broker_fault(seen, consumer.last_s):
+        return True
+    own_readings = [reading for reading in readings if reading.last_position.client == consumer.client]
+    return all(_is_over(seen, logs, reading) for reading in own_readings)
+
+
+def _is_over(seen: Observations, logs: Logs, reading: Reading) -> bool:
+    """Whether a reading is complete, or was left behind by an earlier process."""
+    last = reading.last_position
+    return has_loaded_and_rests(logs, reading) or not clients.runs_to_the_end(seen, last.client, last.at_s)
+
+
+def _replaces(seen: Observations, *, new: _Consumer, old: _Consumer) -> bool:
+    """Whether a consumer continues the work of another one under a new client id."""
+    if not clients.may_replace(seen, new.client, old.client, new_began_s=new.first_s, old_ended_s=old.last_s):
+        return False
+    if new.topics & old.topics:
+        return True
+    return new.last_event is not None and old.last_event is not None and new.last_event.group == old.last_event.group
+
+
+def _count_records_after(logs: Logs, topics: Collection[str], after_s: float) -> int:
+    count = 0
+    for partition, sends in logs.stored.items():
+        if partition.topic in topics:
+            count += sum(send.header.record_count for send in sends if send.at_s > after_s)
+    return count

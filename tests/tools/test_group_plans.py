@@ -98,6 +98,13 @@ def test_invalid_plan_line_is_rejected() -> None:
         ("a(?=b)", "invalid or unsupported Perl syntax"),
         ("(a)\\1", "invalid escape sequence"),
         ("a)", "unexpected )"),
+        ("orders-\\p{Greek}+", None),
+        ("(?<region>eu|us)-.*", None),
+        ("orders\\Z", "invalid escape sequence"),
+        ("\\p{Nothing}", "invalid character class range"),
+        ("a{1001}", "invalid repeat count"),
+        ("a: b++", "invalid nested repetition operator"),
+        ("\udcff", "invalid UTF-8"),
     ],
 )
 def test_regular_expressions_are_validated_like_re2(expression: str, reason: str | None) -> None:

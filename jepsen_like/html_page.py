@@ -6,6 +6,8 @@ import html
 from collections.abc import Collection, Iterable, Sequence
 from urllib.parse import quote
 
+from raftkafka.base.printable import printable as printable
+
 _STYLE = """
 body{font:15px/1.5 system-ui,sans-serif;color:#1c1c1c;background:#fff;max-width:1100px;margin:2rem auto;padding:0 1rem}
 td,li,h2,pre{overflow-wrap:anywhere}
@@ -56,8 +58,3 @@ def file_links(names: Iterable[str]) -> str:
 
 def escaped(text: object) -> str:
     return html.escape(printable(str(text)))
-
-
-def printable(text: str) -> str:
-    """Escapes control characters. Clients choose their ids, and these must not reach a terminal or an XML file."""
-    return text if text.isprintable() else "".join(each if each.isprintable() else ascii(each)[1:-1] for each in text)

@@ -11,6 +11,7 @@ import attrs
 import click
 
 from raftkafka.base.advice import own_name
+from raftkafka.base.printable import printable_lines
 from raftkafka.base.texts import say
 from raftkafka.cluster import commands as local_cluster
 from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, load_layout
@@ -22,7 +23,6 @@ from raftkafka.teaching.labs.grade_files import GradeFiles, gradescope_student, 
 from raftkafka.teaching.labs.gradebook import Gradebook
 from raftkafka.teaching.labs.isolation import Job, grade_in_processes
 from raftkafka.teaching.labs.plan_authors import PlanAuthors
-from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.product_use import with_product_use_flagged
 from raftkafka.teaching.labs.projects.project import Project
 from raftkafka.teaching.labs.real_nodes import SavedSolution, save_solutions
@@ -47,7 +47,7 @@ class LabActions:
     def list_labs(self) -> None:
         titles = {name: lab.title(self._language) for name, lab in self._labs.items()} | {FAULT_PLAN: self._say("fault-plan-title")}
         for name, title in titles.items():
-            click.echo(printable(f"{name.ljust(max(map(len, titles)))}  {title}"))
+            click.echo(printable_lines(f"{name.ljust(max(map(len, titles)))}  {title}"))
         click.echo(f"\n{self._say('list-hint', command=self._command('start', next(iter(titles))))}")
 
     def start(self, name: str, student: str | None) -> None:
@@ -68,7 +68,7 @@ class LabActions:
         jobs = {path: self._job_for_file(path, seeds=seeds) for path in files or self._files_here()}
         all_passed = True
         for path, job in jobs.items():
-            click.echo(printable(self._say("checking", file=path)), err=True)
+            click.echo(printable_lines(self._say("checking", file=path)), err=True)
             ((_, report),) = grade_in_processes([job], parallel=1)
             report = self._reviewed(job, report)
             click.echo(f"\n{report.text}")
@@ -78,7 +78,7 @@ class LabActions:
                 page_path.unlink(missing_ok=True)  # It shows an earlier version of the solution.
             else:
                 page_path.write_text(page(str(report.trace.get("title", path.name)), report.trace), encoding="utf-8")
-                click.echo(printable(self._say(hint, file=f"{page_path.absolute().as_uri()}?lang={self._language}")))
+                click.echo(printable_lines(self._say(hint, file=f"{page_path.absolute().as_uri()}?lang={self._language}")))
             all_passed &= report.passed
         return all_passed
 
@@ -130,7 +130,7 @@ class LabActions:
         only_student = None if outputs.gradescope is None else gradescope_student(folder)
         handed_in = find_submissions(folder, self._labs, self._language, roster=roster, only_student=only_student)
         for _, file in handed_in.ignored:
-            click.echo(printable(self._say("ignored", file=file)))
+            click.echo(printable_lines(self._say("ignored", file=file)))
         if not handed_in.submissions:
             raise LabError(self._say("no-submissions", folder=folder))
         click.echo(self._say("not-a-sandbox"), err=True)
@@ -140,7 +140,9 @@ class LabActions:
 
         def record(submission: Submission, report: Report) -> None:
             reports[submission] = attrs.evolve(report, trace=None)
-            click.echo(printable(f"{report.score:>3}  {report.status:<12}  {report.lab:<14}  {submission.file or submission.student.name}"))
+            click.echo(
+                printable_lines(f"{report.score:>3}  {report.status:<12}  {report.lab:<14}  {submission.file or submission.student.name}")
+            )
 
         for each in handed_in.submissions:
             if each.source is None:
@@ -155,7 +157,7 @@ class LabActions:
                 each = owners[index]
                 record(each, authors.reviewed(each, self._reviewed(queued[each], report), self._language))
         for student in handed_in.unlisted:
-            click.echo(printable(self._say("unlisted", student=student.name)))
+            click.echo(printable_lines(self._say("unlisted", student=student.name)))
         write_grades(Gradebook(handed_in, reports, assigned, self._language), outputs)
         click.echo(self._say("graded", count=len(reports), files=", ".join(map(str, outputs.paths))))
 
@@ -182,12 +184,12 @@ class LabActions:
             for function in functions:
                 if any(function in each.functions for each in solutions):
                     raise LabError(self._say("function-twice", function=function))
-            click.echo(printable(self._say("checking", file=path)), err=True)
+            click.echo(printable_lines(self._say("checking", file=path)), err=True)
             ((_, report),) = grade_in_processes([job], parallel=1)
             if report.status not in ("passed", "failed"):
                 raise LabError(report.text)
             if not report.passed:
-                click.echo(printable(self._say("cluster-wrong", file=path, summary=report.summary)), err=True)
+                click.echo(printable_lines(self._say("cluster-wrong", file=path, summary=report.summary)), err=True)
             solutions.append(SavedSolution(file_name=path.name, functions=functions, source=job.source, language=self._language))
         return solutions
 

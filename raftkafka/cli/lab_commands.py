@@ -40,16 +40,16 @@ def lab_command(name: str) -> Callable[[Callable[..., bool | None]], click.Comma
         @click.option("--lang", "language", type=click.Choice(["en", "ko"]), callback=_language, help="Default: the terminal's locale.")
         @functools.wraps(function)
         def run(folder: Path | None, language: str, stage: int | None = None, **options: Any) -> None:
+            from raftkafka.base.printable import printable_lines
             from raftkafka.cli.lab_actions import LabActions
             from raftkafka.teaching.labs.catalog import LabError
-            from raftkafka.teaching.labs.printing import printable
 
             try:
                 succeeded = function(LabActions(folder, language, stage=stage), **options)
             except BrokenPipeError:
                 raise
             except (LabError, OSError) as error:
-                click.echo(printable(str(error)), err=True)
+                click.echo(printable_lines(str(error)), err=True)
                 sys.exit(1)
             sys.exit(1 if succeeded is False else 0)
 

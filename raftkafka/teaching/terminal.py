@@ -9,12 +9,15 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.printable import printable
 from raftkafka.base.texts import catalogue, say
 from raftkafka.teaching.cluster_state import PARTITION
 from raftkafka.teaching.director import PlayedStep, play
 from raftkafka.teaching.lessons import Lesson, Part, Prediction
 from raftkafka.teaching.source_links import source_link
 
+_TYPOGRAPHY = "\u00a0\u00ad\u2009\u200b\u200c\u200d\u200e\u200f\u202f\u3000"
+"""The special spaces, joiners and marks that the text of a lesson may need. A terminal does not execute them."""
 WIDTH = 100
 INDENT = " " * 4
 
@@ -37,7 +40,7 @@ class Terminal:
                 self.write("")
                 self.say(unit)
             number = f" {self._word('also', number=lesson.number)}" if lesson.number is not None else ""
-            self.write(_printable(f"  {lesson.name:<{width}}  {lesson.title[self.language]}{number}"))
+            self.write(printable(f"  {lesson.name:<{width}}  {lesson.title[self.language]}{number}", keep=_TYPOGRAPHY))
         self.write(f"\n{self._word('start', command=command)}")
 
     def teach(self, lesson: Lesson) -> None:
@@ -56,7 +59,8 @@ class Terminal:
     def say(self, text: str, indent: str = "") -> None:
         """Writes a text of a lesson as wrapped paragraphs, without its emphasis marks."""
         for paragraph in filter(None, re.sub(r"\*\*(.+?)\*\*", r"\1", text).split("\n\n")):
-            self.write("\n".join(indent + line for line in _wrapped(_printable(paragraph), WIDTH - len(indent))))
+            one_line = printable(re.sub(r"[\t\r\n]", " ", paragraph), keep=_TYPOGRAPHY)
+            self.write("\n".join(indent + line for line in _wrapped(one_line, WIDTH - len(indent))))
 
     def _part(self, part: Part) -> None:
         self.write("")
@@ -111,11 +115,6 @@ class Terminal:
 
     def _word(self, key: str, **values: object) -> str:
         return say(f"terminal.{key}", self.language, **values)
-
-
-def _printable(text: str) -> str:
-    """Replaces control characters, which a terminal would execute."""
-    return re.sub(r"[\x00-\x1f\x7f-\x9f]", " ", text)
 
 
 def _wrapped(text: str, width: int) -> Iterator[str]:

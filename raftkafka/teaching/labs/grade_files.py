@@ -10,10 +10,10 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.printable import printable_lines
 from raftkafka.base.text_files import parse_json, read_text_file
 from raftkafka.base.texts import say
 from raftkafka.teaching.labs.gradebook import Gradebook
-from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.students import Student
 from raftkafka.teaching.labs.submissions import Submission
 
@@ -90,7 +90,7 @@ def _gradescope_results(book: Gradebook) -> dict[str, Any]:
         score, text = (0, say("labs.missing", book.language)) if file is None else (book.reports[file].score, book.reports[file].text)
         tests.append({"name": lab, "score": score, "max_score": 100, "status": "passed" if score == 100 else "failed", "output": text})
     problems = [each.problem for each in book.by_student[student] if each.file and each.problem]
-    return {"score": book.total(student), "output": printable("\n".join([*book.notes(student), *problems])), "tests": tests}
+    return {"score": book.total(student), "output": printable_lines("\n".join([*book.notes(student), *problems])), "tests": tests}
 
 
 def _write_json(path: Path, content: object) -> None:
@@ -109,5 +109,5 @@ def _cell(column: str, value: object) -> str:
     """Formats a value so that a spreadsheet never evaluates it as a formula."""
     if isinstance(value, bool):
         return ("violated", "ok")[value] if column in ("safety", "progress") else ("no", "yes")[value]
-    text = "" if value is None else printable(str(value))
+    text = "" if value is None else printable_lines(str(value))
     return f"'{text}" if text.lstrip().startswith(_FORMULA_STARTS) else text

@@ -13,13 +13,13 @@ from fractions import Fraction
 
 import attrs
 
+from raftkafka.base.printable import printable_lines
 from raftkafka.base.texts import say
 from raftkafka.teaching.labs.calls import Call
 from raftkafka.teaching.labs.catalog import Exercise, Lab, Scenario
 from raftkafka.teaching.labs.cluster_runs import ClusterRun, shrunken
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY, WrongAnswer, mistake_in
 from raftkafka.teaching.labs.failure_page import viewer_data
-from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.projects.grader import check_project
 from raftkafka.teaching.labs.report import Report, counts_row, damage_text, paragraph, problem_lines, trace_lines
 from raftkafka.teaching.labs.small_inputs import small_calls
@@ -71,8 +71,8 @@ def check(
         return _Grading(lab, load, language, on_progress).run(seeds)
     except SolutionError as error:
         lines = [lab.title(language), "", *problem_lines(error, language), "", say("labs.score", language, score=0)]
-        summary = printable(" ".join(error.explanation(language).split()))
-        return Report(lab=lab.name, status="error", summary=summary, text=printable("\n".join(lines)))
+        summary = printable_lines(" ".join(error.explanation(language).split()))
+        return Report(lab=lab.name, status="error", summary=summary, text=printable_lines("\n".join(lines)))
 
 
 class _Grading:
@@ -167,8 +167,8 @@ class _Grading:
             score=score,
             is_safe=SAFETY not in violated,
             makes_progress=PROGRESS not in violated,
-            summary=printable(" ".join(self._summary(run).split())),
-            text=printable("\n".join(lines)),
+            summary=printable_lines(" ".join(self._summary(run).split())),
+            text=printable_lines("\n".join(lines)),
             trace=None if run is None else viewer_data(run, title=self._lab.title(language), language=language),
         )
 

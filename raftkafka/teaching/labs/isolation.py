@@ -22,13 +22,13 @@ from pathlib import Path
 import attrs
 import psutil
 
+from raftkafka.base.printable import printable_lines
 from raftkafka.base.program import module
 from raftkafka.base.texts import say
 from raftkafka.operating_system import limit_cpu_time
 from raftkafka.teaching.fault_plans import check_plan
 from raftkafka.teaching.labs.catalog import load_exercises
 from raftkafka.teaching.labs.grader import check
-from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.report import Report
 from raftkafka.teaching.labs.submissions import FAULT_PLAN
 
@@ -137,7 +137,7 @@ def _work(folder: Path) -> None:
 
 def _check_fault_plan(job: Job) -> Report:
     grade = check_plan(job.source, student=job.student, language=job.language)
-    status, score, text = ("passed", 100, printable(grade.text)) if grade.passed else ("failed", 0, printable(grade.text))
+    status, score, text = ("passed", 100, printable_lines(grade.text)) if grade.passed else ("failed", 0, printable_lines(grade.text))
     summary = "" if grade.passed else " ".join(text.split())
     return Report(
         lab=FAULT_PLAN,

@@ -10,9 +10,9 @@ from collections.abc import Sequence
 
 import attrs
 
+from raftkafka.base.printable import printable_lines
 from raftkafka.base.texts import say
 from raftkafka.teaching.fault_plans import student_of
-from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.product_use import flagged
 from raftkafka.teaching.labs.report import Report
 from raftkafka.teaching.labs.students import is_clearly_other_name, is_same_name
@@ -48,5 +48,5 @@ class PlanAuthors:
             return report
         if any(each.student != submission.student and is_same_name(name, other) for each, other in self._other_names.items()):
             return flagged(report, say("labs.plan-shared", language, named=repr(name)), language)
-        summary = printable(say("labs.plan-unverified", language, named=repr(name), student=repr(submission.student.name)))
+        summary = printable_lines(say("labs.plan-unverified", language, named=repr(name), student=repr(submission.student.name)))
         return attrs.evolve(report, status=UNVERIFIED, summary=summary, text=f"{summary}\n\n{report.text}")

@@ -11,8 +11,8 @@ import re
 import warnings
 from collections.abc import Iterator, Mapping
 
+from raftkafka.base.printable import printable_lines
 from raftkafka.base.texts import say
-from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.report import Report, paragraph
 
 FLAGGED = "flagged"
@@ -46,7 +46,7 @@ def with_product_use_flagged(report: Report, source: str, language: str) -> Repo
 
 def flagged(report: Report, reason: str, language: str) -> Report:
     """Returns a report without points. It states the score of the checks, so that a lecturer who disagrees can restore it."""
-    summary = printable(f"{reason} {say('labs.flagged-score', language, score=report.score)}")
+    summary = printable_lines(f"{reason} {say('labs.flagged-score', language, score=report.score)}")
     text = f"{paragraph(summary)}\n\n{say('labs.score', language, score=0)}"
     return Report(lab=report.lab, status=FLAGGED, summary=summary, text=text)
 

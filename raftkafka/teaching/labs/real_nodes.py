@@ -12,11 +12,11 @@ from typing import Any
 
 import attrs
 
+from raftkafka.base.printable import printable_lines
 from raftkafka.base.texts import say
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.teaching.labs.calls import Call
 from raftkafka.teaching.labs.contracts import WrongAnswer, mistake_in
-from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.solution import Solution, SolutionError
 
 LOGGED_CALLS = 20
@@ -76,5 +76,5 @@ class _LoggedSolution:
     def _log(self, kind: str, call: Call, text: str) -> None:
         self.counts[f"{kind} {call.function}"] += 1
         if self.counts[f"{kind} {call.function}"] <= LOGGED_CALLS:
-            sys.stderr.write(printable(" ".join(f"lab-{kind} {call} {text} {self.solution.printed}".split())) + "\n")
+            sys.stderr.write(printable_lines(" ".join(f"lab-{kind} {call} {text} {self.solution.printed}".split())) + "\n")
             sys.stderr.flush()

@@ -13,6 +13,7 @@ from fractions import Fraction
 
 import attrs
 
+from raftkafka.base.printable import printable_lines
 from raftkafka.base.texts import phrase, say, translate
 from raftkafka.faults.kinds import ALL
 from raftkafka.simulation import shrink
@@ -20,7 +21,6 @@ from raftkafka.simulation.faults import Fault, FaultPlan, FaultSettings, draw_pl
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.teaching.labs.contracts import PROGRESS, SAFETY
-from raftkafka.teaching.labs.printing import printable
 from raftkafka.teaching.labs.projects.explanation import explanation_lines, viewer_data
 from raftkafka.teaching.labs.projects.project import Case, Project
 from raftkafka.teaching.labs.projects.run import UNRELIABLE, ProjectRun
@@ -113,8 +113,8 @@ class _Grading:
             score=score,
             is_safe=SAFETY not in violated,
             makes_progress=PROGRESS not in violated,
-            summary=printable(" ".join(summary.split())),
-            text=printable("\n".join([*lines, say("labs.score", language, score=score)])),
+            summary=printable_lines(" ".join(summary.split())),
+            text=printable_lines("\n".join([*lines, say("labs.score", language, score=score)])),
             trace=trace,
         )
 

@@ -104,7 +104,7 @@ partition: $(VENV)/.runtime ## create a network partition: A=1 B=2,3 | ONE_WAY=1
 	$(if $(A),,$(error A is required: the nodes to isolate. Example: make partition A=1 B=2,3))@$(CLUSTER) partition $(NAMED) \
 		$(call option,A,--from) $(call option,B,--to) $(call flag,ONE_WAY,--one-way) $(call option,DELAY,--delay)
 
-heal: $(VENV)/.runtime ## remove all network partitions and delays
+heal: $(VENV)/.runtime ## undo network partitions and all injected faults
 	@$(CLUSTER) heal $(NAMED)
 
 .PHONY: wipe

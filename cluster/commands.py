@@ -60,6 +60,7 @@ from raftkafka.cluster.repair import (
     locked_cluster,
     locked_unless_scaling,
     repaired_layout,
+    report_abandoned_faults,
     report_deleted_logs,
     report_deleted_metadata_log,
     report_emptied_node,
@@ -111,6 +112,7 @@ def up(
             for node in filter(pid_of, layout.nodes):
                 require_logs(node)
             report_unfinished_roll(layout)
+            report_abandoned_faults(layout)
         if secured and not is_secured(layout.directory):
             if layout.formed or any(node.properties_path.exists() for node in layout.nodes):
                 raise ClusterError(
@@ -299,7 +301,7 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
     from raftkafka.cluster.faults.network_faults import link_faults
 
     nodes = Nodes(current_layout(name))
-    injector = Injector(nodes)
+    injector = Injector(nodes)  # It needs no journal, because the fault files say all that `heal` must undo.
     for fault in link_faults(nodes.layout, from_ids, to_ids, one_way=one_way, delay_ms=delay_ms):
         injector.inject(fault)
     targets = to_ids or [node_id for node_id in nodes.node_ids if node_id not in from_ids]
@@ -309,10 +311,21 @@ def partition(*, name: str, from_ids: Sequence[int], to_ids: Sequence[int], one_
 
 
 def heal(*, name: str) -> None:
-    """Removes all network partitions and delays, and the other faults that the nodes inject themselves."""
+    """Undoes every injected fault. A node that `kill`, `stop` or `pause` has taken out stays so, and is named."""
+    from raftkafka.cluster.faults import healing
 
-    Nodes(current_layout(name)).remove_fault_files()
+    layout = current_layout(name)
+    healing.heal(Nodes(layout), say=print)
     print("all network partitions and delays were removed.")
+    states = {node.node_id: process_state(node) for node in layout.nodes}
+    if set(states.values()) == {ProcessState.STOPPED}:
+        print(f"cluster {name} is down. `{advise(name, 'cluster')}` starts it.")
+        return
+    for node_id, state in states.items():
+        if state is ProcessState.STOPPED:
+            print(f"node {node_id} is still down. `{advise(name, 'start', NODE=node_id)}` starts it.")
+        elif state is ProcessState.PAUSED:
+            print(f"node {node_id} is still paused. `{advise(name, 'resume', NODE=node_id)}` resumes it.")
 
 
 def _require_same_shape(layout: ClusterLayout, node_count: int | None, first_port: int | None) -> None:

@@ -13,6 +13,7 @@ from raftkafka.base import log_files
 from raftkafka.cluster.console_process import CONSOLE_FILE, CONSOLE_LOG, stop_console
 from raftkafka.cluster.layout import (
     CLUSTER_FILE,
+    FAULTS_FOLDER,
     LAB_SOLUTIONS_FILE,
     ROLL_FILE,
     THROTTLES_FILE,
@@ -45,6 +46,7 @@ def delete_cluster(directory: Path) -> None:
         end_process(pid)
     for node in nodes:
         delete_node(node)
+    shutil.rmtree(directory / FAULTS_FOLDER, ignore_errors=True)
     _delete_files(directory / FOLDER, *FILES)
     _remove_if_empty(directory / FOLDER)
     _delete_files(directory, CONSOLE_FILE, CONSOLE_LOG, THROTTLES_FILE, ROLL_FILE, LAB_SOLUTIONS_FILE, f"{CLUSTER_FILE}.tmp", CLUSTER_FILE)

@@ -47,6 +47,8 @@ FORMAT_VERSION = 1
 """The format version of `cluster.json` and of the commands' other state files."""
 THROTTLES_FILE = "throttles.json"
 ROLL_FILE = "roll.json"
+FAULTS_FOLDER = "injected-faults"
+"""The journal of the faults that have not been undone (`faults.journal`)."""
 
 
 class ClusterError(Exception):

@@ -16,6 +16,7 @@ from raftkafka.protocol.messages.alter_partition_reassignments import (
 from raftkafka.protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResource
 from raftkafka.protocol.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from raftkafka.protocol.messages.incremental_alter_configs import AlterableConfig, AlterConfigsResource, IncrementalAlterConfigsRequest
+from raftkafka.protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
 from raftkafka.tools.java.errors import raise_for_error
 
 CHANGE_TIMEOUT_MS = 10_000
@@ -46,6 +47,18 @@ async def assign_and_elect(cluster: ClusterClient, replicas: Mapping[TopicPartit
     for each in (part for topic_result in moved.responses for part in topic_result.partitions):
         raise_for_error(each.error_code, each.error_message)
     await elect_preferred(cluster, list(replicas))
+
+
+async def reassignment_targets(cluster: ClusterClient) -> dict[TopicPartition, tuple[int, ...]]:
+    """Returns the replicas that each partition with an ongoing reassignment will have when that has completed."""
+    ongoing = await cluster.send_to_controller(ListPartitionReassignmentsRequest(topics=None))
+    raise_for_error(ongoing.error_code, ongoing.error_message)
+    targets = {}
+    for topic in ongoing.topics:
+        for partition in topic.partitions:
+            staying = tuple(node_id for node_id in partition.replicas if node_id not in partition.removing_replicas)
+            targets[TopicPartition(topic.name, partition.partition_index)] = staying
+    return targets
 
 
 async def elect_unclean(cluster: ClusterClient, where: TopicPartition) -> None:

@@ -9,6 +9,7 @@
     missing files in `security/`                    they are restored (`restore_security`)
     a stopped node without a partition's log        a notice says that the node copies it again (`report_deleted_logs`)
     a stopped controller without a metadata log     a notice says that the node fetches it again (`report_deleted_metadata_log`)
+    a fault whose injector was killed               `up` names it, and `heal` undoes it (`report_abandoned_faults`)
     a running node without a partition's log        `up`, `start` and `status` report it (`deleted_logs_report`)
 
 What cannot be repaired without losing data is reported before a node starts (`start_checks`).
@@ -29,6 +30,7 @@ from raftkafka.base.errors import CorruptRecord
 from raftkafka.cluster import securing
 from raftkafka.cluster.console_process import stop_unrecorded_consoles
 from raftkafka.cluster.deletion import DELETION_FILE, delete_cluster
+from raftkafka.cluster.faults.journal import recorded_faults
 from raftkafka.cluster.hints import advise, listed
 from raftkafka.cluster.layout import (
     CLUSTER_FILE,
@@ -159,6 +161,13 @@ def report_emptied_node(layout: ClusterLayout, node: NodeLayout) -> None:
     """Prints a notice if a node that has been part of the cluster is about to start without its data."""
     if layout.formed and node.state is NodeState.MEMBER and has_own_data_dir(node) and meta_of(node) is None and not has_metadata_log(node):
         _notice(f"node {node.node_id} has no data and starts empty. It copies its replicas again. A partition without another one is lost.")
+
+
+def report_abandoned_faults(layout: ClusterLayout) -> None:
+    """Names the faults that no process will undo."""
+    for fault in recorded_faults(layout.directory):
+        if not fault.is_injector_alive:
+            _notice(f"an injected fault has not been undone: {fault.text}. `{advise(layout.name, 'heal')}` undoes it.")
 
 
 def report_unfinished_roll(layout: ClusterLayout) -> None:

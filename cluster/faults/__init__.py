@@ -1,6 +1,6 @@
 """Fault injection on real processes. Chaos runs, fault plans, the command line, the console and the test API all use this package.
 
-    injector = Injector(Nodes(layout))
+    injector = Injector(Nodes(layout), journal=Journal(layout.directory))
     fault = injector.begin(parse_fault("kill leader:orders:0"))
     injector.end(fault)                     restarts the node, and waits until it serves again
 
@@ -9,5 +9,6 @@ Read in this order:
 - `conditions`: what faults hold in force. `raftkafka.cluster.nodes` applies it, and `fault_files` passes it to the nodes.
 - `injector`: starts and ends faults, combines those that overlap, and waits for recovery. `active_fault` is one running fault.
 - `process_faults`, `network_faults` and `leadership_faults`: what each kind does.
+- `journal`: how to undo each fault, on disk. `topic_restore` undoes changes to topics, and `healing` is `raftkafka cluster heal`.
 - `plans`, `scenarios` and `runner`: faults over time. `command` is `raftkafka cluster inject`.
 """

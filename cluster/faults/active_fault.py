@@ -5,22 +5,24 @@
         target = fault.target()
         fault.impose(f"pause {target.text}", target, Conditions(paused=frozenset(target.nodes)))
 
-When the action returns or raises an exception, the injector releases the conditions that it holds.
+When the action returns or raises an exception, the injector releases the conditions that it holds. Those are recorded in
+the journal automatically. Before an action changes a topic, it must pass the original state to `will_undo`.
 """
 
 from __future__ import annotations
 
+import contextlib
 import re
 import threading
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from random import Random
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import attrs
 
-from raftkafka.base.ids import TopicPartition
 from raftkafka.cluster.faults.conditions import Conditions
+from raftkafka.cluster.faults.journal import Entry, Journal, RecordedFault, Undo
 from raftkafka.cluster.faults.targets import Target, find_target
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.nodes import Nodes
@@ -84,6 +86,9 @@ class Host(Protocol):
     @property
     def nodes(self) -> Nodes: ...
 
+    @property
+    def journal(self) -> Journal | None: ...
+
     def hold(self, fault: ActiveFault, conditions: Conditions) -> None: ...
 
     def announced(self, fault: ActiveFault) -> None: ...
@@ -111,13 +116,17 @@ class ActiveFault:
         self.conditions = Conditions()
         self.lasting = Conditions()
         """The conditions that stay in force after the fault has ended, until the cluster is healed."""
-        self.claimed: frozenset[TopicPartition] = frozenset()
-        """The partitions whose replicas this fault may change."""
+        self.undo = Undo()
+        """What undoes all changes that the fault has made so far."""
+        self.entry: Entry | None = None
+        """Its place in the journal, from just before its first change."""
         self.error: BaseException | None = None
         self.in_effect = threading.Event()
         self.ending = threading.Event()
         self.cancelled = threading.Event()
         """Set together with `ending` if the action should skip the steps that it has not begun."""
+        self.is_healed = False
+        """Whether `cluster heal` has cancelled the fault. The wait for its recovery then still takes place."""
         self.released = threading.Event()
         self.view = host.view
         self.responsive_nodes = host.responsive_nodes
@@ -159,7 +168,34 @@ class ActiveFault:
 
     def hold(self, conditions: Conditions) -> None:
         """Replaces the conditions that this fault holds in force."""
+        undo = attrs.evolve(
+            self.undo,
+            resume=self.undo.resume | conditions.paused,
+            start=self.undo.start | conditions.down,
+            restart=self.undo.restart | set(conditions.free_bytes),
+        )
+        # Rules need no record, because they exist only in nodes that exit together with this process.
+        if undo != self.undo or (self.entry is None and attrs.evolve(conditions, rules={}) != Conditions()):
+            self.will_undo(undo)
         self._host.hold(self, conditions)
+
+    def will_undo(self, undo: Undo) -> None:
+        """Records how to undo the changes that the fault has made or is about to make. Raises `ClusterError` if it cannot."""
+        journal = self._host.journal
+        if journal is not None:
+            self.entry = self.entry or journal.new_entry()
+            journal.write(self.entry, kind=self.spec.kind, text=self.record.text or str(self.spec), undo=undo)
+        self.undo = undo
+
+    @contextlib.contextmanager
+    def other_records(self) -> Iterator[list[RecordedFault]]:
+        """Yields the other faults in the journal, of any process. No other fault can be recorded during the block."""
+        journal = self._host.journal
+        if journal is None:
+            yield []
+            return
+        with journal.locked():
+            yield [fault for fault in journal.faults() if self.entry is None or fault.path != self.entry.path]
 
     def wait(self, seconds: float | None = None) -> bool:
         """Reports that the fault is in effect, and waits for this long or until the fault must end. Returns whether it continues."""

@@ -1,6 +1,7 @@
 """`raftkafka cluster inject`: runs a fault or a plan on a cluster from `raftkafka cluster up`, and prints what happens.
 
 Invariant: when the command ends, even by Ctrl-C or SIGTERM, its faults are removed. Only a `wall-clock-jump` stays until `cluster heal`.
+If the command is killed, `cluster heal` undoes its faults from the journal.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Callable, Sequence
 
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.injector import Injector
+from raftkafka.cluster.faults.journal import Journal
 from raftkafka.cluster.faults.plans import KAFKA_FAILOVER_S, Step
 from raftkafka.cluster.faults.runner import PlanRunner
 from raftkafka.cluster.hints import advise
@@ -26,7 +28,7 @@ def inject(layout: ClusterLayout, steps: Sequence[Step], *, say: Callable[[str],
     """Executes the steps. Raises `ClusterError` if one failed or has not recovered, or if none could be injected."""
     stop = threading.Event()
     printer = _Printer(say, stop)
-    injector = Injector(Nodes(layout), on_begin=printer.began)
+    injector = Injector(Nodes(layout), journal=Journal(layout.directory), on_begin=printer.began)
     if not injector.responsive_nodes():
         raise ClusterError(f"no node of cluster {layout.name} is running. Start it with `{advise(layout.name, 'cluster')}`.")
     injector.excuse_unhealthy_nodes()

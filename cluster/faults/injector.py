@@ -3,7 +3,7 @@
 Invariants
 - Faults may overlap. A node restarts or resumes when the last fault that keeps it down or paused has ended.
 - A fault is over only when its nodes serve again: each responds, is unfenced, and is in the ISR of all its partitions.
-- A fault that fails holds nothing in force afterwards.
+- A fault that fails holds nothing in force afterwards. What it cannot undo stays in the journal.
 """
 
 from __future__ import annotations
@@ -12,22 +12,27 @@ import itertools
 import signal
 import threading
 import time
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from random import Random
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 import attrs
 
 from raftkafka.cluster.faults import leadership_faults, network_faults, process_faults  # noqa: F401  (they register the actions)
 from raftkafka.cluster.faults.active_fault import ACTIONS, POLL_S, ActiveFault, FaultRecord
 from raftkafka.cluster.faults.conditions import Conditions, combined
+from raftkafka.cluster.faults.journal import Journal
+from raftkafka.cluster.faults.topic_restore import restore_topics
 from raftkafka.cluster.layout import ClusterError, NodeLayout
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.faults.kinds import KINDS, InvalidFault, Needs
 from raftkafka.faults.parser import Fault
 
 if TYPE_CHECKING:  # imported on first use, because a command that only sends a signal should start quickly
+    from raftkafka.client.cluster import ClusterClient
     from raftkafka.cluster.snapshot import ClusterView
+
+T = TypeVar("T")
 
 RECOVERY_TIMEOUT_S = 90.0
 """The time that nodes get to recover, not counting the time in which other faults hinder them."""
@@ -46,23 +51,28 @@ def require_supported(fault: Fault, *, node_ids: Sequence[int], supports: Collec
 class Injector:
     """The faults of one cluster. `on_begin` is called with each fault's record just before its first effect.
 
-    `actions` adds the kinds of fault that need more than the nodes.
+    `actions` adds the kinds of fault that need more than the nodes. Without a `journal`, `cluster heal` undoes only what is in the nodes'
+    fault files.
     """
 
     def __init__(
         self,
         nodes: Nodes,
         *,
+        journal: Journal | None = None,
         on_begin: Callable[[FaultRecord], None] = lambda record: None,
         actions: Mapping[str, Callable[[ActiveFault], None]] | None = None,
     ) -> None:
         self._more_actions = actions or {}
         self.nodes = nodes
+        self.journal = journal
         self.conditions = Conditions()
         """The combined conditions that are in force."""
         self._on_begin = on_begin
         self._faults: list[ActiveFault] = []
         self._lasting = Conditions()
+        self._unfinished: list[ActiveFault] = []
+        """The faults that have ended but are still in the journal, because they stay until they are healed or could not be undone."""
         self._excused: set[int] = set()
         self._numbers = itertools.count(1)
         self._lock = threading.RLock()
@@ -84,6 +94,8 @@ class Injector:
             fault = ActiveFault(self, spec, number=next(self._numbers), rng=Random(seed))
             self._faults.append(fault)
         threading.Thread(target=self._run, args=(fault,), name=f"fault-{spec.kind}", daemon=True).start()
+        if self.journal is not None:
+            threading.Thread(target=_end_on_request, args=(fault,), name="fault-heal", daemon=True).start()
         fault.in_effect.wait()
         if fault.error is not None and not fault.record.began_s:
             self._forget(fault)
@@ -132,8 +144,11 @@ class Injector:
         self.remove(self.faults)
         with self._lock:
             self._lasting = Conditions()
+            unfinished, self._unfinished = self._unfinished, []
             self.resume(self.nodes.node_ids)
             self.start(self.nodes.node_ids)
+        for fault in reversed(unfinished):
+            self._finish_undoing(fault)
 
     def start(self, node_ids: Sequence[int]) -> None:
         """Starts nodes now, even if a fault keeps them down."""
@@ -177,6 +192,12 @@ class Injector:
             raise ClusterError("no node responds.")
         return view
 
+    def admin(self, work: Callable[[ClusterClient], Awaitable[T]]) -> T:
+        """Runs `work` with an admin client."""
+        from raftkafka.cluster.faults import queries
+
+        return queries.with_admin_client(self.responsive_nodes(), work)
+
     def are_serving(self, node_ids: Sequence[int]) -> bool:
         """Returns whether these nodes respond, are unfenced, and are in the ISR of all their partitions."""
         return set(node_ids) - self._excused <= self._serving()
@@ -198,18 +219,52 @@ class Injector:
             try:
                 (self._more_actions.get(fault.spec.kind) or ACTIONS[fault.spec.kind])(fault)
             finally:
-                with self._lock:
-                    self._lasting = combined([self._lasting, fault.lasting])
-                    self.hold(fault, Conditions())
+                self._undo(fault)
         except BaseException as error:
             fault.error = error
         fault.record.ended_s = time.time()
         fault.released.set()
         fault.in_effect.set()
 
+    def _undo(self, fault: ActiveFault) -> None:
+        """Undoes a fault whose action has ended. Its record stays in the journal if anything is left."""
+        is_undone = False
+        try:
+            with self._lock:
+                if not fault.kind.stays_until_healed:
+                    self._lasting = combined([self._lasting, fault.lasting])
+                elif fault.lasting != Conditions():
+                    self._unfinished.append(fault)
+                self.hold(fault, Conditions())
+            restore_topics(fault, fault.undo)
+            is_undone = fault not in self._unfinished
+        finally:
+            if fault.entry is not None and is_undone:
+                fault.entry.delete()
+            elif fault.entry is not None:
+                fault.entry.release()
+                with self._lock:
+                    self._unfinished += [] if fault in self._unfinished else [fault]
+
+    def _finish_undoing(self, fault: ActiveFault) -> None:
+        """Restores the topics of an unfinished fault and deletes its record, unless `cluster heal` has taken it over."""
+        if self.journal is None or fault.entry is None or (entry := self.journal.take_over(fault.entry.path)) is None:
+            return
+        try:
+            if entry.read() is not None:
+                restore_topics(self, fault.undo)
+            entry.delete()
+        except ClusterError:
+            self._unfinished.append(fault)
+            raise
+        finally:
+            entry.release()
+
     def _apply(self) -> None:
         """Puts the combined conditions into force. A node starts last, so that it finds its fault file up to date."""
-        before, after = self.conditions, combined([self._lasting, *(fault.conditions for fault in self._faults)])
+        # A lasting effect that `cluster heal` has removed must not come back.
+        lasting = [fault.lasting for fault in self._unfinished if fault.entry is None or fault.entry.path.exists()]
+        before, after = self.conditions, combined([self._lasting, *lasting, *(fault.conditions for fault in self._faults)])
         after = attrs.evolve(after, paused=after.paused - after.down)
         self.nodes.signal(sorted(before.paused - after.paused - after.down), signal.SIGCONT)  # A node that is killed must not run first.
         self.nodes.signal(sorted(after.paused - before.paused), signal.SIGSTOP)
@@ -236,7 +291,7 @@ class Injector:
 
     def _await_recovery(self, fault: ActiveFault, *, patient: bool, give_up: threading.Event) -> bool:
         deadline = time.monotonic() + RECOVERY_TIMEOUT_S
-        while not (give_up.is_set() or fault.cancelled.is_set()):
+        while not give_up.is_set() and (fault.is_healed or not fault.cancelled.is_set()):
             if self.conditions.hinders_recovery and not patient:
                 return False
             # The other nodes may have been fenced too, for example while the controller was down.
@@ -268,6 +323,16 @@ class Injector:
         with self._lock:
             if fault in self._faults:
                 self._faults.remove(fault)
+
+
+def _end_on_request(fault: ActiveFault) -> None:
+    """Cancels a fault when `cluster heal` asks for that."""
+    while not fault.released.wait(POLL_S):
+        if fault.entry is not None and fault.entry.is_end_requested:
+            fault.is_healed = True
+            fault.cancelled.set()
+            fault.ending.set()
+            return
 
 
 def _shows_serving(view: ClusterView | None, node_id: int) -> bool:

@@ -4,24 +4,27 @@ A target that names a partition affects that partition. Any other target affects
 
 Invariants
 - When a fault ends, its partitions get their original replicas in the original order, and their topic its original configs.
-- A partition is in at most one of these faults at a time. A second one would take the first one's changes for the original state.
+  A partition that was being reassigned gets the replicas that the reassignment was to give it.
+- A partition is in at most one of these faults at a time, even of different processes. A second one would take the first one's changes
+  for the original state.
 """
 
 from __future__ import annotations
 
 import contextlib
 import threading
-import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 import attrs
 
 from raftkafka.base.ids import TopicPartition
-from raftkafka.cluster.faults.active_fault import ACTIONS, POLL_S, STEP_TIMEOUT_S, ActiveFault
+from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
 from raftkafka.cluster.faults.conditions import Conditions
+from raftkafka.cluster.faults.journal import OriginalConfig, OriginalReplicas, RecordedFault
 from raftkafka.cluster.faults.process_faults import crash, shut_down
 from raftkafka.cluster.faults.targets import Target, find_target
+from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import ClusterError
 
 if TYPE_CHECKING:
@@ -37,9 +40,9 @@ def elect_leader(fault: ActiveFault) -> None:
     successors = _successors(fault, target.partitions, among=find_target(fault, fault.spec.peer or "all").nodes)
     elected = f"node {next(iter(successors.values()))} as the leader" if len(successors) == 1 else "new leaders"
     fault.announce(f"elect {elected} of {_partitions_text(list(successors))}", target)
-    with _original_replicas(fault, target.partitions):
-        _elect(fault, target.partitions, successors)
-        fault.wait()
+    _record_replicas(fault, target.partitions)
+    _elect(fault, target.partitions, successors)
+    fault.wait()
 
 
 @ACTIONS.register("flap-leader")
@@ -48,13 +51,13 @@ def flap_leader(fault: ActiveFault) -> None:
     _successors(fault, target.partitions, among=fault.nodes.node_ids)
     ids = [each.id for each in target.partitions]
     fault.announce(f"elect another leader of {_partitions_text(ids)} every {fault.amount} ms", target)
-    with _original_replicas(fault, target.partitions):
-        while True:
-            with contextlib.suppress(ClusterError):  # An overlapping fault may prevent one of the elections.
-                partitions = _now(fault, ids)
-                _elect(fault, partitions, _successors(fault, partitions, among=fault.nodes.node_ids))
-            if not fault.wait(fault.amount / 1000):
-                return
+    _record_replicas(fault, target.partitions)
+    while True:
+        with contextlib.suppress(ClusterError):  # An overlapping fault may prevent one of the elections.
+            partitions = _now(fault, ids)
+            _elect(fault, partitions, _successors(fault, partitions, among=fault.nodes.node_ids))
+        if not fault.wait(fault.amount / 1000):
+            return
 
 
 @ACTIONS.register("reassign")
@@ -73,9 +76,9 @@ def reassign(fault: ActiveFault) -> None:
     if not wanted:
         raise ClusterError(f"{target.partitions[0].id} has no other in-sync replica, and there is no spare broker.")
     fault.announce(f"reassign {_partitions_text(list(wanted))} away from {_leaders_text(target.partitions)}", target)
-    with _original_replicas(fault, target.partitions):
-        _set_replicas(fault, wanted)
-        fault.wait()
+    _record_replicas(fault, target.partitions)
+    _set_replicas(fault, wanted)
+    fault.wait()
 
 
 @ACTIONS.register("unclean-election")
@@ -89,8 +92,10 @@ def unclean_election(fault: ActiveFault) -> None:
     partition = fault.rng.choice(target.partitions)
     if len(fault.nodes.node_ids) < 3:
         raise ClusterError("an unclean election needs three nodes, so that a controller is active while the leader is down.")
-    if any(other.spec.kind == fault.spec.kind and other.claimed for other in fault.other_faults()):
-        raise ClusterError("another unclean election is in progress.")
+    with fault.other_records() as records:
+        is_recorded = any(other.kind == fault.spec.kind for other in records)
+    if is_recorded or any(other.spec.kind == fault.spec.kind and other.undo.claimed for other in fault.other_faults()):
+        raise ClusterError(f"another unclean election is in progress.{_heal_advice(fault, records)}")
     leader, (follower,) = partition.leader_id, _successors(fault, [partition], among=fault.nodes.node_ids).values()
     text = f"unclean election for {partition.id}: stop node {follower} for {fault.amount} ms, kill node {leader}, elect node {follower}"
     fault.announce(text, Target(nodes=(leader, follower), text="", partitions=(partition,)))
@@ -105,20 +110,18 @@ def unclean_election(fault: ActiveFault) -> None:
             fault.admin(lambda client: leadership.elect_unclean(client, partition.id))
         return _all_now(fault, [partition.id], lambda now: now.leader_id == follower)
 
-    with _original_replicas(fault, [partition]), _min_isr_of_one(fault, partition.topic):
-        try:
-            _set_replicas(fault, {partition.id: [leader, follower]})
-            reaches("the reassignment", lambda now: len(now.replicas) == 2)
-            shut_down(fault, [follower])
-            reaches("the ISR change", lambda now: now.isr == (leader,))
-            fault.wait(fault.amount / 1000)
-            if not fault.cancelled.is_set():
-                crash(fault, [follower, leader])
-                fault.hold(Conditions(down=frozenset([leader])))
-                fault.wait_until(is_elected, what=f"the unclean election for {partition.id}")
-                fault.wait()
-        finally:
-            fault.hold(Conditions())
+    _record_replicas(fault, [partition])
+    _set_config(fault, partition, MIN_ISR, "1")
+    _set_replicas(fault, {partition.id: [leader, follower]})
+    reaches("the reassignment", lambda now: len(now.replicas) == 2)
+    shut_down(fault, [follower])
+    reaches("the ISR change", lambda now: now.isr == (leader,))
+    fault.wait(fault.amount / 1000)
+    if not fault.cancelled.is_set():
+        crash(fault, [follower, leader])
+        fault.hold(Conditions(down=frozenset([leader])))
+        fault.wait_until(is_elected, what=f"the unclean election for {partition.id}")
+        fault.wait()
 
 
 def _with_partitions(fault: ActiveFault) -> Target:
@@ -132,13 +135,21 @@ def _with_partitions(fault: ActiveFault) -> Target:
     ]
     if not partitions:
         raise ClusterError(f"no partition has its leader on {target.text}.")
-    with _CLAIMING:
-        taken = {partition for other in fault.other_faults() for partition in other.claimed}
+    with _CLAIMING, fault.other_records() as records:
+        undos = [*(other.undo for other in fault.other_faults()), *(record.undo for record in records)]
+        taken = {partition for undo in undos for partition in undo.claimed}
         free = tuple(each for each in partitions if each.id not in taken)
-        fault.claimed = frozenset(each.id for each in free)
-    if not free:
-        raise ClusterError(f"another leadership fault is active on {_partitions_text([each.id for each in partitions])}.")
+        if not free:
+            where = _partitions_text([each.id for each in partitions])
+            raise ClusterError(f"another leadership fault is active on {where}.{_heal_advice(fault, records)}")
+        fault.will_undo(attrs.evolve(fault.undo, claimed=frozenset(each.id for each in free)))
     return attrs.evolve(target, partitions=free)
+
+
+def _heal_advice(fault: ActiveFault, records: Sequence[RecordedFault]) -> str:
+    if all(record.is_injector_alive for record in records):
+        return ""
+    return f" `{advise(fault.nodes.layout.name, 'heal')}` undoes the faults of commands that have ended."
 
 
 def _successors(fault: ActiveFault, partitions: Sequence[PartitionView], *, among: Sequence[int]) -> dict[TopicPartition, int]:
@@ -160,40 +171,33 @@ def _set_replicas(fault: ActiveFault, replicas: Mapping[TopicPartition, Sequence
     fault.admin(lambda client: leadership.assign_and_elect(client, replicas))
 
 
-@contextlib.contextmanager
-def _original_replicas(fault: ActiveFault, partitions: Sequence[PartitionView]) -> Iterator[None]:
-    def restore() -> None:
-        existing = {each.key for each in fault.view().partitions}  # A topic may have been deleted in the meantime.
-        _set_replicas(fault, {each.id: each.replicas for each in partitions if each.key in existing})
-
-    try:
-        yield
-    finally:
-        _retry(restore)
-
-
-@contextlib.contextmanager
-def _min_isr_of_one(fault: ActiveFault, topic: str) -> Iterator[None]:
+def _record_replicas(fault: ActiveFault, partitions: Sequence[PartitionView]) -> None:
+    """Records the replicas that these partitions get back when the fault ends."""
     from raftkafka.cluster import leadership
 
-    before = fault.admin(lambda client: leadership.own_topic_config(client, topic, MIN_ISR))
-    try:
-        fault.admin(lambda client: leadership.set_topic_config(client, topic, MIN_ISR, "1"))
-        yield
-    finally:
-        _retry(lambda: fault.admin(lambda client: leadership.set_topic_config(client, topic, MIN_ISR, before)))
+    # During a reassignment, the metadata lists both the old and the new replicas. One may end or begin while the metadata is read.
+    targets = fault.admin(leadership.reassignment_targets)
+    current = _now(fault, [each.id for each in partitions])
+    targets |= fault.admin(leadership.reassignment_targets)
+    originals = tuple(
+        OriginalReplicas(
+            topic=each.topic, topic_id=each.topic_id.hex(), partition=each.partition, replicas=targets.get(each.id, each.replicas)
+        )
+        for each in current
+    )
+    if len(originals) < len(partitions):
+        raise ClusterError("a topic was deleted while the fault began.")
+    fault.will_undo(attrs.evolve(fault.undo, replicas=originals))
 
 
-def _retry(restore: Callable[[], None]) -> None:
-    """Repeats a step that restores the cluster, even if the fault was cancelled, because there may be no controller for a while."""
-    deadline = time.monotonic() + STEP_TIMEOUT_S
-    while True:
-        try:
-            return restore()
-        except ClusterError:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(POLL_S)
+def _set_config(fault: ActiveFault, partition: PartitionView, key: str, value: str) -> None:
+    """Sets a config of a partition's topic until the fault ends."""
+    from raftkafka.cluster import leadership
+
+    before = fault.admin(lambda client: leadership.own_topic_config(client, partition.topic, key))
+    original = OriginalConfig(topic=partition.topic, topic_id=partition.topic_id.hex(), key=key, value=before, injected=value)
+    fault.will_undo(attrs.evolve(fault.undo, configs=(*fault.undo.configs, original)))
+    fault.admin(lambda client: leadership.set_topic_config(client, partition.topic, key, value))
 
 
 def _now(fault: ActiveFault, ids: Sequence[TopicPartition]) -> list[PartitionView]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import threading
 import time
+import uuid
 from collections.abc import Sequence
 
 from raftkafka.cluster.faults.active_fault import ACTIONS, ActiveFault
@@ -129,13 +130,14 @@ def _require_other_replicas(fault: ActiveFault, node_ids: Sequence[int]) -> None
 
 
 def _delete_partition_logs(node: NodeLayout) -> None:
-    for path in node.data_dir.iterdir():
-        if path.name in (METADATA_DIRECTORY, CHECKPOINT_FILE, META_PROPERTIES_FILE) or path.name.startswith(node.faults_path.name):
-            continue
+    """Deletes each log as a whole, even if this process is killed: a broker deletes a directory that has been renamed like this."""
+    kept = (METADATA_DIRECTORY, CHECKPOINT_FILE, META_PROPERTIES_FILE)
+    paths = [path for path in node.data_dir.iterdir() if path.name not in kept and not path.name.startswith(node.faults_path.name)]
+    for path in paths:
         if path.is_dir() and not path.is_symlink():
-            shutil.rmtree(path)
-        else:
-            path.unlink(missing_ok=True)
+            shutil.rmtree(path.rename(path.with_name(f"wiped.{uuid.uuid4().hex}-delete")))
+    for path in paths:
+        path.unlink(missing_ok=True)
 
 
 @ACTIONS.register("slow-disk")

@@ -12,10 +12,11 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
-from jepsen_like.html_page import printable
 from raftkafka.base.atomic_files import write_atomically
+from raftkafka.base.printable import printable
 from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
 from raftkafka.cluster.faults.injector import Injector
+from raftkafka.cluster.faults.journal import Journal
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.faults.runner import PlanRunner
 from raftkafka.cluster.layout import ClusterError
@@ -52,7 +53,7 @@ class Nemesis(threading.Thread):
         self.crashes: list[str] = []
         self.skipped: list[str] = []
         self.error: BaseException | None = None
-        self._injector = Injector(cluster, on_begin=self._began, actions=actions)
+        self._injector = Injector(cluster, journal=Journal(cluster.layout.directory), on_begin=self._began, actions=actions)
         self._plan = plan
         self._recording = recording
         self._stop_event = stop

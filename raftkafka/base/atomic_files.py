@@ -45,10 +45,11 @@ def atomic_writer(path: Path) -> Iterator[BinaryIO]:
         with contextlib.suppress(OSError):
             temporary.unlink(missing_ok=True)
         raise
-    _sync_directory(path.parent)
+    sync_directory(path.parent)
 
 
-def _sync_directory(directory: Path) -> None:
+def sync_directory(directory: Path) -> None:
+    """Makes the creation, renaming and deletion of the files in a directory durable."""
     descriptor = os.open(directory, os.O_RDONLY)
     try:
         sync_file(descriptor)

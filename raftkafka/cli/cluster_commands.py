@@ -268,5 +268,5 @@ def partition(name: str, from_ids: list[int], to_ids: list[int], one_way: bool, 
 @name_option
 @repeatable
 def heal(name: str) -> None:
-    """Remove all network partitions, delays and clock jumps."""
+    """Undo network partitions and all injected faults."""
     cluster.heal(name=name)

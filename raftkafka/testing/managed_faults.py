@@ -8,6 +8,7 @@ from typing import Any
 
 from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
 from raftkafka.cluster.faults.injector import Injector
+from raftkafka.cluster.faults.journal import Journal
 from raftkafka.cluster.faults.network_faults import counter_file
 from raftkafka.cluster.faults.plans import Step
 from raftkafka.cluster.faults.runner import PlanRunner
@@ -26,7 +27,7 @@ class ManagedFaults:
 
     def __init__(self, nodes: Nodes) -> None:
         self.records: list[FaultRecord] = []
-        self.injector = Injector(nodes, on_begin=self._began)
+        self.injector = Injector(nodes, journal=Journal(nodes.layout.directory), on_begin=self._began)
         self._nodes = nodes
         self.needs_recovery = False
         """Whether a fault may have made the cluster unhealthy since it was last restored."""

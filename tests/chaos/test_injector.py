@@ -7,6 +7,7 @@ import threading
 import time
 from collections.abc import Sequence
 from pathlib import Path
+from types import SimpleNamespace
 
 import attrs
 import pytest
@@ -227,13 +228,16 @@ def test_network_fault_affects_the_right_links(text: str, cuts: set[object], del
 
 
 @pytest.mark.parametrize("section", ["Between nodes", "Processes"])
-def test_heal_removes_a_network_fault_that_was_added_as_the_guide_says(monkeypatch: pytest.MonkeyPatch, section: str) -> None:
+def test_heal_removes_a_network_fault_that_was_added_as_the_guide_says(
+    monkeypatch: pytest.MonkeyPatch, section: str, tmp_path: Path
+) -> None:
     def cut_first_link(fault: ActiveFault) -> None:
         fault.impose("cut the first link", fault.target(), Conditions(cuts=both_ways([1], [2])))
 
     monkeypatch.setitem(KINDS, "cut-first-link", Kind("drop the traffic between nodes 1 and 2", section=section))
     monkeypatch.setitem(ACTIONS, "cut-first-link", cut_first_link)
     nodes = FakeNodes(3)
+    nodes.layout = SimpleNamespace(directory=tmp_path)
     faults = ManagedFaults(nodes)
     faults.begin(Fault(kind="cut-first-link", target="n1"))
     assert nodes.applied.cuts

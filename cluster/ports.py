@@ -14,6 +14,8 @@ import socket
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 
+import psutil
+
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import HOST, ClusterError, NodeLayout, controller_port_of
 from raftkafka.cluster.process_table import owner_of
@@ -95,7 +97,7 @@ class Reservation:
 
 def listen(host: str, port: int) -> socket.socket:
     """Returns a socket that listens on this address, without taking it from another server. Raises `OSError`."""
-    if port and _is_shadowing(port):
+    if port and _overlaps_another_server(host, port):
         raise OSError(errno.EADDRINUSE, os.strerror(errno.EADDRINUSE))
     listener = _bound(host, port)
     try:
@@ -146,20 +148,34 @@ def _lost_address(node: NodeLayout, host: str) -> str:
     return f"node {node.node_id} listens on {host}, but this machine does not have that address now. Reconnect that network, or {remedy}."
 
 
-def _is_shadowing(port: int) -> bool:
-    """Whether a bind to this port could succeed although another server listens on it on all addresses.
+def _overlaps_another_server(host: str, port: int) -> bool:
+    """Whether a bind could succeed although another server has this port, where one of the two listens on all addresses.
 
-    macOS allows that bind, and then sends the other server's local clients to the new one. A typical victim is Kafka in Docker on 9092.
+    macOS allows that bind, and then sends each client to the server with the more specific address. So a node on 127.0.0.1 would take the
+    clients of Kafka in Docker, and a node on all addresses would lose its local clients to a server on 127.0.0.1.
     """
     if rejects_overlapping_binds():
         return False
-    for wildcard in ("0.0.0.0", "::"):
+    for other_host in _overlapping_hosts(host):
         try:
-            _bound(wildcard, port).close()
+            _bound(other_host, port).close()
         except OSError as error:  # IPv6 may be disabled, which gives another error
             if error.errno == errno.EADDRINUSE:
                 return True
     return False
+
+
+def _overlapping_hosts(host: str) -> list[str]:
+    """Returns the addresses on which another server would share clients with a server on `host`."""
+    wildcards = ["0.0.0.0", "::"]
+    if host not in ("", *wildcards):
+        return wildcards
+    own_addresses = {HOST, "::1"}
+    for interface in psutil.net_if_addrs().values():
+        own_addresses.update(entry.address for entry in interface if entry.family in (socket.AF_INET, socket.AF_INET6))
+    # A socket on "::" accepts IPv4 clients too, but one on "0.0.0.0" accepts no IPv6 clients.
+    reachable = [address for address in sorted(own_addresses) if host == "::" or ":" not in address]
+    return [*wildcards, *reachable]
 
 
 def _bound(host: str, port: int) -> socket.socket:

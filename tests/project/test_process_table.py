@@ -6,6 +6,7 @@ import errno
 import os
 import socket
 from collections.abc import Callable
+from types import SimpleNamespace
 from typing import NoReturn
 
 import psutil
@@ -65,3 +66,36 @@ def test_parallel_test_workers_choose_different_ports(monkeypatch: pytest.Monkey
         chosen.append({port for port in range(9404, 10_000) if ports.may_choose(port)})
     assert all(chosen)
     assert sum(map(len, chosen)) == len(set.union(*chosen))
+
+
+@pytest.mark.parametrize(
+    ("host", "other_host", "is_free"),
+    [
+        ("0.0.0.0", "127.0.0.1", False),
+        ("", "127.0.0.1", False),
+        ("0.0.0.0", "192.0.2.7", False),
+        ("::", "127.0.0.1", False),
+        ("::", "::1", False),
+        ("0.0.0.0", "::1", True),
+        ("192.0.2.7", "127.0.0.1", True),
+    ],
+)
+def test_port_of_a_server_on_one_address_is_taken_for_a_listener_on_all_addresses(
+    host: str, other_host: str, is_free: bool, monkeypatch: pytest.MonkeyPatch, free_ports: Callable[[int], list[int]]
+) -> None:
+    taken, free = free_ports(2)
+    bound = ports._bound
+
+    def bound_as_on_macos(host: str, port: int) -> socket.socket:
+        """Rejects only the very address of the other server. The socket that it returns is always on the loopback address."""
+        if (host, port) == (other_host, taken):
+            raise OSError(errno.EADDRINUSE, "in use")
+        return bound("127.0.0.1", port)
+
+    interfaces = {"en0": [SimpleNamespace(family=socket.AF_INET, address="192.0.2.7")]}
+    monkeypatch.setattr(psutil, "net_if_addrs", lambda: interfaces)
+    monkeypatch.setattr(ports, "rejects_overlapping_binds", lambda: False)
+    monkeypatch.setattr(ports, "_bound", bound_as_on_macos)
+    with ports.Reservation() as reservation:
+        assert reservation.take(taken, host=host) == is_free
+        assert reservation.take(free, host=host)

@@ -308,8 +308,8 @@ GAVE_UP = attrs.evolve(
 )
 OUTPUT_STOPPED = attrs.evolve(STOPPED_WORKING, cause="no-output", summary="the application's output did not resume after the faults")
 CLIENT_HANG_ADVICE = (
-    "librdkafka did not return from send_offsets_to_transaction() after the group coordinator had failed. This is a known bug of that "
-    "library, which raftkafka's docs/reference/librdkafka.md describes. The application gets no error, so retries and timeouts do not help."
+    "librdkafka probably never returned from send_offsets_to_transaction() after the group coordinator had failed. raftkafka's "
+    "docs/reference/librdkafka.md describes this bug. The application gets no error, so neither retries nor a timeout help."
 )
 """Replaces the advice of the findings that this hang explains."""
 RETRY_STORM = Kind(

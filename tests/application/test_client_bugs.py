@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+import attrs
 import pytest
 
 from jepsen_like.application.observations import End, Process
 from jepsen_like.application.reports.text_report import report_text
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
-from tests.application.build import Run
+from tests.application.build import INVOICES, Run
 from tests.application.test_reports import report_of
 
 REMEDY = "connections.max.idle.ms=2000"
 
 
 def blocked(*requests: tuple[float, ApiKey, int], library: str = "librdkafka 2.16") -> Run:
-    """Returns a run whose application reads a record, sends these requests, and then works no more and ignores SIGTERM."""
+    """Returns a run whose application commits a transaction at node 1, sends these requests, works no more and ignores SIGTERM."""
     run = Run()
     run.seen.traits["app"] = {"library": {library}}
     run.seen.healed_s = 15
@@ -23,8 +24,13 @@ def blocked(*requests: tuple[float, ApiKey, int], library: str = "librdkafka 2.1
     run.join(1)
     run.feed(9, "a")
     run.fetch(9.5, 0, 1)
+    run.request(9.6, ApiKey.TXN_OFFSET_COMMIT)
+    run.request(9.7, ApiKey.END_TXN)
     for at_s, key, error in requests:
-        run.request(at_s, key, error=error)
+        if key == ApiKey.PRODUCE:
+            run.send(at_s, "a", sequence=0, is_transactional=True, partition=INVOICES, error=error)
+        else:
+            run.request(at_s, key, error=error)
     run.feed(16, "bcd")
     return run
 
@@ -33,7 +39,8 @@ def blocked(*requests: tuple[float, ApiKey, int], library: str = "librdkafka 2.1
     "last",
     [
         (10.5, ApiKey.ADD_OFFSETS_TO_TXN, 0),
-        (17, ApiKey.ADD_OFFSETS_TO_TXN, 0),
+        (10.5, ApiKey.PRODUCE, 0),  # With version 2 of the transaction protocol, a producer sends no AddOffsetsToTxn.
+        (17, ApiKey.PRODUCE, 0),
         (10.5, ApiKey.TXN_OFFSET_COMMIT, ErrorCode.NOT_COORDINATOR),
     ],
 )
@@ -56,6 +63,12 @@ def test_findings_of_a_hang_get_its_remedy_instead_of_retries(last: tuple[float,
 )
 def test_application_that_stops_for_another_reason_keeps_the_usual_advice(run: Run) -> None:
     assert "stopped-working" in run.found()
+    assert "connections.max.idle.ms" not in report_text(report_of(run.verdict()))
+
+
+def test_transaction_that_stops_after_the_failure_of_another_node_is_no_hang() -> None:
+    run = blocked((10.5, ApiKey.PRODUCE, 0))
+    run.seen.faults[0] = attrs.evolve(run.fault, nodes=(2,))
     assert "connections.max.idle.ms" not in report_text(report_of(run.verdict()))
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
 import attrs
@@ -12,8 +12,8 @@ from jepsen_like.application.checks.client_bugs import find_hangs, hang_note
 from jepsen_like.application.checks.evidence import moved_times
 from jepsen_like.application.checks.stalls import Stall
 from jepsen_like.application.findings import Finding
-from jepsen_like.application.libraries import libraries_of
-from jepsen_like.application.observations import NORMAL_CODES, Client, Observations, error_name, grouped
+from jepsen_like.application.libraries import framework_of, libraries_of
+from jepsen_like.application.observations import NORMAL_CODES, Client, Observations, Request, error_name, grouped
 from jepsen_like.application.traits import TRAIT_ORDER
 
 
@@ -25,6 +25,8 @@ class ClientSection:
     identity: Client
     libraries: Sequence[str]
     """The libraries that it may use."""
+    framework: str | None = None
+    """The framework that configures its library, if any."""
     settings: Mapping[str, Sequence[str]]
     totals: Mapping[str, int]
     errors: Mapping[str, int]
@@ -33,50 +35,80 @@ class ClientSection:
     notes: Sequence[str]
     active_s: Sequence[float]
 
+    @property
+    def advised_libraries(self) -> Sequence[str]:
+        """The libraries in whose names it gets advice. The user of a framework does not call its library."""
+        return [self.framework] if self.framework else self.libraries
+
 
 def client_sections(
     seen: Observations, found: Sequence[Finding], stalls: Sequence[Stall], notes: Mapping[str, list[str]]
 ) -> list[ClientSection]:
     """Returns a section for each client that has sent a request, in order of name."""
-    sends, commits = grouped(seen.sends, lambda each: each.client), grouped(seen.commits, lambda each: each.client)
-    deliveries, moved = grouped(seen.deliveries, lambda each: each.client), moved_times(seen)
-    hangs = list(find_hangs(seen))
+    requests_by_client = grouped(seen.requests, lambda request: request.client)
+    hangs_by_client = grouped(find_hangs(seen), lambda hang: hang.client)
+    totals_by_client = _totals_by_client(seen)
+    active_times = moved_times(seen)
     sections = []
-    for client, requests in sorted(grouped(seen.requests, lambda each: each.client).items()):
-        traits, share, identity = seen.traits.get(client, {}), seen.shares.get(client), seen.identity(client)
-        own = [each for each in found if each.client == client]
-        totals = {
-            "records acknowledged": sum(each.header.record_count for each in sends[client] if each.is_acknowledged),
-            "records sent with acks=0": sum(each.header.record_count for each in sends[client] if not each.acks),
-            "retries recognized by the broker": sum(each.is_acknowledged and each.offset is None for each in sends[client]),
-            "offsets fetched": sum(each.end_offset - each.start_offset for each in deliveries[client]),
-            "commits": sum(each.is_accepted for each in commits[client]),
-            "records acquired": share.acquired if share else 0,
-            "records acquired again": share.redelivered if share else 0,
-        }
-        hang_notes = [hang_note(seen, hang) for hang in hangs if hang.client == client]
+    for client, requests in sorted(requests_by_client.items()):
+        traits = seen.traits.get(client, {})
+        findings = [finding for finding in found if finding.client == client]
+        own_notes = list(dict.fromkeys(notes.get(client, ())))
+        if hangs := hangs_by_client[client]:
+            own_notes.append(hang_note(seen, hangs[0]))
+        own_notes.extend(_risks(traits, findings))
         sections.append(
             ClientSection(
                 client=client,
-                identity=identity,
+                identity=seen.identity(client),
                 libraries=libraries_of(seen, client),
+                framework=framework_of(seen, client),
                 settings={name: sorted(traits[name]) for name in TRAIT_ORDER if name in traits},
-                totals={name: count for name, count in totals.items() if count},
-                errors=dict(Counter(error_name(each.error) for each in requests if each.error not in NORMAL_CODES).most_common()),
-                findings=own,
-                stalls=[each for each in stalls if each.client == client],
-                notes=[*dict.fromkeys(notes.get(client, ())), *hang_notes[:1], *_risks(traits, own)],
-                active_s=moved.get(client, ()),
+                totals={name: count for name, count in totals_by_client[client].items() if count},
+                errors=_error_counts(requests),
+                findings=findings,
+                stalls=[stall for stall in stalls if stall.client == client],
+                notes=own_notes,
+                active_s=active_times.get(client, ()),
             )
         )
     return sections
 
 
-def _risks(traits: Mapping[str, set[str]], found: Sequence[Finding]) -> Iterator[str]:
-    """Yields the settings that allow an error which this run did not show."""
-    names = {each.kind.name for each in found}
-    for acks, kind in (("0", kinds.LOST_WITH_ACKS_0), ("1", kinds.LOST_WITH_ACKS_1)):
-        if acks in traits.get("acks", ()) and kind.name not in names:
+def _totals_by_client(seen: Observations) -> Mapping[str, Counter[str]]:
+    """Counts what each client has done. The names are in the order in which a report shows them."""
+    totals: dict[str, Counter[str]] = defaultdict(Counter)
+    for send in seen.sends:
+        record_count = send.header.record_count
+        is_recognized_retry = send.is_acknowledged and send.offset is None
+        totals[send.client]["records acknowledged"] += record_count if send.is_acknowledged else 0
+        totals[send.client]["records sent with acks=0"] += record_count if send.acks == 0 else 0
+        totals[send.client]["retries recognized by the broker"] += 1 if is_recognized_retry else 0
+    for delivery in seen.deliveries:
+        totals[delivery.client]["offsets fetched"] += delivery.end_offset - delivery.start_offset
+    for commit in seen.commits:
+        if commit.is_accepted:
+            totals[commit.client]["commits"] += 1
+    for client, share in seen.shares.items():
+        totals[client]["records acquired"] = share.acquired
+        totals[client]["records acquired again"] = share.redelivered
+    return totals
+
+
+def _error_counts(requests: Sequence[Request]) -> dict[str, int]:
+    """Counts the error responses by name, with the most frequent one first."""
+    names = [error_name(request.error) for request in requests if request.error not in NORMAL_CODES]
+    return dict(Counter(names).most_common())
+
+
+def _risks(traits: Mapping[str, set[str]], findings: Sequence[Finding]) -> Iterator[str]:
+    """Yields a note for each setting that allows an error which this run did not show."""
+    found_names = {finding.kind.name for finding in findings}
+    used_acks = traits.get("acks", set())
+    for acks, loss in (("0", kinds.LOST_WITH_ACKS_0), ("1", kinds.LOST_WITH_ACKS_1)):
+        if acks in used_acks and loss.name not in found_names:
             yield f"No loss was seen in this run, but acks={acks} allows it when a leader fails. acks=all prevents it."
-    if "off" in traits.get("idempotence", ()) and traits["acks"] != {"0"} and kinds.DUPLICATED.name not in names:
+    # A producer with acks=0 never learns of a failure, so it does not retry.
+    may_retry = used_acks != {"0"}
+    if "off" in traits.get("idempotence", ()) and may_retry and kinds.DUPLICATED.name not in found_names:
         yield "No duplicate was seen in this run, but a retry without idempotence can cause one."

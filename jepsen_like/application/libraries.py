@@ -1,20 +1,65 @@
-"""Recognizes a client's library, and gives advice in that library's own words. `libraries.toml` has the facts about each library."""
+"""Recognizes a client's library and framework, and gives advice in their own setting names.
+
+`libraries.toml` has the facts by which each is recognized, and `advice.toml` has the remedies. The tests in tests/advice run every remedy
+in its real library.
+"""
 
 from __future__ import annotations
 
 import tomllib
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import Any
+
+import attrs
 
 from jepsen_like.application.observations import Observations
 from raftkafka.protocol.api_keys import ApiKey
 
-_FACTS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+INSTANCE_PLACEHOLDER = "<instance>"
+_INSTANCE_HINT = f"replace {INSTANCE_PLACEHOLDER} with a name that differs between instances and stays the same after a restart"
+_SEARCHED_LOG_BYTES = 1 << 20
+"""A framework names itself while it starts, so the beginning of a log is enough."""
 
-LIBRARIES: Mapping[str, str] = {library: facts["name"] for library, facts in _FACTS["libraries"].items()}
-"""The display name for each library id."""
-REMEDIES: Mapping[str, Mapping[str, str]] = _FACTS["remedies"]
+
+@attrs.frozen(kw_only=True)
+class Advice:
+    """A remedy for one library. `settings` holds the settings for each place, such as the producer, and `text` has code in backticks."""
+
+    settings: Mapping[str, Sequence[str]]
+    text: str
+
+
+def _read_table(name: str) -> dict[str, Any]:
+    return tomllib.loads(Path(__file__).with_name(name).read_text(encoding="utf-8"))
+
+
+def _read_advice() -> dict[str, dict[str, Advice]]:
+    remedies: dict[str, dict[str, Advice]] = {}
+    for remedy, entries in _read_table("advice.toml").items():
+        remedies[remedy] = {}
+        for library, entry in entries.items():
+            settings = {place: values for place, values in entry.items() if place != "text"}
+            remedies[remedy][library] = Advice(settings=settings, text=entry.get("text", ""))
+    return remedies
+
+
+_FACTS = _read_table("libraries.toml")
+_LIBRARY_FACTS: Mapping[str, Any] = _FACTS["libraries"]
+_FRAMEWORK_FACTS: Mapping[str, Any] = _FACTS["frameworks"]
+
+LIBRARIES: Mapping[str, str] = {library: facts["name"] for library, facts in {**_LIBRARY_FACTS, **_FRAMEWORK_FACTS}.items()}
+"""The display name for the id of each library and framework."""
+REMEDIES: Mapping[str, Mapping[str, Advice]] = _read_advice()
+"""The advice by remedy and library id."""
+
+
+def settings_for(remedy: str) -> Mapping[str, str]:
+    """Returns one line of advice for each library id. The empty remedy stands for advice that needs no settings."""
+    if not remedy:
+        return {}
+    return {library: _line_of(library, advice) for library, advice in REMEDIES[remedy].items()}
 
 
 def libraries_of(seen: Observations, client: str) -> tuple[str, ...]:
@@ -30,25 +75,79 @@ def recognize(client_id: str, software_names: Collection[str], versions: Mapping
     `software_names` are from the client's ApiVersions requests, and `versions` holds its request versions for each API key.
     """
     if software_names:
-        return _matching("software_names", software_names)
-    return _matching("default_client_ids", [client_id]) or tuple(each for each in LIBRARIES if _may_send_without_name(each, versions))
+        return _matching_libraries("software_names", software_names)
+    if by_client_id := _matching_libraries("default_client_ids", [client_id]):
+        return by_client_id
+    return tuple(library for library in _LIBRARY_FACTS if _may_send_without_name(library, versions))
 
 
-def settings_for(remedy: str) -> Mapping[str, str]:
-    """Returns one line of settings for each library id. The empty remedy stands for advice that needs no settings."""
-    return REMEDIES[remedy] if remedy else {}
+def framework_of(seen: Observations, client: str) -> str | None:
+    """Returns the id of the framework that configures a Java client, or None if the application seems to do that itself."""
+    if "java" not in libraries_of(seen, client):
+        return None
+    instance = seen.identity(client).instance
+    same_instance = [other for other in seen.traits if seen.identity(other).instance == instance]
+    for framework, facts in _FRAMEWORK_FACTS.items():
+        witnesses = same_instance if facts.get("owns_instance") else [client]
+        if framework in seen.logged_frameworks or any(_shows_framework(seen, witness, facts) for witness in witnesses):
+            return framework
+    return None
 
 
-def _matching(key: str, texts: Collection[str]) -> tuple[str, ...]:
-    return tuple(
-        library
-        for library, facts in _FACTS["libraries"].items()
-        if any(fnmatchcase(text, pattern) for text in texts for pattern in facts.get(key, ()))
-    )
+def frameworks_in_logs(paths: Iterable[Path]) -> set[str]:
+    """Returns the ids of the frameworks that the application's logs mention."""
+    found = set()
+    for path in paths:
+        with path.open("rb") as log:
+            beginning = log.read(_SEARCHED_LOG_BYTES)
+        for framework, facts in _FRAMEWORK_FACTS.items():
+            if any(marker.encode() in beginning for marker in facts.get("log_markers", ())):
+                found.add(framework)
+    return found
+
+
+def _line_of(library: str, advice: Advice) -> str:
+    wordings = dict(_FACTS["places"])
+    if len(advice.settings) == 1:
+        # The finding already says whether it concerns a producer or a consumer.
+        wordings |= {"producer": "%s", "consumer": "%s"}
+    wordings |= _LIBRARY_FACTS.get(library, {}).get("places", {})
+    parts = [wordings[place] % ", ".join(settings) for place, settings in advice.settings.items()]
+    if any(INSTANCE_PLACEHOLDER in part for part in parts):
+        parts.append(_INSTANCE_HINT)
+    if advice.text:
+        parts.append(advice.text.replace("`", ""))
+    return "; ".join(parts)
+
+
+def _matching_libraries(fact: str, texts: Collection[str]) -> tuple[str, ...]:
+    """Returns the libraries that have a pattern for one of the texts under the key `fact`."""
+    matching = []
+    for library, facts in _LIBRARY_FACTS.items():
+        if any(_matches(text, facts.get(fact, ())) for text in texts):
+            matching.append(library)
+    return tuple(matching)
 
 
 def _may_send_without_name(library: str, versions: Mapping[int, Collection[int]]) -> bool:
-    expected = _FACTS["libraries"][library].get("lowest_versions")
-    if expected is None:
+    """Whether the library connects without a software name, and the request versions fit it."""
+    lowest_versions = _LIBRARY_FACTS[library].get("lowest_versions")
+    if lowest_versions is None:
         return False
-    return all(min(seen) in possible for api, possible in expected.items() if (seen := versions.get(ApiKey[api])))
+    for api, possible in lowest_versions.items():
+        used = versions.get(ApiKey[api])
+        if used and min(used) not in possible:
+            return False
+    return True
+
+
+def _shows_framework(seen: Observations, client: str, facts: Mapping[str, Any]) -> bool:
+    """Whether a client has an id or an assignor that only the framework uses."""
+    if _matches(seen.identity(client).client_id, facts.get("client_ids", ())):
+        return True
+    offered = ",".join(seen.traits.get(client, {}).get("assignor", ())).split(",")
+    return any(assignor in offered for assignor in facts.get("assignors", ()))
+
+
+def _matches(text: str, patterns: Iterable[str]) -> bool:
+    return any(fnmatchcase(text, pattern) for pattern in patterns)

@@ -298,6 +298,8 @@ class Observations:
     """The request versions that each client used, by API key."""
     traits: dict[str, dict[str, set[str]]] = attrs.field(factory=dict)
     """The settings that the requests reveal, by client and name. Producers or consumers that share a client id may differ."""
+    logged_frameworks: set[str] = attrs.field(factory=set)
+    """The ids of the frameworks that the application's logs mention."""
     requests: list[Request] = attrs.field(factory=list)
     sends: list[Send] = attrs.field(factory=list)
     inputs: list[Send] = attrs.field(factory=list)

@@ -20,6 +20,7 @@ TRAIT_ORDER = (
     "rebalance timeout",
     "static membership",
 )
+"""The names of all settings, in the order in which a report shows them."""
 
 
 def traits_of(api_key: int, request: Any) -> Iterator[tuple[str, str]]:
@@ -35,18 +36,23 @@ def traits_of(api_key: int, request: Any) -> Iterator[tuple[str, str]]:
         case ApiKey.OFFSET_COMMIT | ApiKey.TXN_OFFSET_COMMIT:
             yield "group", request.group_id
         case ApiKey.JOIN_GROUP:
-            yield from (("group", request.group_id), ("group protocol", "classic"))
-            yield "assignor", ",".join(each.name for each in request.protocols)
+            yield "group", request.group_id
+            yield "group protocol", "classic"
+            yield "assignor", ",".join(protocol.name for protocol in request.protocols)
             yield "session timeout", f"{request.session_timeout_ms} ms"
             yield from _member_traits(request.rebalance_timeout_ms, request.group_instance_id)
         case ApiKey.CONSUMER_GROUP_HEARTBEAT:
-            yield from (("group", request.group_id), ("group protocol", "consumer"))
+            yield "group", request.group_id
+            yield "group protocol", "consumer"
             yield from _member_traits(request.rebalance_timeout_ms, request.instance_id)
         case ApiKey.SHARE_GROUP_HEARTBEAT:
-            yield from (("group", request.group_id), ("group protocol", "share"))
+            yield "group", request.group_id
+            yield "group protocol", "share"
 
 
 def _member_traits(rebalance_timeout_ms: int, instance_id: str | None) -> Iterator[tuple[str, str]]:
+    """Yields the settings that the classic and the consumer protocol share."""
+    # A heartbeat has -1 if the timeout has not changed, and so has the first version of JoinGroup.
     if rebalance_timeout_ms > 0:
         yield "rebalance timeout", f"{rebalance_timeout_ms} ms"
     if instance_id:

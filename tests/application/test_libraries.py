@@ -1,26 +1,30 @@
-"""Tests that client libraries are recognized, and that the advice uses names that the libraries have."""
+"""Tests that client libraries and frameworks are recognized, and how advice is worded. tests/advice runs the advice."""
 
 from __future__ import annotations
 
-import importlib
-import inspect
-import re
+from pathlib import Path
 
 import pytest
 
-from jepsen_like.application.libraries import LIBRARIES, REMEDIES, recognize, settings_for
+from jepsen_like.application.libraries import LIBRARIES, REMEDIES, framework_of, frameworks_in_logs, recognize, settings_for
+from jepsen_like.application.observations import Observations
 from raftkafka.protocol.api_keys import ApiKey
-
-DOTTED_OPTION = re.compile(r"\b([a-z]+(?:\.[a-z]+)+|[a-z]+(?==))(?![\w(])(?:=([\w-]+))?")
-PYTHON_NAME = re.compile(r"\b(?:\w+(?=[(=])|\w+_\w+|(?:[A-Z][a-z]+){2,})")
-"""Matches what is called or assigned, and any name in snake case or camel case."""
 
 
 def test_every_remedy_has_a_line_for_every_library() -> None:
-    assert len(LIBRARIES) == 8
+    assert len(LIBRARIES) == 11
     for remedy in REMEDIES.keys() - {"close-idle-connections"}:
-        assert list(settings_for(remedy)) == list(LIBRARIES), remedy
+        assert settings_for(remedy).keys() == LIBRARIES.keys(), remedy
         assert all(settings_for(remedy).values()), remedy
+
+
+def test_a_line_says_where_its_settings_belong() -> None:
+    assert settings_for("acks-all")["java"] == "acks=all"
+    assert settings_for("acks-all")["kafkajs"] == "producer.send({ acks: -1, ... })"
+    assert settings_for("offsets-in-transaction")["librdkafka"].startswith(
+        "connections.max.idle.ms=2000 on the producer; enable.auto.commit=false on the consumer; call producer.send_offsets"
+    )
+    assert "group.instance.id=<instance>; replace <instance> with a name" in settings_for("stable-membership")["java"]
 
 
 def test_only_the_empty_remedy_has_no_settings() -> None:
@@ -78,47 +82,37 @@ def test_request_versions_narrow_down_the_other_clients(versions: dict[str, list
     assert recognize("orders", [], {ApiKey[api]: seen for api, seen in versions.items()}) == expected
 
 
-def advice_of(library: str) -> str:
-    return "\n".join(lines.get(library, "") for lines in REMEDIES.values())
+JAVA = {"library": {"apache-kafka-java 4.3.1"}}
 
 
-def public_names(*modules: str) -> set[str]:
-    """Returns the modules' classes with their attributes, constructor parameters and config keys."""
-    names: set[str] = set()
-    for module in modules:
-        for name, each in inspect.getmembers(importlib.import_module(module), inspect.isclass):
-            names |= {name, *dir(each)}
-            if isinstance(config := getattr(each, "DEFAULT_CONFIG", None), dict):
-                names |= set(config)
-            if inspect.isfunction(each.__init__):
-                names |= set(inspect.signature(each.__init__).parameters)
-    return names
-
-
-@pytest.mark.slow
 @pytest.mark.parametrize(
-    ("library", "modules"),
+    ("client", "traits", "logged", "expected"),
     [
-        ("kafka-python", ["kafka", "kafka.admin", "kafka.errors", "kafka.producer.future"]),
-        ("aiokafka", ["aiokafka", "aiokafka.admin", "aiokafka.errors"]),
+        ("counts-1f-StreamThread-1-producer", JAVA, set(), "kafka-streams"),
+        ("counts", JAVA | {"assignor": {"stream"}}, set(), "kafka-streams"),
+        ("counts-1f-StreamThread-1-restore-consumer", JAVA, {"spring"}, "kafka-streams"),
+        ("connector-consumer-orders-0", JAVA, set(), "kafka-connect"),
+        ("connect-1", JAVA | {"assignor": {"sessioned,compatible,default"}}, set(), "kafka-connect"),
+        ("consumer-orders-1", JAVA, {"spring"}, "spring"),
+        ("consumer-orders-1", JAVA | {"assignor": {"range,cooperative-sticky"}}, set(), None),
+        ("rdkafka", {"library": {"librdkafka 2.16"}}, {"spring"}, None),
     ],
 )
-def test_python_libraries_have_the_names_in_their_advice(library: str, modules: list[str]) -> None:
-    mentioned = set(PYTHON_NAME.findall(advice_of(library))) - {"read_committed"}
-    assert {"enable_idempotence", "acks", "commit", "CommitFailedError"} <= mentioned
-    assert mentioned - public_names(*modules) == set()
+def test_a_framework_is_recognized_by_its_clients_or_its_log(
+    client: str, traits: dict[str, set[str]], logged: set[str], expected: str | None
+) -> None:
+    assert framework_of(Observations(traits={client: traits}, logged_frameworks=logged), client) == expected
 
 
-@pytest.mark.slow
-def test_librdkafka_accepts_the_options_and_has_the_methods_in_its_advice() -> None:
-    from confluent_kafka import Producer
-    from confluent_kafka.admin import NewTopic
+@pytest.mark.parametrize(("neighbour", "expected"), [("connector-producer-orders-0", "kafka-connect"), ("a-StreamThread-1-consumer", None)])
+def test_all_clients_of_a_connect_worker_belong_to_it_but_not_those_beside_streams(neighbour: str, expected: str | None) -> None:
+    assert framework_of(Observations(traits={"mail": JAVA, neighbour: JAVA}), "mail") == expected
 
-    advice = advice_of("librdkafka")
-    options = set(DOTTED_OPTION.findall(advice))
-    assert {("acks", "all"), ("isolation.level", "read_committed"), ("socket.timeout.ms", "")} <= options
-    for name, value in options:
-        # A producer validates consumer options too. It has no bootstrap servers, so it connects to nothing.
-        Producer({name: value or "1000", "log_level": 0})
-    assert set(re.findall(r"(\w+)\(", advice)) - public_names("confluent_kafka", "confluent_kafka.admin") == set()
-    assert NewTopic("orders", num_partitions=1, replication_factor=3).replication_factor == 3
+
+def test_frameworks_are_found_in_logs_that_are_not_text(tmp_path: Path) -> None:
+    plain = tmp_path / "application.log"
+    spring = tmp_path / "application-2.log"
+    plain.write_bytes(b"\xff\x00 INFO o.a.k.clients.consumer.ConsumerConfig")
+    spring.write_bytes(b"\xff INFO [ntainer#0-0-C-1] o.s.k.l.KafkaMessageListenerContainer : orders: partitions assigned")
+    assert frameworks_in_logs([plain]) == set()
+    assert frameworks_in_logs([plain, spring]) == {"spring"}

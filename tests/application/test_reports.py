@@ -6,10 +6,12 @@ import json
 from pathlib import Path
 from xml.etree import ElementTree
 
+import attrs
 import pytest
 
 from jepsen_like.application import kinds
 from jepsen_like.application.analysis import LIMITS, Criteria, Ending, Verdict
+from jepsen_like.application.findings import Finding
 from jepsen_like.application.kinds import Severity
 from jepsen_like.application.libraries import REMEDIES
 from jepsen_like.application.observations import Client, End, Process
@@ -17,6 +19,7 @@ from jepsen_like.application.reports.ci_reports import report_json, report_junit
 from jepsen_like.application.reports.html_report import report_page
 from jepsen_like.application.reports.report import Report
 from jepsen_like.application.reports.text_report import report_text
+from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import Run, working
 
 
@@ -101,6 +104,35 @@ def test_advice_has_the_settings_of_the_recognized_library_only() -> None:
     run.elect(11, 2, keeps=0)
     text = report_text(report_of(run.verdict()))
     assert ("kgo.AllISRAcks" in text, "librdkafka" in text) == (True, False)
+
+
+def test_a_framework_gets_its_own_setting_names_instead_of_those_of_its_library() -> None:
+    run = Run()
+    run.seen.traits["app"] = {"library": {"apache-kafka-java 4.3.1"}}
+    run.seen.logged_frameworks = {"spring"}
+    run.send(10.1, "a", acks=1)
+    run.elect(11, 2, keeps=0)
+    report = report_of(run.verdict())
+    details = dict(report.details(report.verdict.findings[0]))
+    assert details["Spring"] == "spring.kafka.producer.acks=all"
+    assert "Java" not in details
+    client = json.loads(report_json(report))["clients"]["app"]
+    assert (client["libraries"], client["framework"]) == (["java"], "spring")
+
+
+def test_junit_names_are_unique_across_clients_kinds_and_seeds() -> None:
+    run = working()
+    for client in ("idle", "quiet"):
+        run.request(21, ApiKey.METADATA, client=client)
+    verdict = run.verdict()
+    same_name = (kinds.SINGLE_REPLICA, kinds.TWO_REPLICAS)
+    findings = [Finding(kind=kind, client=None, count=1, faults=[], example="") for kind in same_name]
+    names = []
+    for seed in (1, 2):
+        report = attrs.evolve(report_of(attrs.evolve(verdict, findings=findings)), seed=seed)
+        names += [case.get("name") for case in ElementTree.fromstring(report_junit(report)).iter("testcase")]
+    assert len(names) == len(set(names)) == 10
+    assert "no findings (client idle, seed 2)" in names
 
 
 def test_every_remedy_has_settings() -> None:

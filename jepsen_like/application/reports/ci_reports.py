@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 from xml.etree import ElementTree
@@ -20,6 +21,8 @@ from jepsen_like.application.reports.text_report import finding_text
 from jepsen_like.html_page import printable
 
 JSON_VERSION = 1
+_DECIMALS = 3
+"""Times are rounded to milliseconds."""
 
 
 def report_json(report: Report) -> str:
@@ -32,12 +35,12 @@ def report_json(report: Report) -> str:
         "exit_code": verdict.exit_code,
         "doubts": list(verdict.doubts),
         "run": {"system": report.version, **report.facts, "repeat": report.command},
-        "faults": [{**(_fault(report, fault) or {}), "tested_clients": clients} for fault, clients in verdict.faults.items()],
+        "faults": [{**_fault(report, fault), "tested_clients": clients} for fault, clients in verdict.faults.items()],
         "tested": verdict.tested,
         "not_tested": verdict.untested,
-        "lag": [attrs.asdict(each) for each in verdict.lags],
-        "findings": [_finding(report, each) for each in verdict.findings],
-        "clients": {each.client: _client(report, each) for each in verdict.clients},
+        "lag": [attrs.asdict(lag) for lag in verdict.lags],
+        "findings": [_finding(report, finding) for finding in verdict.findings],
+        "clients": {section.client: _client(report, section) for section in verdict.clients},
         "limits": LIMITS,
     }
     return json.dumps(data, indent=2) + "\n"
@@ -48,80 +51,120 @@ def _client(report: Report, section: ClientSection) -> dict[str, Any]:
         "client_id": section.identity.client_id,
         "instance": section.identity.instance,
         "libraries": section.libraries,
+        "framework": section.framework,
         "settings": section.settings,
         "totals": section.totals,
         "error_responses": section.errors,
-        "findings": [each.kind.name for each in section.findings],
-        "stalls": [_stall(report, each) for each in section.stalls],
+        "findings": [finding.kind.name for finding in section.findings],
+        "stalls": [_stall(report, stall) for stall in section.stalls],
         "notes": section.notes,
     }
 
 
 def _finding(report: Report, finding: Finding) -> dict[str, Any]:
-    identity = next((each.identity for each in report.verdict.clients if each.client == finding.client), None)
+    identities = {section.client: section.identity for section in report.verdict.clients}
+    identity = None if finding.client is None else identities.get(finding.client)
+    causes = [{"fault": _fault(report, fault) if fault else None, "count": count} for fault, count in finding.faults]
+    # Every library has a field, which is empty if the remedy has no line for it.
+    lines = {**dict.fromkeys(LIBRARIES, ""), **settings_for(finding.kind.remedy)}
     return {
         "kind": finding.kind.name,
         "severity": finding.kind.severity.value,
         "cause": finding.kind.cause or None,
         "allowed": bool(finding.allowed_by),
-        "client_id": identity and identity.client_id,
-        "instance": identity and identity.instance,
+        "client_id": identity.client_id if identity else None,
+        "instance": identity.instance if identity else None,
         "count": finding.count,
         "summary": finding.summary,
-        "causes": [{"fault": _fault(report, fault), "count": count} for fault, count in finding.faults],
+        "causes": causes,
         "example": finding.example,
-        "timeline": [{"at_s": round(at_s - report.verdict.start_s, 3), "event": text} for at_s, text in finding.timeline],
-        "advice": {"text": finding.kind.advice, **dict.fromkeys(LIBRARIES, ""), **settings_for(finding.kind.remedy)},
+        "timeline": [{"at_s": _since_start(report, at_s), "event": text} for at_s, text in finding.timeline],
+        "advice": {"text": finding.kind.advice, **lines},
     }
 
 
 def _stall(report: Report, stall: Stall) -> dict[str, Any]:
     return {
-        "at_s": round(stall.changed_s - report.verdict.start_s, 3),
+        "at_s": _since_start(report, stall.changed_s),
         "partition": str(stall.partition),
         "old_leader": stall.old_leader,
         "new_leader": stall.new_leader,
-        **{name: round(getattr(stall, name), 3) for name in ("total_s", "without_leader_s", "to_notice_s", "other_s")},
+        "total_s": round(stall.total_s, _DECIMALS),
+        "without_leader_s": round(stall.without_leader_s, _DECIMALS),
+        "to_notice_s": round(stall.to_notice_s, _DECIMALS),
+        "other_s": round(stall.other_s, _DECIMALS),
         "resumed": stall.has_resumed,
-        "fault": _fault(report, stall.fault),
+        "fault": _fault(report, stall.fault) if stall.fault else None,
     }
 
 
-def _fault(report: Report, fault: FaultSpan | None) -> dict[str, Any] | None:
-    if fault is None:
-        return None
-    start_s = report.verdict.start_s
-    return {"kind": fault.kind, "text": fault.text, "at_s": round(fault.at_s - start_s, 3), "until_s": round(fault.until_s - start_s, 3)}
+def _fault(report: Report, fault: FaultSpan) -> dict[str, Any]:
+    return {
+        "kind": fault.kind,
+        "text": fault.text,
+        "at_s": _since_start(report, fault.at_s),
+        "until_s": _since_start(report, fault.until_s),
+    }
+
+
+def _since_start(report: Report, at_s: float) -> float:
+    return round(at_s - report.verdict.start_s, _DECIMALS)
 
 
 def report_junit(report: Report) -> str:
     """Returns one test suite for the application and one for each client. A finding is a test case, and an unknown result is an error."""
     verdict = report.verdict
     root = ElementTree.Element("testsuites", name="raftkafka chaos", time=f"{verdict.end_s - verdict.start_s:.3f}")
-    suite = _add_suite(root, report, "application", [each for each in verdict.findings if each.client is None])
+
+    application_findings = [finding for finding in verdict.findings if finding.client is None]
+    application_suite = _add_suite(root, report, "application", application_findings)
     if verdict.result is Result.UNKNOWN:
-        ElementTree.SubElement(suite[0], "error", type="unknown", message=printable(verdict.reason))
+        first_case = application_suite[0]
+        ElementTree.SubElement(first_case, "error", type="unknown", message=printable(verdict.reason))
+
     for section in verdict.clients:
         suite = _add_suite(root, report, f"client {section.client}", section.findings)
-        ElementTree.SubElement(suite, "system-out").text = "\n".join(printable(f"{label}: {text}") for label, text in client_facts(section))
+        facts = [printable(f"{label}: {text}") for label, text in client_facts(section)]
+        ElementTree.SubElement(suite, "system-out").text = "\n".join(facts)
+
+    _make_names_unique(root)
     for element in (root, *root):
-        for attribute, tag in (("tests", "testcase"), ("failures", "failure"), ("errors", "error")):
-            element.set(attribute, str(len(element.findall(f".//{tag}"))))
+        _add_counts(element)
     ElementTree.indent(root)
     return '<?xml version="1.0" encoding="UTF-8"?>\n' + ElementTree.tostring(root, encoding="unicode") + "\n"
 
 
-def _add_suite(root: ElementTree.Element, report: Report, name: str, findings: Sequence[Finding]) -> ElementTree.Element:
-    name = printable(name)
-    suite = ElementTree.SubElement(root, "testsuite", name=name)
+def _add_suite(root: ElementTree.Element, report: Report, subject: str, findings: Sequence[Finding]) -> ElementTree.Element:
+    """Adds the suite of the application or of a client, with a test case for each finding, or one that says that there is none."""
+    subject = printable(subject)
+    suite = ElementTree.SubElement(root, "testsuite", name=subject)
+    # GitLab keeps only the first test of each name, also when it reads the reports of several seeds together.
+    context = subject if report.seed is None else f"{subject}, seed {report.seed}"
     if not findings:
-        ElementTree.SubElement(suite, "testcase", classname=name, name="no findings")
+        ElementTree.SubElement(suite, "testcase", classname=subject, name=f"no findings ({context})")
     for finding in findings:
-        case_name = " ".join(filter(None, (finding.kind.name, finding.kind.cause)))
-        case = ElementTree.SubElement(suite, "testcase", classname=name, name=case_name)
-        text = finding_text(report, finding)
+        kind = finding.kind
+        title = f"{kind.name} {kind.cause}" if kind.cause else kind.name
+        case = ElementTree.SubElement(suite, "testcase", classname=subject, name=f"{title} ({context})")
+        explanation = finding_text(report, finding)
         if report.verdict.criteria.fails(finding):
-            ElementTree.SubElement(case, "failure", type=finding.kind.name, message=finding.summary).text = text
+            ElementTree.SubElement(case, "failure", type=kind.name, message=finding.summary).text = explanation
         else:
-            ElementTree.SubElement(case, "system-out").text = f"{finding.label.capitalize()}: {finding.summary}\n{text}"
+            ElementTree.SubElement(case, "system-out").text = f"{finding.label.capitalize()}: {finding.summary}\n{explanation}"
     return suite
+
+
+def _make_names_unique(root: ElementTree.Element) -> None:
+    """Numbers the test cases that repeat a name. Two kinds of finding can share both their name and their cause."""
+    occurrences: Counter[str] = Counter()
+    for case in root.iter("testcase"):
+        name = case.attrib["name"]
+        occurrences[name] += 1
+        if occurrences[name] > 1:
+            case.set("name", f"{name} #{occurrences[name]}")
+
+
+def _add_counts(element: ElementTree.Element) -> None:
+    for attribute, tag in (("tests", "testcase"), ("failures", "failure"), ("errors", "error")):
+        count = len(element.findall(f".//{tag}"))
+        element.set(attribute, str(count))

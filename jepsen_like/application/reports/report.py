@@ -25,6 +25,7 @@ class Report:
     version: str
     facts: Mapping[str, str]
     command: str
+    seed: int | None = None
     files: Sequence[str] = ()
     was_interrupted: bool = False
 
@@ -49,8 +50,11 @@ class Report:
 
     def libraries(self, finding: Finding) -> Sequence[str]:
         """Returns the libraries whose settings a finding's advice shows."""
-        sections = (each for each in self.verdict.clients if finding.client in (None, each.client))
-        return list(dict.fromkeys(library for each in sections for library in each.libraries)) or _COMMON_LIBRARIES
+        sections = [section for section in self.verdict.clients if finding.client in (None, section.client)]
+        # A client without records, such as the admin client of Kafka Streams, does not tell how the application is configured.
+        working = [section for section in sections if section.totals] or sections
+        libraries = [library for section in working for library in section.advised_libraries]
+        return list(dict.fromkeys(libraries)) or _COMMON_LIBRARIES
 
     def fault_lines(self) -> list[tuple[str, str]]:
         """Returns each fault, and marks those that no affected client has worked through."""

@@ -25,6 +25,7 @@ from jepsen_like.application.capture_files import LiveCaptures, read_captures
 from jepsen_like.application.checks.evidence import moved_times
 from jepsen_like.application.inputs import MAX_RECORDS
 from jepsen_like.application.kinds import Severity
+from jepsen_like.application.libraries import frameworks_in_logs
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import End, FaultSpan, Observations, Process
 from jepsen_like.application.reports.ci_reports import report_json, report_junit
@@ -117,6 +118,7 @@ def run_application(application: Application, options: Options) -> tuple[Report,
         version=version_of(cluster),
         facts=run.facts(),
         command=options.command,
+        seed=options.seed,
         files=files,
         was_interrupted=run.was_interrupted,
     )
@@ -243,7 +245,9 @@ class _Run:
 
     def observations(self) -> Observations:
         del self._live  # The live observations would double the memory in use.
-        return self._completed(read_captures(self._scratch / "captures", self._listeners.instances, until_s=self._stopped_s))
+        seen = read_captures(self._scratch / "captures", self._listeners.instances, until_s=self._stopped_s)
+        seen.logged_frameworks = frameworks_in_logs(self.directory.glob("application*.log"))
+        return self._completed(seen)
 
     def facts(self) -> dict[str, str]:
         """Returns what the reports say about the run."""

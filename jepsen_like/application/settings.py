@@ -8,7 +8,7 @@ from pathlib import Path
 
 import attrs
 
-from jepsen_like.application.inputs import Input
+from jepsen_like.application.inputs.settings import Input
 
 
 class Guarantee(enum.Enum):

@@ -4,6 +4,11 @@ A value that only affects how fast a run polls, or how a report looks, stays bes
 instead: see `measuring.measurements`.
 """
 
+# The input
+
+INPUT_DRAIN_TIMEOUT_S = 30.0
+"""How long the run waits for outcomes at the end of the input. The cluster is healthy by then, and little input is outstanding."""
+
 # Progress after the faults
 
 SETTLE_S = 3.0

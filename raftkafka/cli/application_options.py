@@ -11,9 +11,9 @@ import click
 from click.core import ParameterSource
 
 from raftkafka.cli.config_file import load_config
+from raftkafka.cli.input_options import INPUT_NEEDS, INPUT_OPTIONS, INPUTS, check_input_options, input_of
 
 if TYPE_CHECKING:
-    from jepsen_like.application.inputs import Input
     from jepsen_like.application.settings import Application, Output
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -31,12 +31,11 @@ _FOR_BUILT_IN_CLIENTS = (
 )
 _FAULT_CHOICES = ("faults", "plan_file", "scenario", "fault_interval_s", "overlap")
 _OUTPUTS = ("output_topic", "output_command")
-_INPUT_DETAILS = ("input_template", "input_file", "input_rate", "input_poison", "input_duplicates")
-_GENERAL = ("setup", "verify", "fail_on", "allow", "instances", "crash", "topics", "catch_up", "seeds", "advertise", "port", "input_topic")
+_GENERAL = ("setup", "verify", "fail_on", "allow", "instances", "crash", "topics", "catch_up", "seeds", "advertise", "port")
 _NEEDS = {
     **dict.fromkeys(_GENERAL, ("application",)),
-    **dict.fromkeys((*_INPUT_DETAILS, *_OUTPUTS), ("input_topic",)),
-    **dict.fromkeys(("input_id", "input_key"), ("input_file",)),
+    **INPUT_NEEDS,
+    **dict.fromkeys(_OUTPUTS, INPUTS),
     **dict.fromkeys(("guarantee", "ordered"), _OUTPUTS),
 }
 """Each of these options needs one of the others."""
@@ -57,18 +56,7 @@ _OPTIONS = (
         callback=load_config,
         help="Read options from this TOML file. Its commands run in its directory.",
     ),
-    click.option("--input-topic", metavar="TOPIC", help="With --run: feed records to this topic."),
-    click.option(
-        "--input-template", metavar="TEXT", help="The value of each input, in which {id} becomes a unique number and {key} its key."
-    ),
-    click.option("--input-file", type=click.Path(path_type=Path), metavar="FILE", help="Feed the lines of this JSON Lines file."),
-    click.option("--input-id", default="id", metavar="FIELD", show_default=True, help="The field of a line that holds its unique id."),
-    click.option("--input-key", metavar="FIELD", help="The field of a line that holds its key. Default: its id."),
-    click.option(
-        "--input-rate", type=click.FloatRange(0.1, 2_000), help="Records per second. Default: 40, or what spreads a file over the run."
-    ),
-    click.option("--input-poison", metavar="TEXT", help="Also feed one record with this value, which the application must get past."),
-    click.option("--input-duplicates", is_flag=True, help="Feed every twentieth record twice."),
+    *INPUT_OPTIONS,
     click.option("--output-topic", metavar="TOPIC", help="Look for the id of each input in this topic."),
     click.option("--output-command", metavar="COMMAND", help="Look for the ids in what this command prints, one line for each record."),
     click.option(
@@ -83,7 +71,7 @@ _OPTIONS = (
     click.option(
         "--crash/--no-crash",
         default=None,
-        help="Whether the default faults kill, restart and pause the application. Default: with --instances or --input-topic.",
+        help="Whether the default faults kill, restart and pause the application. Default: with --instances or an input.",
     ),
     click.option("--topics", metavar="TOPIC", multiple=True, help="With --run: create this topic first. Repeat the option for more."),
     click.option("--setup", metavar="COMMAND", help="With --run: run this before the application, for example to empty its database."),
@@ -138,10 +126,11 @@ def check_application_options(context: click.Context) -> None:
             raise click.UsageError(f"{names[name]} needs a command, but it is empty.")
     for name in sorted(given.intersection(_FOR_BUILT_IN_CLIENTS)):
         raise click.UsageError(f"{names[name]} cannot be combined with --run, which starts no built-in clients or load.")
-    for one, other in (("input_template", "input_file"), _OUTPUTS):
+    check_input_options(context.params, given)
+    for one, other in (_OUTPUTS,):
         if one in given and other in given:
             raise click.UsageError(f"{names[one]} cannot be combined with {names[other]}. Choose one of them.")
-    for name in ("input_rate", "catch_up"):
+    for name in ("catch_up",):
         if name in given and math.isnan(context.params[name]):
             raise click.UsageError(f"{names[name]} needs a number.")
     if context.params["cluster"] or context.params["system"] != "raftkafka":
@@ -171,9 +160,9 @@ def application_of(context: click.Context) -> Application:
         allowed=[_allowance(each) for each in values["allow"]],
         has_own_faults=not given.isdisjoint(_FAULT_CHOICES),
         instances=values["instances"],
-        may_crash=not given.isdisjoint(("instances", "input_topic")) if values["crash"] is None else values["crash"],
+        may_crash=not given.isdisjoint(("instances", *INPUTS)) if values["crash"] is None else values["crash"],
         topics=values["topics"],
-        input=_input(values),
+        input=input_of(values),
         output=_output(values),
         catch_up_s=values["catch_up"],
         advertised_host=host,
@@ -207,32 +196,6 @@ def _allowance(text: str) -> tuple[str, str | None]:
     if name not in NAMES:
         raise click.UsageError(f"--allow: there is no finding {name[:200]!r}. {suggestion(name[:200], NAMES)}They are: {', '.join(NAMES)}.")
     return name, client_id if colon else None
-
-
-def _input(values: dict[str, Any]) -> Input | None:
-    from jepsen_like.application.inputs import DEFAULT_TEMPLATE, Input, InputRecord, InvalidInput, checked_template, read_input_file
-
-    if values["input_topic"] is None:
-        return None
-    path, template = values["input_file"], values["input_template"]
-    records: list[InputRecord] = []
-    try:
-        if path is None:
-            templates = [checked_template(DEFAULT_TEMPLATE if template is None else template)]
-        else:
-            templates, records = read_input_file(path, id_field=values["input_id"], key_field=values["input_key"])
-    except InvalidInput as error:
-        raise click.UsageError(f"{path or '--input-template'}: {error}") from None
-    if values["ordered"] and records and values["input_key"] is None:
-        raise click.UsageError("--ordered needs --input-key, because each line of the file would have a key of its own.")
-    return Input(
-        topic=values["input_topic"],
-        templates=templates,
-        records=records,
-        records_per_s=values["input_rate"],
-        poison=values["input_poison"],
-        has_duplicates=values["input_duplicates"],
-    )
 
 
 def _output(values: dict[str, Any]) -> Output | None:

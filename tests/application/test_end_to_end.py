@@ -8,7 +8,7 @@ import pytest
 
 from jepsen_like.application.analysis import Criteria, Ending, Result, Verdict
 from jepsen_like.application.checks.end_to_end import Pipeline
-from jepsen_like.application.inputs import Input
+from jepsen_like.application.inputs.settings import Input
 from jepsen_like.application.observations import Client, Partition, Process
 from jepsen_like.application.settings import Guarantee, Output
 from tests.application.build import INVOICES, Run

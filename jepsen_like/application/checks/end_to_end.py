@@ -13,7 +13,8 @@ import attrs
 from jepsen_like.application import kinds
 from jepsen_like.application.checks.timelines import AFTERWARDS_S, Histories, History, Stored
 from jepsen_like.application.findings import Incident, counted, fault_during
-from jepsen_like.application.inputs import IdFinder, Input
+from jepsen_like.application.inputs.ids import IdFinder
+from jepsen_like.application.inputs.settings import Input
 from jepsen_like.application.kinds import Kind
 from jepsen_like.application.logs import Logs, Outcome
 from jepsen_like.application.observations import FaultSpan, Observations, Partition, Send, grouped

@@ -7,7 +7,9 @@ from collections.abc import Callable, Collection, Mapping
 from pathlib import Path
 
 from jepsen_like.application.checks.end_to_end import Pipeline, ids_in
-from jepsen_like.application.inputs import IdFinder, Input
+from jepsen_like.application.inputs.ids import IdFinder
+from jepsen_like.application.inputs.ledger import Ledger
+from jepsen_like.application.inputs.settings import Input
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import Observations, Send
 from jepsen_like.application.running.process import Command
@@ -19,13 +21,17 @@ MAX_OUTPUT_BYTES = 256 << 20
 
 
 class OutputReader:
-    """`keys` grows while the input is fed. `start` starts the output command, whose standard output goes to a file."""
+    """`ledger` grows while the input is fed. `start` starts the output command, whose standard output goes to a file."""
 
-    def __init__(self, source: Input, output: Output, keys: Mapping[str, str], start: Callable[[str, Path], Command], file: Path) -> None:
-        self._source, self._output, self._keys, self._start, self._file = source, output, keys, start, file
+    def __init__(self, source: Input, output: Output, ledger: Ledger, start: Callable[[str, Path], Command], file: Path) -> None:
+        self._source, self._output, self._ledger, self._start, self._file = source, output, ledger, start, file
         self._lines: list[list[str]] = []
         self._due_s = 0.0
         self._ids: dict[Send, list[str]] = {}
+
+    @property
+    def _keys(self) -> Mapping[str, str]:
+        return {fed.id: fed.key or "" for fed in self._ledger.all()}
 
     def refresh(self) -> None:
         """Runs the command if that is due. It may fail at first, for example until the application has created a table."""

@@ -43,19 +43,23 @@ class Command:
         *,
         variables: Mapping[str, str],
         log: Path,
-        stdout: Path | None = None,
+        stdin: int | None = None,
+        stdout: Path | int | None = None,
         directory: Path | None = None,
         watch: Callable[[int], None] = lambda pid: None,
     ) -> None:
         self.started_s = time.time()
-        self._log = log
+        self.log = log
         self._watch = watch
-        with log.open("ab") as output, stdout.open("wb") if stdout else contextlib.nullcontext(output) as standard_output:
+        with (
+            log.open("ab") as output,
+            stdout.open("wb") if isinstance(stdout, Path) else contextlib.nullcontext(stdout or output) as standard_output,
+        ):
             self._log_start = output.tell()
             self._shell = subprocess.Popen(
                 _KEEP_EXIT_CODE + command,
                 shell=True,
-                stdin=subprocess.DEVNULL,
+                stdin=subprocess.DEVNULL if stdin is None else stdin,
                 stdout=standard_output,
                 stderr=output,
                 cwd=directory,
@@ -111,8 +115,8 @@ class Command:
 
     def last_output(self) -> str:
         """Returns the last line of the output that is not empty."""
-        with self._log.open("rb") as log:
-            log.seek(max(self._log_start, self._log.stat().st_size - _TAIL_BYTES))
+        with self.log.open("rb") as log:
+            log.seek(max(self._log_start, self.log.stat().st_size - _TAIL_BYTES))
             lines = log.read(_TAIL_BYTES).decode(errors="replace").strip().splitlines()
         return lines[-1].strip()[:_LINE_LENGTH] if lines else ""
 

@@ -23,7 +23,8 @@ from jepsen_like.application import kinds
 from jepsen_like.application.analysis import Criteria, Ending, analyze
 from jepsen_like.application.capture_files import LiveCaptures, read_captures
 from jepsen_like.application.checks.evidence import moved_times
-from jepsen_like.application.inputs import MAX_RECORDS
+from jepsen_like.application.inputs.feeder import Feeder
+from jepsen_like.application.inputs.settings import MAX_RECORDS
 from jepsen_like.application.kinds import Severity
 from jepsen_like.application.libraries import frameworks_in_logs
 from jepsen_like.application.logs import Logs
@@ -35,7 +36,6 @@ from jepsen_like.application.reports.text_report import report_text
 from jepsen_like.application.running import plan as default_plan
 from jepsen_like.application.running import readiness
 from jepsen_like.application.running.fault_schedule import FaultSchedule
-from jepsen_like.application.running.feeder import Feeder
 from jepsen_like.application.running.instance_faults import InstanceFaults
 from jepsen_like.application.running.instances import Instances
 from jepsen_like.application.running.listeners import Listeners, add_listeners
@@ -195,9 +195,11 @@ class _Run:
         self._output: OutputReader | None = None
         if application.input is not None:
             expected_s = options.time_s + (INSTANCE_FAULTS_S if application.may_crash and not application.has_own_faults else 0)
-            self._feeder = Feeder(application.input, cluster.bootstrap, expected_s=expected_s)
+            self._feeder = Feeder(application.input, bootstrap=cluster.bootstrap, start_command=self._start_input_command)
+            early = int(len(application.input.records) * 0.9) or None
+            self._feeder.set_pace(application.input.records_per_s or (early / expected_s if early else 40.0), limit=early)
             if output is not None:
-                self._output = OutputReader(application.input, output, self._feeder.keys, self._start_output_command, scratch / "output")
+                self._output = OutputReader(application.input, output, self._feeder.ledger, self._start_output_command, scratch / "output")
         self._is_verified = False
         self._faults: list[FaultSpan] = []
         self._skipped: list[str] = []
@@ -282,6 +284,12 @@ class _Run:
             self._application.command, log_name, bootstrap=self._listeners.bootstrap[number], RAFTKAFKA_INSTANCE=str(number)
         )
 
+    def _start_input_command(self, text: str, stdin: int, stdout: int) -> Command:
+        variables = {BOOTSTRAP_VARIABLE: self._cluster.bootstrap, "RAFTKAFKA_SCRATCH": str(self._scratch / "application")}
+        log = self.directory / "input.log"
+        directory = self._application.directory
+        return Command(text, variables=variables, log=log, stdin=stdin, stdout=stdout, directory=directory, watch=self._reaper.watch)
+
     def _start_output_command(self, text: str, stdout: Path) -> Command:
         return self._command(text, "output.log", bootstrap=self._cluster.bootstrap, stdout=stdout)
 
@@ -365,7 +373,7 @@ class _Run:
         application = self._application
         self._instances.restarts_failures = application.may_crash or any(name == kinds.CRASHED.name for name, _ in application.allowed)
         if self._feeder is not None:
-            self._feeder.feed_poison()
+            self._feeder.begin_bad_input()
         schedule = FaultSchedule(self._cluster, InstanceFaults(self._instances, self._live).actions, self._line, start_s=self._start_s)
         try:
             if plan is None:
@@ -451,7 +459,7 @@ class _Run:
     # --- the user's checks
 
     def _check_results(self) -> None:
-        if self._output is not None and self._feeder is not None and self._feeder.keys:
+        if self._output is not None and self._feeder is not None and self._feeder.ledger.all():
             pipeline, failure = self._output.final()
             self.ending = attrs.evolve(self.ending, pipeline=pipeline)
             self._doubt(*filter(None, [failure]))

@@ -1,0 +1,118 @@
+"""The options of `raftkafka chaos` that describe the input of a user's application."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+if TYPE_CHECKING:
+    from jepsen_like.application.inputs.settings import Header, Input
+
+INPUTS = ("input_topic", "input_command")
+"""A run has an input if it has one of these options."""
+_FOR_OWN_RECORDS = ("input_template", "input_file", "input_key", "input_header")
+"""The options that describe records which the run produces itself."""
+INPUT_NEEDS = {
+    **dict.fromkeys(INPUTS, ("application",)),
+    **dict.fromkeys((*_FOR_OWN_RECORDS, "input_poison"), ("input_topic",)),
+    **dict.fromkeys(("input_rate", "input_duplicates"), INPUTS),
+    "input_id": ("input_file",),
+}
+"""Each of these options needs one of the others."""
+
+INPUT_OPTIONS = (
+    click.option("--input-topic", metavar="TOPIC", help="With --run: feed records to this topic."),
+    click.option(
+        "--input-template",
+        metavar="TEXT",
+        help="The value of each input, in which {id} becomes a unique number and {key} one of twelve keys. "
+        "It may also contain {uuid}, {now}, {now_ms} and {now_s}.",
+    ),
+    click.option("--input-file", type=click.Path(path_type=Path), metavar="FILE", help="Feed the lines of this JSON Lines file."),
+    click.option("--input-id", default="id", metavar="FIELD", show_default=True, help="The field of a line that holds its unique id."),
+    click.option(
+        "--input-key",
+        metavar="TEXT",
+        help="The template of each input's key. Default: {key}. With a file of records, the field that holds the key. Default: the id.",
+    ),
+    click.option("--input-header", metavar="NAME=TEMPLATE", multiple=True, help="A header of each input. Repeat the option for more."),
+    click.option(
+        "--input-command",
+        metavar="COMMAND",
+        help="With --run: let this command send the input. It reads one id from each line of its standard input, "
+        "and prints each id that was accepted.",
+    ),
+    click.option("--input-rate", type=click.FloatRange(0.1, 2_000), help="Inputs per second. By default, the run chooses the rate."),
+    click.option("--input-poison", metavar="TEXT", help="Also feed one record with this value, which the application must get past."),
+    click.option("--input-duplicates", is_flag=True, help="Feed every twentieth input twice."),
+)
+
+
+def check_input_options(values: Mapping[str, Any], given: Collection[str]) -> None:
+    """Raises a usage error for input options that contradict each other, or that have no usable value."""
+    if "input_command" in given:
+        if not values["input_command"].strip():
+            raise click.UsageError("--input-command needs a command, but it is empty.")
+        for name in _FOR_OWN_RECORDS:
+            if name in given:
+                raise click.UsageError(f"--{name.replace('_', '-')} cannot be combined with --input-command, which makes the input itself.")
+    if "input_template" in given and "input_file" in given:
+        raise click.UsageError("--input-template cannot be combined with --input-file. Choose one of them.")
+    if "input_rate" in given and math.isnan(values["input_rate"]):
+        raise click.UsageError("--input-rate needs a number.")
+
+
+def input_of(values: Mapping[str, Any]) -> Input | None:
+    """Returns the input that the options describe, and reads its file. Raises a usage error."""
+    from jepsen_like.application.inputs.files import with_input_file
+    from jepsen_like.application.inputs.settings import DEFAULT_KEY_TEMPLATE, DEFAULT_VALUE_TEMPLATE, Input, InvalidInput
+    from jepsen_like.application.inputs.templates import TemplateChecker
+
+    if all(values[name] is None for name in INPUTS):
+        return None
+    template = DEFAULT_VALUE_TEMPLATE if values["input_template"] is None else values["input_template"]
+    source = Input(
+        topic=values["input_topic"],
+        command=values["input_command"],
+        templates=[template],
+        key_template=DEFAULT_KEY_TEMPLATE if values["input_key"] is None else values["input_key"],
+        header_templates=[_header(text) for text in values["input_header"]],
+        records_per_s=values["input_rate"],
+        has_duplicates=values["input_duplicates"],
+        poison=values["input_poison"],
+    )
+    path = values["input_file"]
+    try:
+        if path is None:
+            TemplateChecker(source).check(template)
+        else:
+            source = with_input_file(source, path, id_field=values["input_id"], key_field=values["input_key"])
+    except InvalidInput as error:
+        raise click.UsageError(f"{path or '--input-template'}: {error}") from None
+    if values["ordered"]:
+        _check_shared_keys(source, has_key_option=values["input_key"] is not None)
+    return source
+
+
+def _header(text: str) -> Header:
+    from jepsen_like.application.inputs.settings import Header
+
+    name, equals, template = text.partition("=")
+    if not (equals and name and name.isprintable()):
+        raise click.UsageError(f"--input-header needs NAME=TEMPLATE, such as 'id={{uuid}}', but it is {text[:80]!r}.")
+    return Header(name, template)
+
+
+def _check_shared_keys(source: Input, *, has_key_option: bool) -> None:
+    """Raises a usage error if no two inputs would have the same key, because the check of their order could then never fail."""
+    from jepsen_like.application.inputs.templates import ID, UUID
+
+    if source.records:
+        if not has_key_option:
+            raise click.UsageError("--ordered needs --input-key, because each line of the file would have a key of its own.")
+    elif not source.key_template or ID in source.key_template or UUID in source.key_template:
+        raise click.UsageError(f"--ordered needs inputs that share a key, but --input-key is {source.key_template[:80]!r}. Use {{key}}.")

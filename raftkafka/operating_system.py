@@ -34,6 +34,7 @@ _MAX_OPEN_FILES = 1 << 20
 _MACOS_OPEN_MAX = 10_240
 _MACOS_TCP_RXT_CONNDROPTIME = 0x80
 _SYSCTL_TIMEOUT_S = 2.0
+_PR_SET_CHILD_SUBREAPER = 36
 
 
 def is_linux() -> bool:
@@ -275,6 +276,14 @@ def disk_io_bytes() -> tuple[int, int] | None:
         return int(counts["read_bytes"]), int(counts["write_bytes"])
     except (OSError, KeyError, ValueError):
         return None
+
+
+def adopt_orphans() -> None:
+    """Makes this process the parent of each descendant that loses its own parent. Only Linux can do that: see prctl(2)."""
+    if is_linux():
+        import ctypes
+
+        ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, *map(ctypes.c_ulong, (1, 0, 0, 0)))
 
 
 def can_fork_brokers() -> bool:

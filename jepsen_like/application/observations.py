@@ -261,6 +261,8 @@ class Process:
     """None if SIGKILL ended it."""
     last_output: str = ""
     pauses: list[tuple[float, float]] = attrs.field(factory=list)
+    may_fail: bool = False
+    """Whether it exited at a time when that is acceptable, such as a long outage."""
 
 
 @attrs.frozen(kw_only=True)

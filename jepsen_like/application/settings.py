@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import attrs
 
 from jepsen_like.application.inputs.settings import Input
+from jepsen_like.application.processes.control import Controls
 
 
 class Guarantee(enum.Enum):
@@ -39,7 +40,11 @@ class Application:
     command: str
     directory: Path | None = None
     """The working directory of all commands. By default, it is the current one."""
+    variables: Mapping[str, str] = attrs.field(factory=dict)
+    """The environment variables of all commands, whose values may have placeholders."""
+    controls: Controls = attrs.field(factory=Controls)
     setup: str | None = None
+    teardown: str | None = None
     verify: str | None = None
     fails_on_warnings: bool = False
     allowed: Sequence[tuple[str, str | None]] = ()

@@ -9,6 +9,21 @@ instead: see `measuring.measurements`.
 INPUT_DRAIN_TIMEOUT_S = 30.0
 """How long the run waits for outcomes at the end of the input. The cluster is healthy by then, and little input is outstanding."""
 
+# The application's processes and the user's commands
+
+GRACE_S = 10.0
+"""How long a process gets between SIGTERM and SIGKILL. It is the default of `docker stop`."""
+FENCED_S = 15.0
+"""A zombie learns within this time that it was fenced. Exiting is then correct."""
+BEFORE_EXIT_S = 5.0
+"""A fault or an error response this shortly before the exit of a process is taken as its cause."""
+MAX_RESTARTS = 4
+"""How often an instance that fails by itself is restarted. More failures mean that it cannot get past something."""
+CONTROL_TIMEOUT_S = 120.0
+"""The limit for a command that kills, stops, pauses or resumes an instance. A stop command may wait for the shutdown."""
+SETUP_TIMEOUT_S = 300.0
+"""The limit for `--setup` and for `--teardown`, which may have to build the application or pull an image."""
+
 # Progress after the faults
 
 SETTLE_S = 3.0

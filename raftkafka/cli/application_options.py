@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 from click.core import ParameterSource
 
+from raftkafka.cli import instance_options
 from raftkafka.cli.config_file import load_config
 from raftkafka.cli.input_options import INPUT_NEEDS, INPUT_OPTIONS, INPUTS, check_input_options, input_of
 
@@ -18,7 +19,6 @@ if TYPE_CHECKING:
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-MAX_INSTANCES = 4
 _FOR_BUILT_IN_CLIENTS = (
     "workers",
     "transactional_workers",
@@ -31,8 +31,10 @@ _FOR_BUILT_IN_CLIENTS = (
 )
 _FAULT_CHOICES = ("faults", "plan_file", "scenario", "fault_interval_s", "overlap")
 _OUTPUTS = ("output_topic", "output_command")
-_GENERAL = ("setup", "verify", "fail_on", "allow", "instances", "crash", "topics", "catch_up", "seeds", "advertise", "port")
+_GENERAL = ("verify", "fail_on", "allow", "topics", "catch_up", "seeds", "advertise", "port")
+_CRASH_BY_DEFAULT = ("instances", "container", "kill_command", *INPUTS)
 _NEEDS = {
+    **instance_options.NEEDS,
     **dict.fromkeys(_GENERAL, ("application",)),
     **INPUT_NEEDS,
     **dict.fromkeys(_OUTPUTS, INPUTS),
@@ -67,14 +69,8 @@ _OPTIONS = (
         help="How often each input must be in the output.",
     ),
     click.option("--ordered", is_flag=True, help="The output must keep the order of each key's inputs."),
-    click.option("--instances", type=click.IntRange(1, MAX_INSTANCES), default=1, help="With --run: start the command this many times."),
-    click.option(
-        "--crash/--no-crash",
-        default=None,
-        help="Whether the default faults kill, restart and pause the application. Default: with --instances or an input.",
-    ),
+    *instance_options.OPTIONS,
     click.option("--topics", metavar="TOPIC", multiple=True, help="With --run: create this topic first. Repeat the option for more."),
-    click.option("--setup", metavar="COMMAND", help="With --run: run this before the application, for example to empty its database."),
     click.option("--verify", metavar="COMMAND", help="With --run: run this check on the healed cluster. It must exit with 0."),
     click.option("--fail-on", type=click.Choice(["error", "warning"]), default="error", help="With --run: the findings that fail the run."),
     click.option(
@@ -121,7 +117,7 @@ def check_application_options(context: click.Context) -> None:
             raise click.UsageError(f"{names[name]} needs {' or '.join(names[each] for each in needed)}.")
     if "application" not in given:
         return
-    for name in ("application", "setup", "verify", "output_command"):
+    for name in ("application", "verify", "output_command", *instance_options.COMMANDS):
         if name in given and not context.params[name].strip():
             raise click.UsageError(f"{names[name]} needs a command, but it is empty.")
     for name in sorted(given.intersection(_FOR_BUILT_IN_CLIENTS)):
@@ -154,13 +150,16 @@ def application_of(context: click.Context) -> Application:
     return Application(
         command=values["application"],
         directory=values["config"] and values["config"].absolute().parent,
+        variables=instance_options.variables_of(values),
+        controls=instance_options.controls_of(values),
         setup=values["setup"],
+        teardown=values["teardown"],
         verify=values["verify"],
         fails_on_warnings=values["fail_on"] == "warning",
         allowed=[_allowance(each) for each in values["allow"]],
         has_own_faults=not given.isdisjoint(_FAULT_CHOICES),
         instances=values["instances"],
-        may_crash=not given.isdisjoint(("instances", *INPUTS)) if values["crash"] is None else values["crash"],
+        may_crash=not given.isdisjoint(_CRASH_BY_DEFAULT) if values["crash"] is None else values["crash"],
         topics=values["topics"],
         input=input_of(values),
         output=_output(values),

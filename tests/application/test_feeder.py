@@ -15,7 +15,7 @@ from jepsen_like.application.inputs.command_source import MAX_UNREAD_IDS
 from jepsen_like.application.inputs.feeder import Feeder
 from jepsen_like.application.inputs.pace import BURST_S, Pace
 from jepsen_like.application.inputs.settings import Header, Input, InputRecord
-from jepsen_like.application.running.process import Command
+from jepsen_like.application.processes.command import Command
 from raftkafka.cluster.waiting import wait_until
 from tests.cluster.real_cluster import RealCluster
 

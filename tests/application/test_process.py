@@ -9,7 +9,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from jepsen_like.application.running.process import Command
+from jepsen_like.application.processes.command import Command
 from raftkafka.cluster.waiting import wait_until
 
 pytestmark = pytest.mark.slow

@@ -8,14 +8,10 @@ from collections.abc import Iterator
 from jepsen_like.application import kinds
 from jepsen_like.application.findings import Incident, fault_during
 from jepsen_like.application.observations import NORMAL_CODES, End, Observations, Process, Request, error_name
+from jepsen_like.application.thresholds import BEFORE_EXIT_S, FENCED_S, GRACE_S
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 
-GRACE_S = 10.0
-"""How long a process gets between SIGTERM and SIGKILL."""
-FENCED_S = 15.0
-"""A zombie learns within this time that it was fenced. Exiting is then correct."""
-_BEFORE_CRASH_S = 5.0
 _FENCING_CODES = (
     ErrorCode.UNKNOWN_MEMBER_ID,
     ErrorCode.FENCED_MEMBER_EPOCH,
@@ -23,40 +19,25 @@ _FENCING_CODES = (
     ErrorCode.PRODUCER_FENCED,
     ErrorCode.INVALID_PRODUCER_EPOCH,
 )
-_GRACEFUL_CODES = (0, -signal.SIGTERM, 128 + signal.SIGTERM)
+_SIGNAL_BASE = 128
+"""A shell, the JVM and a container engine report a signal as this number plus that of the signal."""
+_COMPOSE_CANCELLED = 130
+"""Docker Compose exits with this code after SIGTERM, even if every container has shut down gracefully."""
+_GRACEFUL_CODES = (0, -signal.SIGTERM, _SIGNAL_BASE + signal.SIGTERM, _COMPOSE_CANCELLED)
+_KILLED_BY_ENGINE = _SIGNAL_BASE + signal.SIGKILL
+"""The exit code of a container that `docker stop` had to kill."""
 
 
 def check_processes(seen: Observations) -> Iterator[Incident]:
     """Finds crashes, exits for good, and shutdowns that failed or did not happen."""
     for process in seen.processes:
-        name = f"instance {process.instance}" if any(each.instance > 1 for each in seen.processes) else "it"
-        at_s, code = process.until_s, process.exit_code
-        output = f" Its last output was: {process.last_output}" if process.last_output else ""
-        fault = fault_during(seen.faults, at_s, at_s)
-        if process.end is End.EXITED and is_fenced_zombie(seen, process):
-            continue
-        if process.end is End.EXITED and code:
-            yield Incident(
-                kind=kinds.CRASHED if seen.requests else kinds.NEVER_CONNECTED,
-                client=None,
-                fault=fault or fault_during(seen.faults, at_s - _BEFORE_CRASH_S, at_s),
-                example=f"At {seen.when(at_s)}, {name} {_exit_text(code)}.{_last_error(seen, process)}{output}",
-            )
-            own = [each for each in seen.processes if each.instance == process.instance]
-            if process is own[-1] and any(each.end is End.EXITED for each in own[:-1]):
-                example = f"At {seen.when(at_s)}, {name} had failed {sum(each.end is End.EXITED for each in own)} times, and the run ended."
-                yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, example=example)
-        elif process.end is End.EXITED and fault is not None and seen.inputs:
-            example = f"At {seen.when(at_s)}, {name} exited with code 0 although its input continued.{_last_error(seen, process)}{output}"
-            yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, example=example)
-        elif process.end is End.STOPPED and code not in _GRACEFUL_CODES:
-            how = f"was killed {GRACE_S:.0f} s later." if code is None else f"{_exit_text(code)}.{output}"
-            yield Incident(
-                kind=kinds.IGNORED_SIGTERM if code is None else kinds.FAILED_SHUTDOWN,
-                client=None,
-                fault=fault if fault is not None and fault.instance else None,
-                example=f"At {seen.when(at_s)}, {name} got SIGTERM, and {how}",
-            )
+        if process.end is End.STOPPED:
+            yield from _check_shutdown(seen, process)
+        elif process.end is End.EXITED and not is_fenced_zombie(seen, process):
+            if not process.exit_code:
+                yield from _check_successful_exit(seen, process)
+            elif not process.may_fail:
+                yield from _check_crash(seen, process, process.exit_code)
 
 
 def has_just_resumed(process: Process) -> bool:
@@ -65,24 +46,92 @@ def has_just_resumed(process: Process) -> bool:
 
 
 def is_fenced_zombie(seen: Observations, process: Process) -> bool:
-    """Whether the pause explains an exit. Once the next fault has begun, only an error that fences the process shows that."""
+    """Whether a pause explains the exit of a process. Once the next fault has begun, only an error that fences the process shows that."""
     if not has_just_resumed(process):
         return False
-    failed = _last_failed(seen, process)
-    is_disturbed = any(process.pauses[-1][1] < each.at_s < process.until_s for each in seen.faults)
-    return not is_disturbed or (failed is not None and failed.error in _FENCING_CODES)
+    _, resumed_s = process.pauses[-1]
+    has_next_fault_begun = any(resumed_s < fault.at_s < process.until_s for fault in seen.faults)
+    if not has_next_fault_begun:
+        return True
+    failed = _last_failed_request(seen, process)
+    return failed is not None and failed.error in _FENCING_CODES
 
 
-def _exit_text(code: int) -> str:
-    return f"exited with code {code}" if code > 0 else f"was killed by signal {-code}"
+def _check_crash(seen: Observations, process: Process, exit_code: int) -> Iterator[Incident]:
+    """Reports a process that has failed, and also that the application gave up if this was the last of several failures."""
+    fault = fault_during(seen.faults, process.until_s, process.until_s)
+    yield Incident(
+        kind=kinds.CRASHED if seen.requests else kinds.NEVER_CONNECTED,
+        client=None,
+        fault=fault or fault_during(seen.faults, process.until_s - BEFORE_EXIT_S, process.until_s),
+        example=f"{_subject(seen, process)} {_exit_text(exit_code)}.{_last_error_text(seen, process)}{_output_text(process)}",
+    )
+    starts = [other for other in seen.processes if other.instance == process.instance]
+    failure_count = sum(start.end is End.EXITED and not start.may_fail for start in starts)
+    if process is starts[-1] and failure_count > 1:
+        example = f"{_subject(seen, process)} had failed {failure_count} times, and the run ended."
+        yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, example=example)
 
 
-def _last_failed(seen: Observations, process: Process) -> Request | None:
-    recent = (each for each in reversed(seen.requests) if process.until_s - _BEFORE_CRASH_S < each.at_s <= process.until_s)
-    return next((each for each in recent if each.error not in NORMAL_CODES and each.connection.instance == process.instance), None)
+def _check_successful_exit(seen: Observations, process: Process) -> Iterator[Incident]:
+    """Reports a process that exited with code 0 during a fault while the run was feeding it. A supervisor may not restart it."""
+    fault = fault_during(seen.faults, process.until_s, process.until_s)
+    if fault is None or not seen.inputs:
+        return
+    example = f"{_subject(seen, process)} exited with code 0 although its input continued."
+    example += _last_error_text(seen, process) + _output_text(process)
+    yield Incident(kind=kinds.GAVE_UP, client=None, fault=fault, example=example)
 
 
-def _last_error(seen: Observations, process: Process) -> str:
-    if (last := _last_failed(seen, process)) is None:
+def _check_shutdown(seen: Observations, process: Process) -> Iterator[Incident]:
+    """Reports a process that failed after SIGTERM, or had to be killed."""
+    if process.exit_code in _GRACEFUL_CODES:
+        return
+    if process.exit_code is None:
+        kind = kinds.IGNORED_SIGTERM
+        outcome = f"was killed {GRACE_S:.0f} s later."
+    elif process.exit_code == _KILLED_BY_ENGINE:
+        kind = kinds.IGNORED_SIGTERM
+        outcome = f"had to be killed (exit code {_KILLED_BY_ENGINE})."
+    else:
+        kind = kinds.FAILED_SHUTDOWN
+        outcome = f"{_exit_text(process.exit_code)}.{_output_text(process)}"
+    fault = fault_during(seen.faults, process.until_s, process.until_s)
+    is_fault_of_instance = fault is not None and fault.instance is not None
+    yield Incident(
+        kind=kind,
+        client=None,
+        fault=fault if is_fault_of_instance else None,
+        example=f"{_subject(seen, process)} got SIGTERM, and {outcome}",
+    )
+
+
+def _last_failed_request(seen: Observations, process: Process) -> Request | None:
+    """Returns the last request of a process that got an error shortly before the process ended."""
+    for request in reversed(seen.requests):
+        is_recent = process.until_s - BEFORE_EXIT_S < request.at_s <= process.until_s
+        if is_recent and request.connection.instance == process.instance and request.error not in NORMAL_CODES:
+            return request
+    return None
+
+
+def _subject(seen: Observations, process: Process) -> str:
+    """Returns the beginning of a sentence about the end of a process."""
+    has_several_instances = any(other.instance > 1 for other in seen.processes)
+    name = f"instance {process.instance}" if has_several_instances else "it"
+    return f"At {seen.when(process.until_s)}, {name}"
+
+
+def _exit_text(exit_code: int) -> str:
+    return f"exited with code {exit_code}" if exit_code > 0 else f"was killed by signal {-exit_code}"
+
+
+def _output_text(process: Process) -> str:
+    return f" Its last output was: {process.last_output}" if process.last_output else ""
+
+
+def _last_error_text(seen: Observations, process: Process) -> str:
+    failed = _last_failed_request(seen, process)
+    if failed is None:
         return ""
-    return f" The last error response was {error_name(last.error)} to a {ApiKey(last.api_key).name} request of {last.client}."
+    return f" The last error response was {error_name(failed.error)} to a {ApiKey(failed.api_key).name} request of {failed.client}."

@@ -17,7 +17,7 @@ from jepsen_like.application.inputs.ledger import Ledger
 from jepsen_like.application.inputs.settings import InputRecord
 from jepsen_like.application.inputs.source import FeedError
 from jepsen_like.application.inputs.templates import ID_LENGTH
-from jepsen_like.application.running.process import Command
+from jepsen_like.application.processes.command import Command
 
 StartCommand = Callable[[str, int, int], Command]
 """Starts a shell command with the given file descriptors as its standard input and its standard output."""

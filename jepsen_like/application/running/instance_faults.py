@@ -25,7 +25,7 @@ import attrs
 
 from jepsen_like.application.capture_files import LiveCaptures
 from jepsen_like.application.observations import Observations, Process, Request
-from jepsen_like.application.running.instances import Instance, Instances
+from jepsen_like.application.processes.instances import Instance, Instances
 from jepsen_like.application.running.listeners import listener_of
 from jepsen_like.application.running.sessions import expire, sessions_of
 from jepsen_like.application.running.takeover import Takeover

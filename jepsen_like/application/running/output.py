@@ -12,7 +12,7 @@ from jepsen_like.application.inputs.ledger import Ledger
 from jepsen_like.application.inputs.settings import Input
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import Observations, Send
-from jepsen_like.application.running.process import Command
+from jepsen_like.application.processes.command import Command
 from jepsen_like.application.settings import Output
 
 COMMAND_INTERVAL_S = 1.5

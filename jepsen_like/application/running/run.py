@@ -29,6 +29,10 @@ from jepsen_like.application.kinds import Severity
 from jepsen_like.application.libraries import frameworks_in_logs
 from jepsen_like.application.logs import Logs
 from jepsen_like.application.observations import End, FaultSpan, Observations, Process
+from jepsen_like.application.processes.command import Command
+from jepsen_like.application.processes.environment import BOOTSTRAP_VARIABLE
+from jepsen_like.application.processes.instances import Instances
+from jepsen_like.application.processes.launcher import Launcher
 from jepsen_like.application.reports.ci_reports import report_json, report_junit
 from jepsen_like.application.reports.html_report import report_page
 from jepsen_like.application.reports.report import Report
@@ -37,10 +41,8 @@ from jepsen_like.application.running import plan as default_plan
 from jepsen_like.application.running import readiness
 from jepsen_like.application.running.fault_schedule import FaultSchedule
 from jepsen_like.application.running.instance_faults import InstanceFaults
-from jepsen_like.application.running.instances import Instances
 from jepsen_like.application.running.listeners import Listeners, add_listeners
 from jepsen_like.application.running.output import OutputReader
-from jepsen_like.application.running.process import BOOTSTRAP_VARIABLE, Command
 from jepsen_like.application.running.sessions import expire, sessions_of, transactional_ids_of
 from jepsen_like.application.settings import Application
 from jepsen_like.application.thresholds import SETTLE_S
@@ -100,6 +102,8 @@ def run_application(application: Application, options: Options) -> tuple[Report,
         try:
             run.execute(plan if application.has_own_faults else None)
         finally:
+            if (failure := run.launcher.tear_down()) is not None:
+                line.say(f"Warning: the --teardown command {printable(failure)}")
             cluster.close()
             keep_logs(cluster, run.directory, {})
         line.say("Analyzing what the brokers observed.\n")
@@ -132,8 +136,7 @@ def _make_cluster(application: Application, options: Options, scratch: Path) -> 
     """An application's topics are created on first use, and survive the loss of one node."""
     if CAPTURE_DIR_KEY in options.settings:
         raise InvalidOptions(f"--run sets {CAPTURE_DIR_KEY} itself.")
-    for name in ("captures", "application"):
-        (scratch / name).mkdir()
+    (scratch / "captures").mkdir()
     settings = {
         **({} if options.like_kafka else {"broker.session.timeout.ms": str(default_plan.SESSION_TIMEOUT_MS)}),
         "num.partitions": "3",
@@ -185,12 +188,19 @@ class _Run:
         self._options = options
         self._cluster = cluster
         self._listeners = listeners
-        self._reaper = reaper
         self._scratch = scratch
         self._line = line
         output = application.output
         self._live = LiveCaptures(scratch / "captures", listeners.instances, kept_topic=output.topic if output else None)
-        self._instances = Instances(self._launch, self._release)
+        self.launcher = Launcher(
+            application,
+            own_bootstrap=cluster.bootstrap,
+            bootstrap=listeners.bootstrap,
+            scratch=scratch,
+            logs=self.directory,
+            watch=reaper.watch,
+        )
+        self._instances = Instances(self.launcher, self._release)
         self._feeder: Feeder | None = None
         self._output: OutputReader | None = None
         if application.input is not None:
@@ -215,10 +225,8 @@ class _Run:
             )
         start_nodes(self._cluster, self.directory)
         self._create_topics()
-        if self._application.setup is not None:
-            command = self._command(self._application.setup, "setup.log", bootstrap=self._cluster.bootstrap)
-            if (failure := command.complete(COMMAND_TIMEOUT_S)) is not None:
-                raise ChaosError(f"the --setup command {failure}")
+        if (failure := self.launcher.set_up()) is not None:
+            raise ChaosError(f"the --setup command {failure}")
         if self._output is not None and (stale := self._output.stale_id()) is not None:
             raise ChaosError(f"the output command already prints the id {stale}, which could hide a loss. Delete old results with --setup.")
         self._start_s = time.time()
@@ -273,25 +281,11 @@ class _Run:
 
     # --- processes
 
-    def _command(self, text: str, log_name: str, *, bootstrap: str, stdout: Path | None = None, **variables: str) -> Command:
-        variables |= {BOOTSTRAP_VARIABLE: bootstrap, "RAFTKAFKA_SCRATCH": str(self._scratch / "application")}
-        log = self.directory / log_name
-        return Command(text, variables=variables, log=log, stdout=stdout, directory=self._application.directory, watch=self._reaper.watch)
-
-    def _launch(self, number: int) -> Command:
-        log_name = "application.log" if number == 1 else f"application-{number}.log"
-        return self._command(
-            self._application.command, log_name, bootstrap=self._listeners.bootstrap[number], RAFTKAFKA_INSTANCE=str(number)
-        )
-
     def _start_input_command(self, text: str, stdin: int, stdout: int) -> Command:
-        variables = {BOOTSTRAP_VARIABLE: self._cluster.bootstrap, "RAFTKAFKA_SCRATCH": str(self._scratch / "application")}
-        log = self.directory / "input.log"
-        directory = self._application.directory
-        return Command(text, variables=variables, log=log, stdin=stdin, stdout=stdout, directory=directory, watch=self._reaper.watch)
+        return self.launcher.start(text, log_name="input.log", stdin=stdin, stdout=stdout)
 
     def _start_output_command(self, text: str, stdout: Path) -> Command:
-        return self._command(text, "output.log", bootstrap=self._cluster.bootstrap, stdout=stdout)
+        return self.launcher.start(text, log_name="output.log", stdout=stdout)
 
     def _release(self, process: Process) -> None:
         """A static member of a classic group keeps its place for its successor."""
@@ -465,7 +459,7 @@ class _Run:
             self._doubt(*filter(None, [failure]))
         if self._application.verify is not None and not self.ending.doubts:
             self._line.say("Running the --verify command.")
-            command = self._command(self._application.verify, "verify.log", bootstrap=self._listeners.bootstrap[1])
+            command = self.launcher.start(self._application.verify, log_name="verify.log", as_application=True)
             failure = command.complete(COMMAND_TIMEOUT_S)
             self._is_verified = failure is None
             self.ending = attrs.evolve(self.ending, verify_failure=f"It {failure}" if failure else "")

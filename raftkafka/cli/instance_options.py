@@ -1,0 +1,149 @@
+"""The options of `raftkafka chaos --run` that say how instances are started and controlled, and the checks of their values."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from raftkafka.cluster.repeated_options import warn
+
+if TYPE_CHECKING:
+    from jepsen_like.application.processes.control import Controls
+
+MAX_INSTANCES = 4
+_CONTROL_COMMANDS = ("kill_command", "stop_command", "pause_command", "resume_command")
+_PLAIN_COMMANDS = ("setup", "teardown", "verify")
+"""These commands keep their braces, and read variables instead."""
+_ENGINE_TIMEOUT_S = 60.0
+
+NEEDS = {
+    **dict.fromkeys(("instances", "crash", "env", "setup", "teardown", "container", *_CONTROL_COMMANDS), ("application",)),
+    "container_engine": ("container",),
+}
+"""Each of these options needs one of the others."""
+COMMANDS = ("setup", "teardown", *_CONTROL_COMMANDS)
+"""The options whose value is a shell command."""
+
+OPTIONS = (
+    click.option("--instances", type=click.IntRange(1, MAX_INSTANCES), default=1, help="With --run: start the command this many times."),
+    click.option(
+        "--crash/--no-crash",
+        default=None,
+        help="Whether the default faults kill, restart and pause the application. Default: with --instances, an input or a container.",
+    ),
+    click.option(
+        "--env",
+        metavar="NAME=VALUE",
+        multiple=True,
+        help="With --run: set a variable for all commands. The value may contain {bootstrap}, {broker}, {instance}, {port}, {port:NAME}, "
+        "{dir}, {scratch}, {shared_port} and {shared_port:NAME}. Repeat the option for more.",
+    ),
+    click.option(
+        "--setup",
+        metavar="COMMAND",
+        help="With --run: run this before the application, for example to start its database. What it starts runs until the end.",
+    ),
+    click.option("--teardown", metavar="COMMAND", help="With --run: run this at the end, even after an error or Ctrl-C."),
+    click.option(
+        "--container",
+        metavar="NAME",
+        help="With --run: the command starts a container of this name, which the run kills, pauses and stops. It may contain {instance}.",
+    ),
+    click.option(
+        "--container-engine",
+        type=click.Choice(["docker", "podman"]),
+        help="Default: the one that the --run command names, or else the one that is installed.",
+    ),
+    click.option("--kill-command", metavar="COMMAND", help="With --run: kill an instance with this command instead of SIGKILL."),
+    click.option("--stop-command", metavar="COMMAND", help="With --run: shut an instance down with this command instead of SIGTERM."),
+    click.option("--pause-command", metavar="COMMAND", help="With --run: pause an instance with this command instead of SIGSTOP."),
+    click.option("--resume-command", metavar="COMMAND", help="With --run: resume an instance with this command instead of SIGCONT."),
+)
+
+
+def variables_of(values: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the variables of `--env`, whose values still have their placeholders. Raises a usage error."""
+    variables: dict[str, str] = {}
+    for pair in values["env"]:
+        name, equals, value = pair.partition("=")
+        if not equals or name.split() != [name] or "\0" in pair:
+            # The value is left out, because it may be a password.
+            raise click.UsageError(f"--env needs NAME=VALUE, with no spaces in the name, but {name[:80]!r} does not begin such a pair.")
+        if variables.get(name, value) != value:
+            warn(f"--env sets {name!r} several times. Only the last value is used.")
+        _warn_of_near_misses(value, where=f"--env {name!r}")
+        variables[name] = value
+    return variables
+
+
+def controls_of(values: Mapping[str, Any]) -> Controls:
+    """Returns how instances are killed, stopped and paused. Raises a usage error."""
+    from jepsen_like.application.processes.control import ControlCommands, Controls
+
+    commands = ControlCommands(
+        kill=values["kill_command"], stop=values["stop_command"], pause=values["pause_command"], resume=values["resume_command"]
+    )
+    if values["container"] is None:
+        if (commands.pause is None) != (commands.resume is None):
+            raise click.UsageError("--pause-command and --resume-command need each other.")
+        controls = Controls(commands=commands)
+    else:
+        controls = Controls(commands=commands, container=values["container"], engine=_engine(values))
+        _check_containers(values["container"], engine=controls.engine, instance_count=values["instances"])
+    _warn_of_placeholders_in_commands(values, is_run_expanded=not controls.are_signals)
+    return controls
+
+
+def _engine(values: Mapping[str, Any]) -> str:
+    from jepsen_like.application.processes.container import engine_for
+
+    engine: str | None = values["container_engine"] or engine_for(values["application"])
+    if engine is None:
+        raise click.UsageError("--container needs docker or podman, but neither is on the PATH. For another engine, use --kill-command.")
+    return engine
+
+
+def _check_containers(template: str, *, engine: str, instance_count: int) -> None:
+    """Raises a usage error unless each instance has a valid name of its own, which no running container has."""
+    from jepsen_like.application.processes.container import Container, is_valid_name
+
+    if instance_count > 1 and "{instance}" not in template:
+        raise click.UsageError("--container must contain {instance}, because each of the --instances needs a container of its own.")
+    for instance in range(1, instance_count + 1):
+        name = template.replace("{instance}", str(instance))
+        if not is_valid_name(name):
+            raise click.UsageError(
+                f"--container: {template[:200]!r} is no container name. It may have letters, digits, '_', '.', '-' and {{instance}}."
+            )
+        probe = Container(name=name, engine=engine).is_running_command()
+        try:
+            is_running = subprocess.run(probe, shell=True, stdin=subprocess.DEVNULL, timeout=_ENGINE_TIMEOUT_S, check=False).returncode == 0
+        except subprocess.TimeoutExpired:
+            raise click.UsageError(f"--container: {engine} did not respond within {_ENGINE_TIMEOUT_S:.0f} s.") from None
+        if is_running:
+            raise click.UsageError(
+                f"--container: {name} is already running, and the run would kill it. Choose another name, or run `{engine} stop {name}`."
+            )
+
+
+def _warn_of_placeholders_in_commands(values: Mapping[str, Any], *, is_run_expanded: bool) -> None:
+    from jepsen_like.application.processes.placeholders import placeholders_in
+
+    commands = {f"--{name.replace('_', '-')}": values[name] for name in (*_CONTROL_COMMANDS, *_PLAIN_COMMANDS) if values[name]}
+    commands["--run"] = values["application"]
+    for option, command in commands.items():
+        is_expanded = is_run_expanded if option == "--run" else option.endswith("-command")
+        if is_expanded:
+            _warn_of_near_misses(command, where=option)
+        elif found := placeholders_in(command):
+            warn(f"{option} contains {found[0]}, which is not replaced there. For its value, pass --env NAME={found[0]} and write $NAME.")
+
+
+def _warn_of_near_misses(text: str, *, where: str) -> None:
+    from jepsen_like.application.processes.placeholders import near_misses
+
+    for written, placeholder in near_misses(text).items():
+        warn(f"{where} contains {written}, which is no placeholder and stays as it is. Did you mean {placeholder}?")

@@ -8,27 +8,19 @@ environment. The programs are built into build/applications, and the commands fi
 
 from __future__ import annotations
 
-import itertools
-import json
 import os
 import shutil
 import subprocess
 import sys
-import tempfile
-import time
-from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
 import attrs
-import click
 
 from raftkafka.cluster.apache_kafka import KafkaUnavailable, kafka_home
+from tests.applications.runner import ROOT, MissingToolchain, Suite, is_outdated, require, suite_command
 
 HERE = Path(__file__).parent
-ROOT = HERE.parents[1]
 BUILD = ROOT / "build" / "applications"
-VARIANTS = ("bug", "twin")
 
 
 @attrs.frozen
@@ -67,10 +59,6 @@ APPLICATIONS = {
 }
 
 
-class MissingToolchain(Exception):
-    """An application cannot be built on this host. The message gives the reason."""
-
-
 def build(application: Application) -> None:
     """Builds an application, unless its build is up to date. Raises `MissingToolchain`."""
     folder = HERE / application.name
@@ -89,16 +77,6 @@ def build(application: Application) -> None:
             subprocess.run(["javac", "-proc:none", "-cp", java_class_path(), "-d", BUILD / "classes", source], check=True)
         else:
             java_class_path()  # The jars may have been deleted since the build.
-
-
-def require(*programs: str) -> None:
-    for program in programs:
-        if shutil.which(program) is None:
-            raise MissingToolchain(f"{program} is not installed")
-
-
-def is_outdated(product: Path, source: Path) -> bool:
-    return not product.exists() or product.stat().st_mtime < source.stat().st_mtime
 
 
 def java_class_path() -> str:
@@ -121,103 +99,7 @@ def environment(application: Application, variant: str) -> dict[str, str]:
     }
 
 
-@attrs.frozen(kw_only=True)
-class Outcome:
-    """The outcome of one chaos run. `errors` has the kind and cause of each error that the run did not allow."""
-
-    application: Application
-    variant: str
-    seed: int
-    result: str
-    errors: Sequence[tuple[str, str | None]]
-    seconds: float
-    path: Path
-
-    @property
-    def is_expected(self) -> bool:
-        if self.variant == "twin":
-            return self.result == "passed"
-        wanted = self.application
-        return self.result == "failed" and any(kind == wanted.finding and wanted.cause in (None, cause) for kind, cause in self.errors)
-
-    def __str__(self) -> str:
-        errors = ", ".join(dict.fromkeys(f"{kind} ({cause})" if cause else kind for kind, cause in self.errors)) or "no errors"
-        run = f"{self.application.name:26} {self.variant:4} seed {self.seed}"
-        return f"{'ok' if self.is_expected else 'WRONG':7} {run}  {self.result:7}  {errors}  {self.seconds:.0f} s  {self.path}"
-
-
-def run_chaos(application: Application, variant: str, seed: int, output: Path) -> Outcome:
-    # The folder is new, so that the report of an earlier run cannot be taken for this run's.
-    output.mkdir(parents=True, exist_ok=True)
-    folder = Path(tempfile.mkdtemp(prefix=f"{application.name}-{variant}-{seed}-", dir=output.resolve()))
-    config = HERE / application.name / "chaos.toml"
-    command = [sys.executable, "-m", "raftkafka", "chaos", "--config", str(config), "--seed", str(seed), "--output", str(folder)]
-    log = folder / "chaos.log"
-    started = time.monotonic()
-    with log.open("wb") as stream:
-        subprocess.run(command, cwd=ROOT, env=environment(application, variant), stdout=stream, stderr=stream)
-    path = next(folder.rglob("report.json"), None)
-    report = json.loads(path.read_text()) if path else {"result": "no report", "findings": []}
-    return Outcome(
-        application=application,
-        variant=variant,
-        seed=seed,
-        result=report["result"],
-        errors=[(each["kind"], each.get("cause")) for each in report["findings"] if each["severity"] == "error" and not each["allowed"]],
-        seconds=time.monotonic() - started,
-        path=path.with_suffix(".txt") if path else log,
-    )
-
-
-def run_all(
-    applications: Sequence[Application], *, variants: Sequence[str], seeds: Sequence[int], jobs: int, output: Path
-) -> Iterator[Outcome]:
-    """Runs the applications, which must be built, and yields each outcome when its run ends."""
-    pool = ThreadPoolExecutor(jobs)
-    try:
-        runs = itertools.product(seeds, applications, variants)
-        for future in as_completed([pool.submit(run_chaos, application, variant, seed, output) for seed, application, variant in runs]):
-            yield future.result()
-    finally:
-        pool.shutdown(cancel_futures=True)  # After Ctrl-C, no further run starts.
-
-
-def parse_seeds(text: str) -> list[int]:
-    return [int(seed) for seed in text.split(",")]
-
-
-@click.command(
-    help="Run each application and its corrected twin under the default faults, and compare the findings with the expected ones."
-)
-@click.option("--seeds", type=parse_seeds, default="1,2,3", show_default=True, metavar="N,N", help="The seeds of the runs.")
-@click.option("--jobs", type=click.IntRange(min=1), default=os.cpu_count() or 1, show_default=True, help="The number of parallel runs.")
-@click.option("--only", type=click.Choice(VARIANTS), help="Run only the bugs, or only the twins.")
-@click.option("--output", type=click.Path(path_type=Path), default="reports/applications", show_default=True, help="The reports' folder.")
-@click.argument("names", nargs=-1, type=click.Choice(list(APPLICATIONS)), metavar="[NAME]...")
-def main(seeds: list[int], jobs: int, only: str | None, output: Path, names: tuple[str, ...]) -> None:
-    built, skipped = [], []
-    for name in names or APPLICATIONS:
-        try:
-            build(APPLICATIONS[name])
-            built.append(APPLICATIONS[name])
-        except MissingToolchain as error:
-            skipped.append(name)
-            print(f"skipped {name}: {error}", flush=True)
-    outcomes = []
-    for outcome in run_all(built, variants=[only] if only else VARIANTS, seeds=seeds, jobs=jobs, output=output):
-        outcomes.append(outcome)
-        print(outcome, flush=True)
-    print()
-    for variant, title in zip(VARIANTS, ("Bugs reported with the expected finding", "Twins that passed"), strict=True):
-        if expected := [outcome.is_expected for outcome in outcomes if outcome.variant == variant]:
-            print(f"{title}: {sum(expected)} of {len(expected)} runs")
-    wrong = [outcome for outcome in outcomes if not outcome.is_expected]
-    for outcome in wrong:
-        print(outcome)
-    if skipped:
-        print(f"Skipped, and therefore not passed: {', '.join(skipped)}")
-    sys.exit(1 if wrong or skipped else 0)
-
+SUITE = Suite(folder=HERE, services=APPLICATIONS, build=build, environment=environment)
 
 if __name__ == "__main__":
-    main()
+    suite_command(SUITE)()

@@ -1,0 +1,176 @@
+"""Runs `raftkafka chaos` on services that have a known bug, and on their corrected twins, and compares the findings with the expected ones.
+
+`tests.applications.suite` and `tests.examples.suite` each describe their services with a `Suite`.
+"""
+
+from __future__ import annotations
+
+import itertools
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from pathlib import Path
+from typing import Generic, Protocol, TypeVar
+
+import attrs
+import click
+
+ROOT = Path(__file__).parents[2]
+VARIANTS = ("bug", "twin")
+
+
+class Service(Protocol):
+    """A service, and the finding that its bug must cause. Without a `cause`, any cause counts."""
+
+    @property
+    def name(self) -> str: ...
+    @property
+    def finding(self) -> str: ...
+    @property
+    def cause(self) -> str | None: ...
+
+
+S = TypeVar("S", bound=Service)
+
+
+class MissingToolchain(Exception):
+    """A service cannot be built on this host. The message gives the reason."""
+
+
+def require(*programs: str) -> None:
+    for program in programs:
+        if shutil.which(program) is None:
+            raise MissingToolchain(f"{program} is not installed")
+
+
+def is_outdated(product: Path, source: Path) -> bool:
+    return not product.exists() or product.stat().st_mtime < source.stat().st_mtime
+
+
+@attrs.frozen(kw_only=True)
+class Outcome:
+    """The outcome of one chaos run. `errors` has the kind and cause of each error that the run did not allow."""
+
+    service: Service
+    variant: str
+    seed: int
+    result: str
+    errors: Sequence[tuple[str, str | None]]
+    seconds: float
+    path: Path
+
+    @property
+    def is_expected(self) -> bool:
+        if self.variant == "twin":
+            return self.result == "passed"
+        wanted = self.service
+        return self.result == "failed" and any(kind == wanted.finding and wanted.cause in (None, cause) for kind, cause in self.errors)
+
+    def __str__(self) -> str:
+        errors = ", ".join(dict.fromkeys(f"{kind} ({cause})" if cause else kind for kind, cause in self.errors)) or "no errors"
+        run = f"{self.service.name:26} {self.variant:4} seed {self.seed}"
+        return f"{'ok' if self.is_expected else 'WRONG':7} {run}  {self.result:7}  {errors}  {self.seconds:.0f} s  {self.path}"
+
+
+@attrs.frozen(kw_only=True)
+class Suite(Generic[S]):
+    """Services by their names. Each has a folder of that name in `folder`, with a `chaos.toml`."""
+
+    folder: Path
+    services: Mapping[str, S]
+    build: Callable[[S], None]
+    """Builds a service, unless its build is up to date. Raises `MissingToolchain`."""
+    environment: Callable[[S, str], Mapping[str, str]]
+    """Returns the environment in which the commands of a service's `chaos.toml` run one of the `VARIANTS`."""
+
+    def run_chaos(self, service: S, variant: str, seed: int, output: Path) -> Outcome:
+        # The folder is new, so that the report of an earlier run cannot be taken for this run's.
+        output.mkdir(parents=True, exist_ok=True)
+        folder = Path(tempfile.mkdtemp(prefix=f"{service.name}-{variant}-{seed}-", dir=output.resolve()))
+        config = self.folder / service.name / "chaos.toml"
+        command = [sys.executable, "-m", "raftkafka", "chaos", "--config", str(config), "--seed", str(seed), "--output", str(folder)]
+        log = folder / "chaos.log"
+        started_s = time.monotonic()
+        with log.open("wb") as stream:
+            subprocess.run(command, cwd=ROOT, env=self.environment(service, variant), stdout=stream, stderr=stream)
+        path = next(folder.rglob("report.json"), None)
+        report = json.loads(path.read_text()) if path else {"result": "no report", "findings": []}
+        errors = [finding for finding in report["findings"] if finding["severity"] == "error" and not finding["allowed"]]
+        return Outcome(
+            service=service,
+            variant=variant,
+            seed=seed,
+            result=report["result"],
+            errors=[(finding["kind"], finding.get("cause")) for finding in errors],
+            seconds=time.monotonic() - started_s,
+            path=path.with_suffix(".txt") if path else log,
+        )
+
+    def run_all(
+        self, services: Sequence[S], *, variants: Sequence[str], seeds: Sequence[int], jobs: int, output: Path
+    ) -> Iterator[Outcome]:
+        """Runs the services, which must be built, and yields each outcome when its run ends."""
+        pool = ThreadPoolExecutor(jobs)
+        try:
+            runs = itertools.product(seeds, services, variants)
+            futures = [pool.submit(self.run_chaos, service, variant, seed, output) for seed, service, variant in runs]
+            for future in as_completed(futures):
+                yield future.result()
+        finally:
+            pool.shutdown(cancel_futures=True)  # After Ctrl-C, no further run starts.
+
+
+def suite_command(suite: Suite[S]) -> click.Command:
+    """Returns the command that builds and runs a suite's services."""
+
+    @click.command(
+        help="Run each service with and without its bug under the default faults, and compare the findings with the expected ones."
+    )
+    @click.option("--seeds", type=_parse_seeds, default="1,2,3", show_default=True, metavar="N,N", help="The seeds of the runs.")
+    @click.option("--jobs", type=click.IntRange(min=1), default=os.cpu_count() or 1, show_default=True, help="The number of parallel runs.")
+    @click.option("--only", type=click.Choice(VARIANTS), help="Run only the bugs, or only the twins.")
+    @click.option(
+        "--output", type=click.Path(path_type=Path), default=f"reports/{suite.folder.name}", show_default=True, help="The reports' folder."
+    )
+    @click.argument("names", nargs=-1, type=click.Choice(list(suite.services)), metavar="[NAME]...")
+    def command(seeds: list[int], jobs: int, only: str | None, output: Path, names: tuple[str, ...]) -> None:
+        built = []
+        skipped = []
+        for name in names or suite.services:
+            try:
+                suite.build(suite.services[name])
+                built.append(suite.services[name])
+            except MissingToolchain as error:
+                skipped.append(name)
+                print(f"skipped {name}: {error}", flush=True)
+        outcomes = []
+        for outcome in suite.run_all(built, variants=[only] if only else VARIANTS, seeds=seeds, jobs=jobs, output=output):
+            outcomes.append(outcome)
+            print(outcome, flush=True)
+        _print_summary(outcomes, skipped)
+        is_all_expected = all(outcome.is_expected for outcome in outcomes)
+        sys.exit(0 if is_all_expected and not skipped else 1)
+
+    return command
+
+
+def _parse_seeds(text: str) -> list[int]:
+    return [int(seed) for seed in text.split(",")]
+
+
+def _print_summary(outcomes: Sequence[Outcome], skipped: Sequence[str]) -> None:
+    print()
+    for variant, title in zip(VARIANTS, ("Bugs reported with the expected finding", "Twins that passed"), strict=True):
+        if expected := [outcome.is_expected for outcome in outcomes if outcome.variant == variant]:
+            print(f"{title}: {sum(expected)} of {len(expected)} runs")
+    for outcome in outcomes:
+        if not outcome.is_expected:
+            print(outcome)
+    if skipped:
+        print(f"Skipped, and therefore not passed: {', '.join(skipped)}")

@@ -1,0 +1,78 @@
+"""Checks that `raftkafka chaos` passes each service in examples/, and finds the mistake of its variant.
+
+    python -m tests.examples.suite [--seeds 1,2,3] [--jobs N] [--only bug|twin] [--output DIR] [NAME ...]
+
+An example is the correct service, which the options call the twin. With MISTAKE=1 in its environment, it is the bug. The dependencies of an
+example are installed into build/examples/NAME, whose `bin` comes first in the PATH of its commands.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import attrs
+
+from tests.applications.runner import ROOT, MissingToolchain, Suite, is_outdated, require, suite_command
+
+EXAMPLES_FOLDER = ROOT / "examples"
+BUILD = ROOT / "build" / "examples"
+
+
+@attrs.frozen
+class Example:
+    """An example, the step that builds its folder, and the finding and the cause that its mistake must lead to."""
+
+    name: str
+    build: Callable[[Path], None]
+    finding: str
+    cause: str | None = None
+
+
+def install_requirements(folder: Path) -> None:
+    """Installs the requirements.txt of an example into its own virtual environment."""
+    venv = BUILD / folder.name
+    requirements = folder / "requirements.txt"
+    installed = venv / ".installed"
+    if is_outdated(installed, requirements):
+        subprocess.run([sys.executable, "-m", "venv", venv], check=True)
+        subprocess.run([venv / "bin" / "python", "-m", "pip", "install", "--quiet", "--requirement", requirements], check=True)
+        installed.touch()
+
+
+def build_outbox(folder: Path) -> None:
+    """Checks that curl and PostgreSQL are installed, and installs the Python packages."""
+    require("curl")
+    if subprocess.run(["sh", folder / "postgres.sh", "find"], capture_output=True).returncode != 0:
+        raise MissingToolchain("PostgreSQL is not installed")
+    install_requirements(folder)
+
+
+EXAMPLES = {
+    example.name: example
+    for example in (
+        Example("outbox", build_outbox, "input-lost", "accepted-before-acknowledgement"),
+        Example("protobuf", install_requirements, "input-lost", "committed-before-acknowledgement"),
+    )
+}
+
+
+def build(example: Example) -> None:
+    example.build(EXAMPLES_FOLDER / example.name)
+
+
+def environment(example: Example, variant: str) -> dict[str, str]:
+    return {
+        **os.environ,
+        "MISTAKE": "1" if variant == "bug" else "0",
+        "PATH": os.pathsep.join((str(BUILD / example.name / "bin"), os.environ["PATH"])),
+    }
+
+
+SUITE = Suite(folder=EXAMPLES_FOLDER, services=EXAMPLES, build=build, environment=environment)
+
+if __name__ == "__main__":
+    suite_command(SUITE)()

@@ -54,7 +54,7 @@ def assign_range(subscriptions: Mapping[str, bytes], partition_counts: Mapping[s
         share, rest = divmod(count, len(interested))
         start = 0
         for index, member in enumerate(interested):
-            size = share + (index < rest)
+            size = share + 1 if index < rest else share
             assigned[member] += [(topic, partition) for partition in range(start, start + size)]
             start += size
     return assigned
@@ -70,18 +70,21 @@ def assign_cooperative(subscriptions: Mapping[str, bytes], partition_counts: Map
         for part in subscription.owned_partitions:
             for partition in part.partitions:
                 owner.setdefault((part.topic, partition), member)
-    share, rest = divmod(len(topic_partitions), len(members))
+    # Each member keeps its share of the partitions that it owns. While spare partitions are left, a member may keep one more.
+    share, spare = divmod(len(topic_partitions), len(members))
     assigned: dict[str, list[TopicAndPartition]] = {member: [] for member in members}
     free: list[TopicAndPartition] = []
     for topic_partition in topic_partitions:
         member = owner.get(topic_partition, "")
         if not member:
             free.append(topic_partition)
-        elif len(assigned[member]) < share + (rest > 0):
+        elif len(assigned[member]) < share:
             assigned[member].append(topic_partition)
-            rest -= len(assigned[member]) > share
+        elif len(assigned[member]) == share and spare > 0:
+            assigned[member].append(topic_partition)
+            spare -= 1
     for topic_partition in free:
-        member = min(members, key=lambda each: len(assigned[each]))
+        member = min(members, key=lambda candidate: len(assigned[candidate]))
         assigned[member].append(topic_partition)
     return assigned
 

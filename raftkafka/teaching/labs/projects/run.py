@@ -37,7 +37,19 @@ AFTERMATH_MS = 2_000
 
 Rule = Callable[[Host, Message], Sequence[int] | None]
 """Decides the fate of a message to a host: one extra delay in ms for each copy that is delivered, or `HOLD`."""
-DELIVER, DROP, HOLD = (0,), (), None
+DELIVER = (0,)
+DROP = ()
+HOLD = None
+
+
+def deliver_late(*, delay_ms: int) -> Sequence[int]:
+    """Returns the fate of a message that arrives once, after an extra delay."""
+    return (delay_ms,)
+
+
+def deliver_copies(*, delays_ms: Sequence[int]) -> Sequence[int]:
+    """Returns the fate of a message that is duplicated. One copy arrives after each extra delay."""
+    return delays_ms
 
 
 class _Over(BaseException):
@@ -135,7 +147,7 @@ class ProjectRun:
             if chance < LOSS_SHARE:
                 delays_ms = DROP
             elif chance > 1 - DUPLICATE_SHARE and not self.checker.KEEPS_ORDER:
-                delays_ms = (0, self._rng.randrange(100))
+                delays_ms = deliver_copies(delays_ms=[0, self._rng.randrange(100)])
         if delays_ms is None:
             self._held.append((target, message, self._transmission(target, message)))
             return

@@ -12,7 +12,7 @@ from pathlib import Path
 from raftkafka.teaching.labs.projects.project import Case, Project, Stage
 from raftkafka.teaching.labs.projects.raft.checker import RaftChecker
 from raftkafka.teaching.labs.projects.raft.driver import RaftDriver, random_run
-from raftkafka.teaching.labs.projects.run import DELIVER, DROP, HOLD, ProjectRun, Rule
+from raftkafka.teaching.labs.projects.run import DELIVER, DROP, HOLD, ProjectRun, Rule, deliver_copies, deliver_late
 
 
 def _no_entries_for(*nodes: int) -> Rule:
@@ -57,14 +57,14 @@ def former_leader_runs(run: ProjectRun) -> None:
 
 def split_vote(run: ProjectRun) -> None:
     raft = RaftDriver(run)
-    raft.rule = lambda target, message: (150,) if message.type == "RequestVote" else DELIVER
+    raft.rule = lambda target, message: deliver_late(delay_ms=150) if message.type == "RequestVote" else DELIVER
     run.wait(1_200)
     raft.finish()
 
 
 def duplicated_votes(run: ProjectRun) -> None:
     raft = RaftDriver(run)
-    raft.rule = lambda target, message: (0, 5, 10)
+    raft.rule = lambda target, message: deliver_copies(delays_ms=[0, 5, 10])
     run.inject("minority", 1, 2)
     raft.await_leader([3, 4, 5])
     run.wait(600)
@@ -166,7 +166,7 @@ def leader_in_minority(run: ProjectRun) -> None:
 def reordered_requests(run: ProjectRun) -> None:
     raft = RaftDriver(run)
     raft.elect(1)
-    raft.rule = lambda target, message: (0, 45) if message.type.startswith("AppendEntries") else DELIVER
+    raft.rule = lambda target, message: deliver_copies(delays_ms=[0, 45]) if message.type.startswith("AppendEntries") else DELIVER
     for _ in range(8):
         raft.write(1)
         run.wait(20)

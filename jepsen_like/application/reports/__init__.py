@@ -2,6 +2,6 @@
 
 Read in this order:
 - `report`: the content and the wording that all formats share.
-- `text_report` and `html_report`: the reports for people.
+- `text_report` and `html_report`: the reports for people. `activity_chart` draws the picture of the HTML page.
 - `ci_reports`: JSON and JUnit XML, for programs.
 """

@@ -144,7 +144,9 @@ def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
         *([] if is_cut_short else retries.check_dropped(seen, logs, except_topics=complete)),
         *retries.check_order(seen, logs),
         *transactions.check_aborted_input(seen, logs, except_topics=complete),
-        *transactions.check_commits_outside(seen, logs, pipeline=(pipeline.input.topic, pipeline.output.topic) if pipeline else None),
+        *transactions.check_commits_outside(
+            seen, logs, pipeline=(pipeline.input.topic, [pipeline.output.topic or ""]) if pipeline else None
+        ),
         *transactions.check_aborted_reads(seen, logs),
         *check_consumers(seen),
         *check_members(seen),

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import attrs
 
 from jepsen_like.application.kinds import Kind, Severity
 from jepsen_like.application.observations import FaultSpan, grouped
+from jepsen_like.application.thresholds import AFTER_RECOVERY_S
+from raftkafka.base.disk import Buffer
 from raftkafka.faults.kinds import KINDS
 from raftkafka.storage.record_batch import Record
 
-AFTER_RECOVERY_S = 1.0
-"""Clients react to a fault for a little longer than the cluster needs to recover from it."""
 _SHOWN_BYTES = 40
-
 
 Timeline = Sequence[tuple[float, str]]
 """The events in the life of one record, each with its time."""
@@ -48,6 +47,7 @@ class Finding:
 
     @property
     def label(self) -> str:
+        """The word that a report puts before the finding: `error`, `warning` or `allowed`."""
         return "allowed" if self.allowed_by else self.kind.severity.value
 
     @property
@@ -58,61 +58,84 @@ class Finding:
 def findings_of(incidents: Iterable[Incident]) -> list[Finding]:
     """Merges incidents into findings, with errors first. The example is the first incident."""
     findings = []
-    for (kind, client), group in grouped(incidents, lambda each: (each.kind, each.client)).items():
-        counts: Counter[FaultSpan | None] = Counter()
-        for each in group:
-            counts[each.fault] += each.count
-        findings.append(
-            Finding(
-                kind=kind,
-                client=client,
-                count=counts.total(),
-                faults=list(counts.items()),
-                example=group[0].example,
-                timeline=group[0].timeline,
-            )
+    for (kind, client), alike in grouped(incidents, lambda incident: (incident.kind, incident.client)).items():
+        counts_by_fault: Counter[FaultSpan | None] = Counter()
+        for incident in alike:
+            counts_by_fault[incident.fault] += incident.count
+        finding = Finding(
+            kind=kind,
+            client=client,
+            count=counts_by_fault.total(),
+            faults=list(counts_by_fault.items()),
+            example=alike[0].example,
+            timeline=alike[0].timeline,
         )
-    return sorted(findings, key=lambda each: each.kind.severity is Severity.WARNING)
+        findings.append(finding)
+    return sorted(findings, key=lambda finding: finding.kind.severity is Severity.WARNING)
 
 
 def fault_during(faults: Sequence[FaultSpan], begin_s: float, end_s: float) -> FaultSpan | None:
     """Returns the fault that explains a period: the latest one that was active at its start, or else the first one that began within it."""
-    return next(iter(_candidates(faults, begin_s, end_s)), None)
+    candidates = _candidates(faults, begin_s, end_s)
+    return candidates[0] if candidates else None
 
 
 def cause_of_leader_change(faults: Sequence[FaultSpan], at_s: float, *, old_leader: int) -> FaultSpan | None:
-    """Among overlapping faults, prefers one that affects the old leader. A fault of clients or their connections moves no leader."""
-    candidates = [each for each in _candidates(faults, at_s, at_s) if not KINDS[each.kind].targets_clients and each.instance is None]
-    return min(candidates, key=lambda each: (each.until_s < at_s, old_leader not in each.nodes), default=None)
+    """Returns the fault that explains a leader change. Among overlapping faults, it prefers one that affects the old leader."""
+    # A fault of clients, their connections or their processes moves no leader.
+    cluster_faults = [fault for fault in faults if fault.instance is None and not KINDS[fault.kind].targets_clients]
+    candidates = _candidates(cluster_faults, at_s, at_s)
+    candidates = _prefer(candidates, lambda fault: fault.until_s >= at_s)
+    candidates = _prefer(candidates, lambda fault: old_leader in fault.nodes)
+    return candidates[0] if candidates else None
 
 
 def cause_of_retry(faults: Sequence[FaultSpan], begin_s: float, end_s: float, *, node_id: int) -> FaultSpan | None:
-    """Among overlapping faults, prefers one that affects the node's responses."""
+    """Returns the fault that explains a retry. Among overlapping faults, it prefers one that affects the node's responses."""
     candidates = _candidates(faults, begin_s, end_s)
-    return min(
-        candidates, key=lambda each: (each.until_s < begin_s, node_id not in each.nodes, not KINDS[each.kind].targets_clients), default=None
-    )
+    candidates = _prefer(candidates, lambda fault: fault.until_s >= begin_s)
+    candidates = _prefer(candidates, lambda fault: node_id in fault.nodes)
+    candidates = _prefer(candidates, lambda fault: KINDS[fault.kind].targets_clients)
+    return candidates[0] if candidates else None
 
 
 def without_coincidences(incidents: Iterable[Incident]) -> Iterator[Incident]:
-    """If a client makes a mistake while the cluster is healthy, the faults that were active at other times are not its cause."""
-    for own in grouped(incidents, lambda each: each.client).values():
-        needs_fault = all(each.fault is not None for each in own)
-        yield from (each if needs_fault else attrs.evolve(each, fault=None) for each in own)
+    """Yields the incidents, but without their faults if their client also made the mistake while the cluster was healthy."""
+    for own_incidents in grouped(incidents, lambda incident: incident.client).values():
+        happens_without_faults = any(incident.fault is None for incident in own_incidents)
+        for incident in own_incidents:
+            yield attrs.evolve(incident, fault=None) if happens_without_faults else incident
 
 
 def _candidates(faults: Sequence[FaultSpan], begin_s: float, end_s: float) -> list[FaultSpan]:
-    active = [each for each in faults if each.at_s <= begin_s <= each.until_s]
-    later = [each for each in faults if begin_s < each.at_s <= end_s]
-    recent = [each for each in faults if each.until_s < begin_s <= each.until_s + AFTER_RECOVERY_S]
-    return [*reversed(active), *later, *reversed(recent)]
+    """Returns the faults that may explain a period, the most likely one first."""
+    active = [fault for fault in faults if fault.at_s <= begin_s <= fault.until_s]
+    later = [fault for fault in faults if begin_s < fault.at_s <= end_s]
+    just_ended = [fault for fault in faults if fault.until_s < begin_s <= fault.until_s + AFTER_RECOVERY_S]
+    return [*reversed(active), *later, *reversed(just_ended)]
+
+
+def _prefer(faults: list[FaultSpan], is_preferred: Callable[[FaultSpan], bool]) -> list[FaultSpan]:
+    """Returns the preferred faults, or all of them if none is preferred."""
+    return [fault for fault in faults if is_preferred(fault)] or faults
 
 
 def described(records: Sequence[Record]) -> str:
-    """Returns the start of the first record's key and value, in parentheses."""
-    fields = [(name, data) for each in records[:1] for name, data in (("key", each.key), ("value", each.value)) if data is not None]
-    shown = [f"{name} {repr(bytes(data[:_SHOWN_BYTES]))[1:]}{'...' if len(data) > _SHOWN_BYTES else ''}" for name, data in fields]
-    return f" ({', '.join(shown)})" if shown else ""
+    """Returns the start of the first record's key and value, in parentheses. It is empty if there is nothing to show."""
+    if not records:
+        return ""
+    first = records[0]
+    fields = []
+    if first.key is not None:
+        fields.append(f"key {_quoted_start(first.key)}")
+    if first.value is not None:
+        fields.append(f"value {_quoted_start(first.value)}")
+    return f" ({', '.join(fields)})" if fields else ""
+
+
+def _quoted_start(data: Buffer) -> str:
+    quoted = repr(bytes(data[:_SHOWN_BYTES])).removeprefix("b")
+    return f"{quoted}..." if len(data) > _SHOWN_BYTES else quoted
 
 
 def counted(count: int, unit: str) -> str:

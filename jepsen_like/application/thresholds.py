@@ -54,3 +54,70 @@ MIN_STEADY_SENDS = 10
 """A producer with fewer batches has no pace, so the time of its last one means nothing."""
 SAME_MOMENT_S = 0.1
 """The precision with which the capture shows when a killed broker stopped serving."""
+
+# Which fault is the cause
+
+AFTER_RECOVERY_S = 1.0
+"""Clients react to a fault for a little longer than the cluster needs to recover from it."""
+
+# Producers
+
+IN_FLIGHT_S = 1.0
+"""A client that gives up on a connection may have missed the responses to its requests of this last period."""
+RETRY_S = 3.0
+"""A producer that can write to a partition again has sent its retries within this time."""
+MAX_COMPARED_RECORDS = 300_000
+"""The number of records that are searched for duplicates, per client id and topic. It bounds the time of the analysis."""
+ENOUGH_REPLICAS = 3
+"""With this many replicas, a topic can have min.insync.replicas=2 and still accept writes while a broker is down."""
+
+# Transactions
+
+MIN_TRANSACTIONS = 10
+"""Fewer transactions could alternate with the commits of an unrelated consumer by chance."""
+ALTERNATING_SHARE = 0.85
+"""If a plain commit follows this share of all transactions, both come from one loop. The rest allows for aborts during faults."""
+MAX_COMMITS_PER_TRANSACTION = 3
+"""A loop may retry its commit or split it by partition. A consumer that commits more often would fill every gap by chance."""
+
+# Consumers and their groups
+
+MIN_LOW_COMMITS = 6
+"""A correct consumer may happen to be exactly one record behind at a commit, but not at this many different offsets."""
+MIN_REBALANCES = 3
+"""A fault may cost a member its session once or twice. This many needless rebalances of a group are a pattern."""
+SECOND_ROUND_S = 5.0
+"""A cooperative rebalance takes two generations, and the second follows within about one heartbeat interval."""
+SILENT_MEMBER_S = 10.0
+"""A member that has been silent for less time when the run ends may only be waiting for its next heartbeat. This is two intervals."""
+MEMBER_EXIT_S = 3.0
+"""A member that disconnects this shortly before its process exits is part of that exit."""
+
+# Stalls after a leader change
+
+SLOW_NOTICE_S = 10.0
+"""A client that needs longer to find a new leader has waited for a timeout or a periodic refresh, instead of reacting to the error."""
+SAME_CHANGE_S = 1.0
+"""The partitions that one broker loses within this time count as one leader change."""
+MAX_CREATION_DELAY_S = 2.0
+"""If records usually arrive within this time of their timestamp, the timestamp shows when the application sent them."""
+MIN_CREATION_DELAY_S = -0.01
+"""A record may seem to arrive just before its timestamp, because timestamps are rounded to milliseconds."""
+
+# Retry storms
+
+MAX_RETRIES_PER_SECOND = 50
+"""The limit for one request on one connection. The usual backoff of 100 ms allows 10."""
+MAX_LOOKUPS_PER_SECOND = 100
+"""The limit for the new connections of a client id, and for its metadata requests. It allows ten clients with the usual backoff."""
+STORM_FACTOR = 5
+"""A client that always sends many such requests has a storm only at this multiple of its usual rate."""
+
+# Reading the captures
+
+MAX_OBSERVATIONS = 500_000
+"""The limit for the requests, batches, fetch positions and committed offsets together. It bounds the memory of the analysis."""
+LATE_MARKERS_S = 60.0
+"""A coordinator writes the markers after it has responded, which may be this long after the application has exited."""
+SERVING_GAP_S = 0.25
+"""A broker that records nothing for this long is not serving. One that serves says so several times as often."""

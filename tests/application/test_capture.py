@@ -9,7 +9,7 @@ from typing import cast
 
 import pytest
 
-from jepsen_like.application import capture_reader
+from jepsen_like.application import thresholds
 from jepsen_like.application.capture_files import LiveCaptures, decode_captures, read_captures
 from jepsen_like.application.observations import Broker
 from raftkafka.base.errors import DiskError, ErrorCode
@@ -91,7 +91,7 @@ def test_capture_that_reaches_its_limit_says_so_and_the_node_continues(tmp_path:
 
 def test_analysis_stops_at_its_limit_and_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     one, _ = captured(tmp_path)
-    monkeypatch.setattr(capture_reader, "MAX_OBSERVATIONS", 5)
+    monkeypatch.setattr(thresholds, "MAX_OBSERVATIONS", 5)
     for _ in range(10):
         one.request(produce_request(), ProduceResponse, version=9)
     seen = read_captures(tmp_path)

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from jepsen_like.application import kinds
-from jepsen_like.application.checks import producers
+from jepsen_like.application import kinds, thresholds
 from jepsen_like.application.observations import FaultSpan, Partition
 from raftkafka.base.errors import ErrorCode
 from tests.application.build import ORDERS, Run
@@ -144,7 +143,7 @@ def test_retry_of_equal_records_is_recognized_by_its_timestamps() -> None:
 
 
 def test_above_the_limit_the_records_after_a_failure_are_still_compared(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(producers, "MAX_COMPARED_RECORDS", 3)
+    monkeypatch.setattr(thresholds, "MAX_COMPARED_RECORDS", 3)
     run = Run()
     run.send(1, "pqrs")
     run.send(11, "a", responds=False)

@@ -11,15 +11,9 @@ from itertools import pairwise
 
 import attrs
 
-from jepsen_like.application import kinds
+from jepsen_like.application import kinds, thresholds
 from jepsen_like.application.findings import Incident, fault_during, without_coincidences
 from jepsen_like.application.observations import MemberAction, MemberEvent, Observations, grouped
-
-MIN_REBALANCES = 3
-SECOND_ROUND_S = 5.0
-"""A cooperative rebalance takes two generations, and the second follows within about one heartbeat interval."""
-EXIT_S = 3.0
-"""A member that disconnects this shortly before the application exits is part of that exit."""
 
 
 @attrs.define(kw_only=True, eq=False)
@@ -29,15 +23,21 @@ class _Membership:
     first: MemberEvent
     last: MemberEvent
 
+    @property
+    def has_left(self) -> bool:
+        return self.last.action is MemberAction.LEAVE
+
 
 def check_members(seen: Observations) -> list[Incident]:
-    """Checks the members of every group."""
+    """Checks the members of every group, up to the application's final shutdown."""
     incidents: list[Incident] = []
-    for events in _by_group(seen).values():
+    events_of_the_run = [event for event in seen.member_events if event.at_s <= seen.end_s]
+    for events in grouped(events_of_the_run, lambda event: event.group).values():
         memberships = _memberships(events)
-        needless = [*_replacements(seen, memberships), *_unchanged_generations(seen, events)]
-        incidents += without_coincidences(needless) if len(needless) >= MIN_REBALANCES else ()
-        incidents += _vanished(seen, memberships)
+        needless_rebalances = [*_replacements(seen, memberships), *_unchanged_generations(seen, events)]
+        if len(needless_rebalances) >= thresholds.MIN_REBALANCES:
+            incidents.extend(without_coincidences(needless_rebalances))
+        incidents.extend(_vanished_members(seen, memberships))
     return incidents
 
 
@@ -45,40 +45,42 @@ def rebalance_times(seen: Observations) -> dict[str, list[float]]:
     """Returns for each group when a member joined it or entered a new generation."""
     times: dict[str, list[float]] = {}
     generations: dict[tuple[str, str], int] = {}
-    for each in seen.member_events:
-        if each.action is not MemberAction.LEAVE and generations.get((each.group, each.member)) != each.generation:
-            times.setdefault(each.group, []).append(each.at_s)
-        generations[each.group, each.member] = each.generation
+    for event in seen.member_events:
+        is_new_generation = generations.get((event.group, event.member)) != event.generation
+        if is_new_generation and event.action is not MemberAction.LEAVE:
+            times.setdefault(event.group, []).append(event.at_s)
+        generations[event.group, event.member] = event.generation
     return times
 
 
-def _by_group(seen: Observations) -> dict[str, list[MemberEvent]]:
-    return grouped((each for each in seen.member_events if each.at_s <= seen.end_s), lambda each: each.group)
-
-
 def _memberships(events: Sequence[MemberEvent]) -> list[_Membership]:
-    current: dict[str, _Membership] = {}
+    """Returns the memberships of one group, in the order in which they began."""
     memberships = []
-    for each in events:
-        if each.action is MemberAction.JOIN:
-            current[each.member] = _Membership(first=each, last=each)
-            memberships.append(current[each.member])
-        elif each.member in current and current[each.member].last.action is not MemberAction.LEAVE:
-            current[each.member].last = each
+    latest_by_member: dict[str, _Membership] = {}
+    for event in events:
+        latest = latest_by_member.get(event.member)
+        if event.action is MemberAction.JOIN:
+            membership = _Membership(first=event, last=event)
+            memberships.append(membership)
+            latest_by_member[event.member] = membership
+        elif latest is not None and not latest.has_left:
+            latest.last = event
     return memberships
 
 
 def _replacements(seen: Observations, memberships: Sequence[_Membership]) -> Iterator[Incident]:
     """Pairs each join with a member that was never heard from again. A static member that returns causes no rebalance."""
-    ended = sorted(memberships, key=lambda each: each.last.at_s)
+    unpaired = sorted(memberships, key=lambda membership: membership.last.at_s)
     for new in memberships:
-        old = next((each for each in ended if each.last.at_s < new.first.at_s and _has_ended(seen, each, new)), None)
-        if old is None or new.first.is_static:
+        if new.first.is_static:
             continue
-        ended.remove(old)
+        old = next((candidate for candidate in unpaired if _ended_before(seen, old=candidate, new=new)), None)
+        if old is None:
+            continue
+        unpaired.remove(old)
         if seen.has_instance_fault(old.last.at_s, new.first.at_s):
             continue
-        how = "left" if old.last.action is MemberAction.LEAVE else "was last heard from"
+        how = "left" if old.has_left else "was last heard from"
         yield Incident(
             kind=kinds.REBALANCES,
             client=new.first.client,
@@ -88,43 +90,55 @@ def _replacements(seen: Observations, memberships: Sequence[_Membership]) -> Ite
         )
 
 
-def _has_ended(seen: Observations, old: _Membership, new: _Membership) -> bool:
-    """Near the end of the run, a silent member may only be waiting for its next heartbeat."""
-    return old.last.action is MemberAction.LEAVE or old.last.member == new.first.member or seen.end_s - old.last.at_s > 2 * SECOND_ROUND_S
+def _ended_before(seen: Observations, *, old: _Membership, new: _Membership) -> bool:
+    """Whether one membership had certainly ended when another one began."""
+    if old.last.at_s >= new.first.at_s:
+        return False
+    if old.has_left or old.last.member == new.first.member:
+        return True
+    return seen.end_s - old.last.at_s > thresholds.SILENT_MEMBER_S
 
 
 def _unchanged_generations(seen: Observations, events: Sequence[MemberEvent]) -> Iterator[Incident]:
-    generations = grouped(
-        (each for each in events if each.is_classic and each.action is not MemberAction.LEAVE), lambda each: each.generation
-    )
-    changed_s = -math.inf
+    """Finds the generations of a classic group that have the same members as the one before."""
+    classic_events = [event for event in events if event.is_classic and event.action is not MemberAction.LEAVE]
+    generations = grouped(classic_events, lambda event: event.generation)
+    members_changed_s = -math.inf
     for before, after in pairwise([[], *generations.values()]):
         first = after[0]
-        if {each.member for each in before} != {each.member for each in after}:
-            changed_s = first.at_s
-        elif first.at_s - changed_s > SECOND_ROUND_S and not seen.has_instance_fault(before[-1].at_s, first.at_s):
-            yield Incident(
-                kind=kinds.REBALANCES,
-                client=first.client,
-                fault=fault_during(seen.faults, before[-1].at_s, first.at_s),
-                example=f"At {seen.when(first.at_s)}, group {first.group} began generation {first.generation} with the same members.",
-            )
+        if _members_of(before) != _members_of(after):
+            members_changed_s = first.at_s
+            continue
+        is_second_round = first.at_s - members_changed_s <= thresholds.SECOND_ROUND_S
+        if is_second_round or seen.has_instance_fault(before[-1].at_s, first.at_s):
+            continue
+        yield Incident(
+            kind=kinds.REBALANCES,
+            client=first.client,
+            fault=fault_during(seen.faults, before[-1].at_s, first.at_s),
+            example=f"At {seen.when(first.at_s)}, group {first.group} began generation {first.generation} with the same members.",
+        )
 
 
-def _vanished(seen: Observations, memberships: Sequence[_Membership]) -> Iterator[Incident]:
+def _members_of(events: Sequence[MemberEvent]) -> set[str]:
+    return {event.member for event in events}
+
+
+def _vanished_members(seen: Observations, memberships: Sequence[_Membership]) -> Iterator[Incident]:
     """Finds members whose connection closed for good although their last request had succeeded.
 
     A member that a fault disconnects comes back and sends another request, even if its session has expired by then.
     """
     for membership in memberships:
+        if membership.has_left or membership.first.is_static:
+            continue
         last = membership.last
         closed_s = seen.closed_s.get(last.connection, math.inf)
-        if last.action is MemberAction.LEAVE or membership.first.is_static or closed_s > seen.end_s - EXIT_S:
-            continue
-        if seen.has_instance_fault(last.at_s, closed_s) or seen.process_of(last.client, last.at_s).until_s < closed_s + EXIT_S:
+        exited_s = min(seen.end_s, seen.process_of(last.client, last.at_s).until_s)
+        if closed_s > exited_s - thresholds.MEMBER_EXIT_S or seen.has_instance_fault(last.at_s, closed_s):
             continue
         fault = fault_during(seen.faults, closed_s, closed_s)
-        if fault is not None and any(each.client == last.client and each.at_s > closed_s + 1 for each in reversed(seen.requests)):
+        if fault is not None and _has_request_after(seen, last.client, closed_s + thresholds.REQUEST_GAP_S):
             continue
         yield Incident(
             kind=kinds.MEMBER_VANISHED,
@@ -132,3 +146,7 @@ def _vanished(seen: Observations, memberships: Sequence[_Membership]) -> Iterato
             fault=fault,
             example=f"At {seen.when(closed_s)}, member {last.member} of group {last.group} closed its connection and never returned.",
         )
+
+
+def _has_request_after(seen: Observations, client: str, after_s: float) -> bool:
+    return any(request.client == client and request.at_s > after_s for request in reversed(seen.requests))

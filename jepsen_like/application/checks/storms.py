@@ -6,57 +6,82 @@ import statistics
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from jepsen_like.application import kinds
+import attrs
+
+from jepsen_like.application import kinds, thresholds
 from jepsen_like.application.findings import Incident, fault_during
 from jepsen_like.application.observations import Connection, Observations, Request, error_name, grouped
 from raftkafka.protocol.api_keys import ApiKey
 
-MAX_RETRIES_PER_SECOND = 50
-"""The limit for one request on one connection. The usual backoff of 100 ms allows 10."""
-MAX_PER_SECOND = 100
-"""The limit for the connections and the metadata requests of a client id."""
-TIMES_THE_USUAL_RATE = 5
+
+@attrs.frozen(kw_only=True)
+class _Storm:
+    """Too many requests of one kind within the second in which `at_s` lies. `text` is a clause that describes them."""
+
+    at_s: float
+    text: str
 
 
 def check_storms(seen: Observations) -> Iterator[Incident]:
-    """Yields one incident for each client and second."""
-    for client, requests in grouped(seen.requests, lambda each: each.client).items():
-        storms: dict[int, tuple[Request, str]] = {}
-        for burst in grouped(_retries(requests), lambda each: (each.connection, each.partitions, int(each.at_s))).values():
-            if len(burst) > MAX_RETRIES_PER_SECOND:
-                text = f"{len(burst)} {ApiKey(burst[0].api_key).name} requests in a row failed with {error_name(burst[0].error)}"
-                storms.setdefault(int(burst[0].at_s), (burst[0], text))
-        lookups = [each for each in requests if each.api_key in (ApiKey.METADATA, ApiKey.FIND_COORDINATOR)]
-        opened = [each[0] for each in grouped(requests, lambda each: each.connection).values()]
-        for events, what in ((lookups, "sent {} requests for metadata or a coordinator"), (opened, "opened {} connections")):
-            for burst in _bursts(seen, events, requests):
-                storms.setdefault(int(burst[0].at_s), (burst[0], "it " + what.format(len(burst))))
-        for _, (first, text) in sorted(storms.items()):
+    """Yields one incident for each client and second with a storm."""
+    for client, requests in grouped(seen.requests, lambda request: request.client).items():
+        storms = [*_retry_storms(requests), *_lookup_storms(seen, requests), *_connection_storms(seen, requests)]
+        by_second = grouped(storms, lambda storm: int(storm.at_s))
+        for second in sorted(by_second):
+            storm = by_second[second][0]
             yield Incident(
                 kind=kinds.RETRY_STORM,
                 client=client,
-                fault=fault_during(seen.faults, first.at_s, first.at_s + 1),
-                example=f"Within one second from {seen.when(first.at_s)}, {text}.",
+                fault=fault_during(seen.faults, storm.at_s, storm.at_s + 1),
+                example=f"Within one second from {seen.when(storm.at_s)}, {storm.text}.",
             )
 
 
-def _retries(requests: Sequence[Request]) -> Iterator[Request]:
+def _retry_storms(requests: Sequence[Request]) -> Iterator[_Storm]:
+    """Yields the seconds in which a client repeated a failed request too often on one connection."""
+    bursts = grouped(_failed_retries(requests), lambda request: (request.connection, request.partitions, int(request.at_s)))
+    for burst in bursts.values():
+        if len(burst) > thresholds.MAX_RETRIES_PER_SECOND:
+            first = burst[0]
+            text = f"{len(burst)} {ApiKey(first.api_key).name} requests in a row failed with {error_name(first.error)}"
+            yield _Storm(at_s=first.at_s, text=text)
+
+
+def _lookup_storms(seen: Observations, requests: Sequence[Request]) -> Iterator[_Storm]:
+    lookups = [request for request in requests if request.api_key in (ApiKey.METADATA, ApiKey.FIND_COORDINATOR)]
+    for burst in _bursts_during_faults(seen, lookups, all_requests=requests):
+        yield _Storm(at_s=burst[0].at_s, text=f"it sent {len(burst)} requests for metadata or a coordinator")
+
+
+def _connection_storms(seen: Observations, requests: Sequence[Request]) -> Iterator[_Storm]:
+    by_connection = grouped(requests, lambda request: request.connection)
+    first_requests = [own_requests[0] for own_requests in by_connection.values()]
+    for burst in _bursts_during_faults(seen, first_requests, all_requests=requests):
+        yield _Storm(at_s=burst[0].at_s, text=f"it opened {len(burst)} connections")
+
+
+def _failed_retries(requests: Sequence[Request]) -> Iterator[Request]:
     """Yields the failed requests that were sent after the previous one had failed. Pipelined requests that fail together are no retries."""
-    failed_s: dict[tuple[Connection, int], float] = {}
-    for each in requests:
-        key = (each.connection, each.api_key)
-        if not each.error or each.responded_s is None:
-            failed_s.pop(key, None)
+    last_failure_s: dict[tuple[Connection, int], float] = {}
+    for request in requests:
+        stream = (request.connection, request.api_key)
+        if not request.error or request.responded_s is None:
+            last_failure_s.pop(stream, None)
             continue
-        if key in failed_s and failed_s[key] <= each.at_s:
-            yield each
-        failed_s[key] = each.responded_s
+        if stream in last_failure_s and last_failure_s[stream] <= request.at_s:
+            yield request
+        last_failure_s[stream] = request.responded_s
 
 
-def _bursts(seen: Observations, events: Sequence[Request], requests: Sequence[Request]) -> Iterator[list[Request]]:
-    """Yields the seconds during a fault with far more of these events than usual. Many processes may start at once under one client id."""
-    seconds = grouped(events, lambda each: int(each.at_s))
-    counts = Counter({second: len(each) for second, each in seconds.items()})
-    usual = statistics.median(counts[second] for second in range(int(requests[0].at_s), int(requests[-1].at_s) + 1))
-    limit = max(MAX_PER_SECOND, TIMES_THE_USUAL_RATE * usual, counts[int(requests[0].at_s)] + counts[int(requests[0].at_s) + 1])
-    return (each for each in seconds.values() if len(each) > limit and fault_during(seen.faults, each[0].at_s, each[-1].at_s))
+def _bursts_during_faults(seen: Observations, requests: Sequence[Request], *, all_requests: Sequence[Request]) -> Iterator[list[Request]]:
+    """Yields the requests of each second during a fault in which a client sent far more of them than usual."""
+    first_second = int(all_requests[0].at_s)
+    last_second = int(all_requests[-1].at_s)
+    counts = Counter(int(request.at_s) for request in requests)
+    usual_count = statistics.median(counts[second] for second in range(first_second, last_second + 1))
+    # Many processes may start at once under one client id, and they may all reconnect at once too.
+    count_at_start = counts[first_second] + counts[first_second + 1]
+    limit = max(thresholds.MAX_LOOKUPS_PER_SECOND, thresholds.STORM_FACTOR * usual_count, count_at_start)
+    for burst in grouped(requests, lambda request: int(request.at_s)).values():
+        if len(burst) > limit and fault_during(seen.faults, burst[0].at_s, burst[-1].at_s):
+            yield burst

@@ -1,0 +1,84 @@
+"""Reads which broker led each partition, and until when. The same entries reveal the name of each topic id."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from itertools import pairwise
+
+import msgpack
+
+from jepsen_like.application import thresholds
+from jepsen_like.application.observations import Broker, Leadership, Observations, Partition, grouped
+from raftkafka.base.capture_file import Entry
+
+
+class Topics:
+    """Completes a partition's identity. Requests identify a topic by its name or by its id, depending on their version."""
+
+    def __init__(self) -> None:
+        self._names: dict[bytes, str] = {}
+        self._ids: dict[str, bytes] = {}
+
+    def add(self, name: str, topic_id: bytes) -> None:
+        """Notes a topic. A name stands for the topic that was created last."""
+        if topic_id not in self._names:
+            self._names[topic_id] = name
+            self._ids[name] = topic_id
+
+    def partition(self, name: str, topic_id: bytes, number: int) -> Partition:
+        """Returns a partition of the topic with this name or, if the name is empty, with this id."""
+        if name:
+            return Partition(name, number, self._ids.get(name, b""))
+        return self.partition_by_id(topic_id, number)
+
+    def partition_by_id(self, topic_id: bytes, number: int) -> Partition:
+        topic_id = bytes(topic_id)
+        return Partition(self._names.get(topic_id, "(unknown topic)"), number, topic_id)
+
+
+class LeaderReader:
+    """Adds the leaderships to the observations."""
+
+    def __init__(self, seen: Observations, topics: Topics) -> None:
+        self._seen = seen
+        self._topics = topics
+        self._current: dict[tuple[Broker, Partition], Leadership] = {}
+        self._serving_times_s: defaultdict[Broker, list[float]] = defaultdict(list)
+
+    def read_leading(self, broker: Broker, entry: Entry) -> None:
+        """Begins a leadership, and ends the broker's previous one of that partition."""
+        topic, topic_id, number, epoch, epochs, replicas = msgpack.unpackb(entry.payload)
+        self._topics.add(topic, topic_id)
+        partition = Partition(topic, number, topic_id)
+        self._end(broker, partition, entry.at_s)
+        leadership = Leadership(partition=partition, broker=broker, epoch=epoch, epochs=epochs, at_s=entry.at_s, replicas=replicas)
+        self._current[broker, partition] = leadership
+        self._seen.leaderships.append(leadership)
+
+    def read_resigned(self, broker: Broker, entry: Entry) -> None:
+        topic_id, number = msgpack.unpackb(entry.payload)
+        self._end(broker, self._topics.partition_by_id(topic_id, number), entry.at_s)
+
+    def read_serving(self, broker: Broker, entry: Entry) -> None:
+        self._serving_times_s[broker].append(entry.at_s)
+
+    def end_replaced_leaderships(self) -> None:
+        """Ends each replaced leadership when its broker last served. A killed, paused or isolated broker does not resign in time."""
+        for leaderships in grouped(self._seen.leaderships, lambda leadership: leadership.partition).values():
+            leaderships.sort(key=lambda leadership: leadership.epoch)
+            for old, new in pairwise(leaderships):
+                old.until_s = self._served_until_s(old, latest_s=min(old.until_s, new.at_s))
+
+    def _served_until_s(self, leadership: Leadership, *, latest_s: float) -> float:
+        """Returns `latest_s` if the leader's broker was still serving then, or else the time at which it last did."""
+        times_s = self._serving_times_s[leadership.broker]
+        next_index = bisect_right(times_s, latest_s)
+        last_served_s = max(leadership.at_s, times_s[next_index - 1]) if next_index else leadership.at_s
+        kept_serving = next_index < len(times_s) and times_s[next_index] - last_served_s < thresholds.SERVING_GAP_S
+        return latest_s if kept_serving else min(latest_s, last_served_s)
+
+    def _end(self, broker: Broker, partition: Partition, at_s: float) -> None:
+        leadership = self._current.pop((broker, partition), None)
+        if leadership is not None:
+            leadership.until_s = at_s

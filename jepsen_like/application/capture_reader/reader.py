@@ -1,0 +1,224 @@
+"""Follows the clients' connections, and hands each request and its response to the reader of their API."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+from collections import defaultdict
+from collections.abc import Mapping
+from typing import Any
+
+import msgpack
+
+from jepsen_like.application import thresholds
+from jepsen_like.application.capture_reader.fetching import FetchReader
+from jepsen_like.application.capture_reader.groups import GroupReader
+from jepsen_like.application.capture_reader.leaders import LeaderReader, Topics
+from jepsen_like.application.capture_reader.offsets import OffsetReader
+from jepsen_like.application.capture_reader.pending import Pending
+from jepsen_like.application.capture_reader.producing import ProduceReader
+from jepsen_like.application.observations import THE_RUN, Broker, Client, Connection, Observations, Request
+from jepsen_like.application.traits import traits_of
+from raftkafka.base.capture_file import Entry, EntryKind
+from raftkafka.base.errors import CorruptRecord, DecodeError
+from raftkafka.protocol.api_keys import ApiKey
+from raftkafka.protocol.framing import read_message, read_request_body, read_request_header, read_response_header
+from raftkafka.protocol.registry import APIS
+
+NO_CLIENT_ID = "(no client id)"
+_WITHOUT_RESPONSE = (ApiKey.API_VERSIONS, ApiKey.METADATA, ApiKey.FIND_COORDINATOR)
+"""The APIs whose responses the brokers do not record."""
+
+
+class CaptureReader:
+    """Takes the entries of all files in order of time.
+
+    `instances` maps the name of a listener to the instance that uses it. Without it, every client belongs to one instance. Requests after
+    `until_s` are left out, because they are not the application's.
+    """
+
+    def __init__(self, instances: Mapping[str, int] | None = None, *, until_s: float = math.inf) -> None:
+        self._instances = instances
+        self._until_s = until_s
+        self._seen = Observations()
+        self._open: dict[tuple[Broker, int], Connection] = {}
+        """The open connections, by their broker and number."""
+        self._pending: defaultdict[Connection, dict[int, Pending]] = defaultdict(dict)
+        """The requests without a response, by connection and correlation id."""
+        self._client_names: dict[Client, str] = {}
+        topics = Topics()
+        self._leaders = LeaderReader(self._seen, topics)
+        self._producing = ProduceReader(self._seen, topics)
+        self._fetching = FetchReader(self._seen, topics)
+        self._offsets = OffsetReader(self._seen, topics)
+        self._groups = GroupReader(self._seen)
+
+    def read(self, broker: Broker, entry: Entry) -> None:
+        """Adds what one entry of a broker's file shows to the observations."""
+        with contextlib.suppress(DecodeError, CorruptRecord):
+            self._read_entry(broker, entry)
+        if entry.at_s < self._until_s and self._count_observations() > thresholds.MAX_OBSERVATIONS:
+            self._until_s = entry.at_s
+            self._seen.gaps.append(
+                f"The run passed the limit of {thresholds.MAX_OBSERVATIONS:,} requests, batches and offsets, so the rest of it was not "
+                "analyzed. Lower the application's rate or --time, or let it send larger batches."
+            )
+
+    def observations(self) -> Observations:
+        """Returns what was read so far."""
+        self._leaders.end_replaced_leaderships()
+        return self._seen
+
+    def _count_observations(self) -> int:
+        seen = self._seen
+        batches = len(seen.sends) + len(seen.inputs) + len(seen.markers)
+        offsets = len(seen.positions) + len(seen.commits)
+        return len(seen.requests) + batches + offsets
+
+    def _read_entry(self, broker: Broker, entry: Entry) -> None:
+        connection = self._open.get((broker, entry.connection)) or Connection(broker, entry.connection)
+        match entry.kind:
+            case EntryKind.OPENED if entry.at_s <= self._until_s:
+                self._read_opened(broker, entry)
+            case EntryKind.REQUEST if entry.at_s <= self._until_s:
+                self._read_request(connection, entry)
+            case EntryKind.RESPONSE:
+                self._read_response(connection, entry)
+            case EntryKind.FETCH_RESPONSE:
+                self._read_fetch_response(connection, entry)
+            case EntryKind.CLOSED:
+                self._read_closed(broker, entry)
+            case EntryKind.LEADING:
+                self._leaders.read_leading(broker, entry)
+            case EntryKind.RESIGNED:
+                self._leaders.read_resigned(broker, entry)
+            case EntryKind.SERVING:
+                self._leaders.read_serving(broker, entry)
+            case EntryKind.APPENDED:
+                keeps_markers = entry.at_s <= self._until_s + thresholds.LATE_MARKERS_S
+                self._producing.read_appended(broker, entry, keeps_markers=keeps_markers)
+            case EntryKind.STOPPED:
+                self._seen.gaps.append(f"Node {broker.node_id} stopped recording: {str(entry.payload, 'utf-8')}.")
+                self._until_s = min(self._until_s, entry.at_s)
+
+    # Connections
+
+    def _read_opened(self, broker: Broker, entry: Entry) -> None:
+        listener = str(entry.payload, "utf-8")
+        instance = 1 if self._instances is None else self._instances.get(listener, THE_RUN)
+        self._open[broker, entry.connection] = Connection(broker, entry.connection, instance)
+
+    def _read_closed(self, broker: Broker, entry: Entry) -> None:
+        connection = self._open.pop((broker, entry.connection), None)
+        if connection is None:
+            return
+        self._seen.closed_s[connection] = entry.at_s
+        self._fetching.close(connection)
+        for pending in self._pending.pop(connection, {}).values():
+            self._producing.finish(pending)
+
+    # Requests
+
+    def _read_request(self, connection: Connection, entry: Entry) -> None:
+        header, body_offset = read_request_header(entry.payload)
+        is_from_the_run = connection.instance == THE_RUN
+        if is_from_the_run and header.api_key != ApiKey.PRODUCE:
+            return
+        body = read_request_body(header, entry.payload, body_offset)
+        client = self._name_of(Client(header.client_id or NO_CLIENT_ID, connection.instance))
+        request = Request(client=client, connection=connection, api_key=header.api_key, at_s=entry.at_s)
+        if not is_from_the_run:
+            self._seen.requests.append(request)
+        pending = Pending(request=request, header=header, body=body)
+        self._note_settings(pending)
+        self._read_request_body(pending)
+        if header.api_key not in _WITHOUT_RESPONSE:
+            self._pending[connection][header.correlation_id] = pending
+
+    def _read_request_body(self, pending: Pending) -> None:
+        match pending.header.api_key:
+            case ApiKey.PRODUCE:
+                self._producing.read_request(pending)
+                for send in pending.sends.values():
+                    self._add_trait(send.client, "idempotence", "on" if send.header.producer_id >= 0 else "off")
+            case ApiKey.FETCH:
+                self._fetching.read_request(pending)
+            case ApiKey.OFFSET_COMMIT | ApiKey.TXN_OFFSET_COMMIT:
+                self._offsets.read_commit_request(pending)
+            case ApiKey.LEAVE_GROUP:
+                self._groups.read_leave_request(pending)
+            case ApiKey.CONSUMER_GROUP_HEARTBEAT | ApiKey.SHARE_GROUP_HEARTBEAT:
+                self._groups.read_group_heartbeat_request(pending)
+
+    def _name_of(self, client: Client) -> str:
+        """Returns the name by which the observations refer to a client. It includes the instance if the client id may be ambiguous."""
+        name = self._client_names.get(client)
+        if name is None:
+            is_only_instance = client.instance != THE_RUN and len(self._instances or ()) <= 1
+            name = client.client_id if is_only_instance else f"{client.client_id} (instance {client.instance})"
+            self._client_names[client] = name
+            self._seen.clients[name] = client
+        return name
+
+    def _note_settings(self, pending: Pending) -> None:
+        """Notes what a request reveals about its client: the API version, the transactional id, and other settings."""
+        request = pending.request
+        versions = self._seen.versions.setdefault(request.client, {})
+        versions.setdefault(request.api_key, set()).add(pending.header.api_version)
+        transactional_id = getattr(pending.body, "transactional_id", None)
+        if transactional_id:
+            self._seen.transactional_ids[transactional_id] = (request.connection.instance, request.at_s)
+        for name, value in traits_of(request.api_key, pending.body):
+            self._add_trait(request.client, name, value)
+
+    def _add_trait(self, client: str, name: str, value: str) -> None:
+        traits = self._seen.traits.setdefault(client, {})
+        traits.setdefault(name, set()).add(value)
+
+    # Responses
+
+    def _take_request(self, connection: Connection, correlation_id: int, at_s: float) -> Pending | None:
+        """Returns the request that a response answers, and marks it as answered. It is None if the request was left out."""
+        pending = self._pending.get(connection, {}).pop(correlation_id, None)
+        if pending is not None:
+            pending.request.responded_s = at_s
+            self._producing.finish(pending)
+        return pending
+
+    def _read_fetch_response(self, connection: Connection, entry: Entry) -> None:
+        correlation_id, error, parts = msgpack.unpackb(entry.payload)
+        pending = self._take_request(connection, correlation_id, entry.at_s)
+        if pending is not None:
+            self._fetching.read_response(pending, entry.at_s, error, parts)
+
+    def _read_response(self, connection: Connection, entry: Entry) -> None:
+        # The rest of the header depends on the request's API and version.
+        correlation_id = int.from_bytes(entry.payload[:4], "big", signed=True)
+        pending = self._take_request(connection, correlation_id, entry.at_s)
+        if pending is None:
+            return
+        api_key = pending.header.api_key
+        api_version = pending.header.api_version
+        _, body_offset = read_response_header(entry.payload, api_key, api_version)
+        response, _ = read_message(APIS[api_key].response, api_version, entry.payload, body_offset)
+        pending.note_error(getattr(response, "error_code", 0))
+        self._read_response_body(pending, response, entry.at_s)
+
+    def _read_response_body(self, pending: Pending, response: Any, at_s: float) -> None:
+        match pending.header.api_key:
+            case ApiKey.PRODUCE:
+                self._producing.read_response(pending, response)
+            case ApiKey.SHARE_FETCH:
+                self._fetching.read_share_response(pending, response, at_s)
+            case ApiKey.OFFSET_COMMIT | ApiKey.TXN_OFFSET_COMMIT:
+                self._offsets.read_commit_response(pending, response)
+            case ApiKey.LIST_OFFSETS:
+                self._offsets.read_list_offsets_response(pending, response, at_s)
+            case ApiKey.OFFSET_FETCH:
+                self._offsets.read_offset_fetch_response(pending, response, at_s)
+            case ApiKey.JOIN_GROUP:
+                self._groups.read_join_response(pending, response, at_s)
+            case ApiKey.HEARTBEAT:
+                self._groups.read_heartbeat_response(pending, response)
+            case ApiKey.CONSUMER_GROUP_HEARTBEAT | ApiKey.SHARE_GROUP_HEARTBEAT:
+                self._groups.read_group_heartbeat_response(pending, response, at_s)

@@ -23,6 +23,7 @@ from raftkafka.cluster.console_process import start_console, stop_console
 from raftkafka.cluster.deletion import DELETION_FILE, delete_cluster
 from raftkafka.cluster.environment import environment_notices
 from raftkafka.cluster.extra_ports import with_extra_ports
+from raftkafka.cluster.faults.journal import recorded_faults
 from raftkafka.cluster.hints import advise
 from raftkafka.cluster.layout import (
     CLUSTER_FILE,
@@ -314,7 +315,7 @@ def heal(*, name: str) -> None:
     """Undoes every injected fault. A node that `kill`, `stop` or `pause` has taken out stays so, and is named."""
     from raftkafka.cluster.faults import healing
 
-    layout = current_layout(name)
+    layout = current_layout(name, connects=bool(recorded_faults(cluster_directory(name))))
     healing.heal(Nodes(layout), say=print)
     print("all network partitions and delays were removed.")
     states = {node.node_id: process_state(node) for node in layout.nodes}

@@ -20,7 +20,7 @@ import attrs
 
 from raftkafka.cluster.faults import leadership_faults, network_faults, process_faults  # noqa: F401  (they register the actions)
 from raftkafka.cluster.faults.active_fault import ACTIONS, POLL_S, ActiveFault, FaultRecord
-from raftkafka.cluster.faults.conditions import Conditions, combined
+from raftkafka.cluster.faults.conditions import CLIENTS, Conditions, combined
 from raftkafka.cluster.faults.journal import Journal
 from raftkafka.cluster.faults.topic_restore import restore_topics
 from raftkafka.cluster.layout import ClusterError, NodeLayout
@@ -177,10 +177,18 @@ class Injector:
 
     # --- the state of the cluster
 
+    @property
+    def silent(self) -> frozenset[int]:
+        """The nodes that a fault keeps from responding to this process. A temporary cluster exempts it from the faults of clients."""
+        conditions = self.conditions
+        return conditions.down | conditions.paused if Needs.CONTROL_SOCKET in self.nodes.supports else conditions.silent
+
     def responsive_nodes(self) -> list[NodeLayout]:
-        """Returns the nodes that can be expected to respond to a client."""
-        silent = self.conditions.silent
-        return [self.nodes.node(node_id) for node_id in self.nodes.node_ids if node_id not in silent and self.nodes.is_running(node_id)]
+        """Returns the nodes that can be expected to respond. Those with the most cut links come last, because their metadata is stale."""
+        silent, cuts = self.silent, self.conditions.cuts
+        node_ids = [node_id for node_id in self.nodes.node_ids if node_id not in silent and self.nodes.is_running(node_id)]
+        node_ids.sort(key=lambda node_id: sum(node_id in link and CLIENTS not in link for link in cuts))
+        return [self.nodes.node(node_id) for node_id in node_ids]
 
     def view(self) -> ClusterView:
         """Returns the most up-to-date view of the cluster. Raises `ClusterError` if no node responds."""

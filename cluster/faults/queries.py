@@ -7,6 +7,7 @@ from typing import TypeVar
 
 import trio
 
+from raftkafka.base import helper_clients
 from raftkafka.base.errors import PeerError
 from raftkafka.client.cluster import ClusterClient, open_cluster
 from raftkafka.client.connection import RequestFailed
@@ -17,7 +18,6 @@ from raftkafka.tools.errors import ToolError
 
 T = TypeVar("T")
 
-CLIENT_ID = "raftkafka-faults"
 TIMEOUT_S = 20.0
 REQUEST_TIMEOUT_S = 10.0
 
@@ -35,7 +35,7 @@ def with_admin_client(nodes: Sequence[NodeLayout], work: Callable[[ClusterClient
     async def run() -> T:
         async with open_cluster(
             ",".join(node.address for node in nodes),
-            client_id=CLIENT_ID,
+            client_id=helper_clients.FAULTS,
             timeout_s=TIMEOUT_S,
             request_timeout_s=REQUEST_TIMEOUT_S,
             security=security_of(nodes[0].directory.parent),

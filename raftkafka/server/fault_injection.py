@@ -12,7 +12,7 @@ Invariants
 - Responses on a connection keep their order. A delayed response waits behind an empty slot, the gate, which completes when the delay ends.
 - An injected fault causes only what the real fault could cause. The idempotent batches behind a rejected one are rejected too, the requests
   behind a dropped one are dropped too, and DUPLICATE_SEQUENCE_NUMBER, which clients take as success, replaces only a success.
-- Rules never apply to requests from other nodes.
+- Rules never apply to requests from other nodes. They apply to those of the test API (`helper_clients`) only if they name its client id.
 - All rules that match a request apply. Their delays add up, and the first error for a topic wins.
 - `skip` and `times` count requests across the whole cluster, whichever nodes receive them.
 """
@@ -26,6 +26,7 @@ from typing import TYPE_CHECKING
 
 import attrs
 
+from raftkafka.base import helper_clients
 from raftkafka.base.disk import Buffer
 from raftkafka.base.errors import DecodeError, ErrorCode
 from raftkafka.base.ids import TopicId
@@ -50,7 +51,7 @@ class FaultRule:
 
     api_key: int
     client_id: str | None = None
-    """The client id to match, or None for all clients."""
+    """The client id to match, or None for all clients except the helpers of the test API."""
     topic: str | None = None
     """The name of a topic that a Produce or Fetch request must include. Only this topic gets the error."""
     listeners: Sequence[str] = ()
@@ -71,7 +72,8 @@ class FaultRule:
     def matches(self, header: RequestHeader, listener: str) -> bool:
         """Returns whether the rule matches a request with this header that arrived on this listener."""
         is_on_listener = not self.listeners or listener in self.listeners
-        return header.api_key == self.api_key and self.client_id in (None, header.client_id) and is_on_listener
+        is_from_client = header.client_id not in helper_clients.ALL if self.client_id is None else header.client_id == self.client_id
+        return header.api_key == self.api_key and is_from_client and is_on_listener
 
     @property
     def is_used_up(self) -> bool:

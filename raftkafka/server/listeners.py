@@ -210,7 +210,7 @@ class Listeners:
             sock.close()
 
     def streams(self) -> Iterator[tuple[FrameStream, int]]:
-        """Yields each open stream with the id of the node at its other end, `CLIENTS` for a client, or -1 if that is not known yet."""
+        """Yields each open stream with the id of the node at its other end, `CLIENTS` for a client, or -1 if no fault applies to it."""
         for inbound in self.connections:
             yield inbound.stream, CLIENTS if inbound.is_client else inbound.connection.node_id
 
@@ -303,6 +303,8 @@ class Listeners:
             self._faults.apply_to(inbound.stream, CLIENTS)
             if inbound.stream.drop_inbound:
                 return False
+            inbound.screen = None
+        elif identity is NotAPeer.HELPER:
             inbound.screen = None
         return True
 

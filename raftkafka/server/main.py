@@ -26,11 +26,13 @@ import trio
 
 from raftkafka.base.errors import CorruptRecord, DecodeError, DiskError
 from raftkafka.base.formats import NewerFormat
+from raftkafka.base.ids import NodeId
 from raftkafka.base.observed import ObservedEvent
 from raftkafka.broker.bootstrap.formatting import FormatError, UnreadableDirectory, directories_of, required_identity
 from raftkafka.broker.config.broker_config import BrokerConfig
 from raftkafka.broker.effects import LinkId
-from raftkafka.broker.network.peer_identity import identify_peer
+from raftkafka.broker.network.connection import Connection
+from raftkafka.broker.network.peer_identity import NotAPeer, exempt_helpers, identify_peer
 from raftkafka.broker.node import BrokerNode
 from raftkafka.broker.node_port import NodePort
 from raftkafka.broker.quorum.control_links import leads_to_controller_listener
@@ -191,6 +193,11 @@ def _run(
             node.components.counts.events.note(event)
             log.observed(event)
 
+        def identify(connection: Connection, frame: memoryview) -> NodeId | NotAPeer:
+            authorizer = node.components.services.authorizer
+            identity = identify_peer(connection, frame, controller_listener=config.controller_listener_name, authorizer=authorizer)
+            return identity if control_socket is None else exempt_helpers(identity, frame)
+
         async def serve(poller: Poller) -> None:
             def listening(addresses: Sequence[ListenerAddress]) -> None:
                 log.info("listening", addresses=",".join(map(str, addresses)))
@@ -207,9 +214,7 @@ def _run(
                 poller=poller,
                 observe=observe,
                 admission_control=node.components.services.connections,
-                identify=lambda connection, frame: identify_peer(
-                    connection, frame, controller_listener=config.controller_listener_name, authorizer=node.components.services.authorizer
-                ),
+                identify=identify,
                 tls=_tls(config, node, log, clock),
                 exchange_of=_exchange_of(config),
                 refresh_jwks=_jwks_refresher(node, log),

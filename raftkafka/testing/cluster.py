@@ -190,12 +190,18 @@ class Cluster:
     def produce(
         self, topic: str, *records: Data | tuple[Data, Data], partition: int | None = None, timeout_s: float = RECORDS_TIMEOUT_S
     ) -> None:
-        """Produces records to an existing topic, and waits until all are acknowledged. A record is a value or a `(key, value)` tuple."""
+        """Produces records to an existing topic, and waits until all are acknowledged. A record is a value or a `(key, value)` tuple.
+
+        Like every method of this class, it is exempt from injected errors and from the other faults between clients and brokers.
+        """
         pairs = [list(map(to_json, each if isinstance(each, tuple) and len(each) == 2 else (None, each))) for each in records]
         self._call("produce", topic=topic, records=pairs, partition=partition, timeout_s=timeout_s)
 
     def read(self, topic: str, *, at_least: int = 0, timeout_s: float = RECORDS_TIMEOUT_S) -> list[Record]:
-        """Returns all committed records of a topic, by partition and offset. It first waits until there are `at_least` records."""
+        """Returns all committed records of a topic, by partition and offset. It first waits until there are `at_least` records.
+
+        It returns no record that follows an open transaction in its partition.
+        """
         rows = self._call("read", topic=topic, at_least=at_least, timeout_s=timeout_s)
         return [Record(partition, offset, from_json(key), from_json(value)) for partition, offset, key, value in rows]
 
@@ -239,7 +245,7 @@ class Cluster:
         self._shape_network(node_ids, to, one_way=one_way, delay_ms=ms)
 
     def heal(self) -> None:
-        """Removes all network partitions and delays."""
+        """Removes every network fault. `restore` undoes the other faults too."""
         self._call("heal")
 
     def elect_leader(self, node_id: int, topic: str, partition: int = 0) -> None:

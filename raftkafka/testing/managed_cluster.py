@@ -10,11 +10,14 @@ Invariants
 from __future__ import annotations
 
 import contextlib
+import itertools
 import threading
 import time
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
+
+import attrs
 
 from raftkafka.base import log_files
 from raftkafka.cluster.control_sockets import ControlSockets
@@ -22,7 +25,7 @@ from raftkafka.cluster.faults.command import failover_s
 from raftkafka.cluster.faults.network_faults import link_faults
 from raftkafka.cluster.faults.plans import plan_for_running_cluster, scenario_plan
 from raftkafka.cluster.fork_server import ForkServer, preload_client
-from raftkafka.cluster.layout import ClusterError
+from raftkafka.cluster.layout import ClusterError, ClusterLayout
 from raftkafka.cluster.nodes import Nodes
 from raftkafka.cluster.ports import Reservation
 from raftkafka.cluster.securing import allow_user, is_secured, security_of
@@ -52,6 +55,8 @@ class ManagedCluster:
         self._nodes: Nodes | None = None
         self._recording: Recording | None = None
         self._open_faults: ManagedFaults | None = None
+        self._turns: dict[str, Iterator[int]] = {}
+        """For each topic, the numbers of its records without a key. They continue from one `produce` to the next."""
         self._resources = contextlib.ExitStack()
         self._lock = threading.Lock()
         """Held while the cluster is created, so that `close` misses no process or file."""
@@ -95,12 +100,13 @@ class ManagedCluster:
     def create_topic(self, *, name: str, partitions: int, replication_factor: int, config: Mapping[str, str]) -> None:
         from raftkafka.testing import topics
 
-        _run(lambda: topics.create(self._open_nodes.layout, name, partitions=partitions, replicas=replication_factor, config=config))
+        _run(lambda: topics.create(self._reachable(), name, partitions=partitions, replicas=replication_factor, config=config))
 
     def delete_topic(self, *, name: str) -> None:
         from raftkafka.testing import topics
 
-        _run(topics.delete, self._open_nodes.layout, name)
+        _run(topics.delete, self._reachable(), name)
+        self._turns.pop(name, None)
 
     def leader_of(self, *, topic: str, partition: int) -> int:
         return wait_until(
@@ -134,7 +140,8 @@ class ManagedCluster:
     def produce(self, *, topic: str, records: Sequence[Sequence[str | None]], partition: int | None, timeout_s: float) -> None:
         from raftkafka.testing.topic_records import Writer
 
-        self._complete(Writer(topic, [(from_json(key), from_json(value)) for key, value in records], partition=partition), timeout_s)
+        pairs = [(from_json(key), from_json(value)) for key, value in records]
+        self._complete(Writer(topic, pairs, partition=partition, turns=self._turns.setdefault(topic, itertools.count())), timeout_s)
 
     def read(self, *, topic: str, at_least: int, timeout_s: float) -> list[tuple[int, int, str | None, str | None]]:
         from raftkafka.testing.topic_records import Reader
@@ -173,7 +180,7 @@ class ManagedCluster:
     def elect_leader(self, *, node_id: int, topic: str, partition: int) -> None:
         from raftkafka.testing import topics
 
-        _run(topics.lead, self._open_nodes.layout, node_id, topic, partition)
+        _run(topics.lead, self._reachable(), node_id, topic, partition)
         wait_until(
             lambda: self.leader_of(topic=topic, partition=partition) == node_id,
             what=f"node {node_id} to lead {topic}-{partition}",
@@ -236,15 +243,19 @@ class ManagedCluster:
 
     @property
     def _silent(self) -> Collection[int]:
-        """The nodes that a fault keeps from responding to clients."""
-        return () if self._open_faults is None else self._faults.injector.conditions.silent
+        """The nodes that a fault keeps from responding."""
+        return () if self._open_faults is None else self._faults.injector.silent
 
     def _complete(self, work: Reader | Writer, timeout_s: float) -> None:
         from raftkafka.testing.topic_records import complete
 
+        layout = self._reachable()
+        _run(lambda: complete(work, bootstrap=layout.bootstrap, security=security_of(layout.directory), timeout_s=timeout_s))
+
+    def _reachable(self) -> ClusterLayout:
+        """Returns the cluster with only the nodes that a client should ask for metadata, in that order. Without any, it has all."""
         layout = self._open_nodes.layout
-        bootstrap = ",".join(node.address for node in self._faults.injector.responsive_nodes()) or layout.bootstrap
-        _run(lambda: complete(work, bootstrap=bootstrap, security=security_of(layout.directory), timeout_s=timeout_s))
+        return attrs.evolve(layout, nodes=tuple(self._faults.injector.responsive_nodes()) or layout.nodes)
 
     def _view(self) -> ClusterView | None:
         return self._open_nodes.view(except_for=self._silent)

@@ -5,12 +5,15 @@
 
 from __future__ import annotations
 
+import itertools
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
+import attrs
 import trio
 
+from raftkafka.base import helper_clients
 from raftkafka.base.errors import RETRIABLE, ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client import fetching
@@ -25,7 +28,6 @@ from raftkafka.protocol.messages.metadata import MetadataResponseTopic
 from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from raftkafka.storage import record_batch
 from raftkafka.testing.record import Record
-from raftkafka.testing.topics import CLIENT_ID
 from raftkafka.tools.consumer_groups.log_offsets import EARLIEST, LATEST, offsets_request
 
 RETRY_S = 0.02
@@ -34,6 +36,7 @@ REQUEST_TIMEOUT_S = 5.0
 BATCH_BYTES = 16_384
 _RECORD_OVERHEAD_BYTES = 10
 _READ_COMMITTED = 1
+_TOO_LARGE = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 
 class _NotYet(Exception):
@@ -46,7 +49,11 @@ async def complete(work: Writer | Reader, *, bootstrap: str, security: ClientSec
     with trio.move_on_after(timeout_s):
         # The client's own timeout is longer, so that every timeout gets the message below.
         async with open_cluster(
-            bootstrap, client_id=CLIENT_ID, timeout_s=timeout_s + REQUEST_TIMEOUT_S, request_timeout_s=REQUEST_TIMEOUT_S, security=security
+            bootstrap,
+            client_id=helper_clients.TESTING,
+            timeout_s=timeout_s + REQUEST_TIMEOUT_S,
+            request_timeout_s=REQUEST_TIMEOUT_S,
+            security=security,
         ) as client:
             while True:
                 try:
@@ -57,16 +64,37 @@ async def complete(work: Writer | Reader, *, bootstrap: str, security: ClientSec
     raise ClusterError(f"timed out after {timeout_s:g} s with {work.progress}: {problem}.")
 
 
-class Writer:
-    """An idempotent producer with one batch in flight. Records without a key go to the partitions in turn."""
+@attrs.frozen(kw_only=True)
+class _Batch:
+    partition: int
+    base_sequence: int
+    records: Sequence[record_batch.Record]
 
-    def __init__(self, topic: str, records: Sequence[tuple[bytes | None, bytes | None]], *, partition: int | None) -> None:
+    def halves(self) -> tuple[_Batch, _Batch]:
+        middle = len(self.records) // 2
+        first = attrs.evolve(self, records=self.records[:middle])
+        return first, attrs.evolve(self, base_sequence=self.base_sequence + middle, records=self.records[middle:])
+
+
+class Writer:
+    """An idempotent producer with one batch in flight. Each record without a key takes a number from `turns`, which picks its partition."""
+
+    def __init__(
+        self,
+        topic: str,
+        records: Sequence[tuple[bytes | None, bytes | None]],
+        *,
+        partition: int | None,
+        turns: Iterator[int] | None = None,
+    ) -> None:
         self._topic = topic
         self._records = records
         self._partition = partition
+        self._turns = turns or itertools.count()
         self._acknowledged = 0
-        self._batches: deque[tuple[int, bytes]] | None = None
-        """The partition and the bytes of each batch that is not acknowledged yet."""
+        self._producer_id = -1
+        self._batches: deque[_Batch] | None = None
+        """The batches that are not acknowledged yet."""
 
     @property
     def progress(self) -> str:
@@ -80,39 +108,49 @@ class Writer:
         if self._batches is None:
             granted = await client.send(InitProducerIdRequest(transactional_id=None))
             self._check(granted.error_code, "InitProducerId")
-            self._batches = self._build_batches(len(leaders), granted.producer_id)
+            self._producer_id = granted.producer_id
+            self._batches = self._build_batches(len(leaders))
         while self._batches:
-            index, batch = self._batches[0]
-            data = TopicProduceData(
-                name=self._topic, topic_id=topic.topic_id, partition_data=[PartitionProduceData(index=index, records=batch)]
-            )
-            request = ProduceRequest(acks=-1, timeout_ms=int(REQUEST_TIMEOUT_S * 1000), topic_data=[data])
-            response = await client.send(request, _leader(leaders[index], TopicPartition(self._topic, index)), once=True)
+            batch = self._batches[0]
+            leader_id = _leader(leaders[batch.partition], TopicPartition(self._topic, batch.partition))
+            response = await client.send(self._request(batch, topic.topic_id), leader_id, once=True)
             (result,) = response.responses[0].partition_responses
-            self._check(result.error_code, f"partition {index}", result.error_message)
-            self._acknowledged += record_batch.read_header(self._batches.popleft()[1]).record_count
+            if result.error_code in _TOO_LARGE and len(batch.records) > 1:  # The topic's limit may be less than `BATCH_BYTES`.
+                self._batches.extendleft(reversed(self._batches.popleft().halves()))
+                continue
+            self._check(result.error_code, f"partition {batch.partition}", result.error_message)
+            self._acknowledged += len(self._batches.popleft().records)
+
+    def _request(self, batch: _Batch, topic_id: bytes) -> ProduceRequest:
+        encoded = record_batch.build_batch(
+            batch.records, producer_id=self._producer_id, producer_epoch=0, base_sequence=batch.base_sequence
+        )
+        partition_data = [PartitionProduceData(index=batch.partition, records=encoded)]
+        topic_data = [TopicProduceData(name=self._topic, topic_id=topic_id, partition_data=partition_data)]
+        return ProduceRequest(acks=-1, timeout_ms=int(REQUEST_TIMEOUT_S * 1000), topic_data=topic_data)
 
     def _check(self, code: int, what: str, message: str | None = None) -> None:
         if code not in (ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER):
             problem = f"{what} got {ErrorCode(code).name}{f' ({message})' if message else ''}"
             raise _NotYet(problem) if code in RETRIABLE else ClusterError(f"failed with {self.progress}: {problem}.")
 
-    def _build_batches(self, partition_count: int, producer_id: int) -> deque[tuple[int, bytes]]:
+    def _build_batches(self, partition_count: int) -> deque[_Batch]:
         now_ms = int(time.time() * 1000)
         by_partition: dict[int, list[record_batch.Record]] = {}
-        for number, (key, value) in enumerate(self._records):
-            chosen = number % partition_count if key is None else partition_for(key, partition_count)
-            by_partition.setdefault(chosen if self._partition is None else self._partition, []).append(
-                record_batch.Record(0, now_ms, key, value)
-            )
-        batches: deque[tuple[int, bytes]] = deque()
-        for index, records in by_partition.items():
+        for key, value in self._records:
+            by_partition.setdefault(self._partition_of(key, partition_count), []).append(record_batch.Record(0, now_ms, key, value))
+        batches: deque[_Batch] = deque()
+        for partition, records in by_partition.items():
             largest_bytes = max(len(each.key or b"") + len(each.value or b"") for each in records) + _RECORD_OVERHEAD_BYTES
             per_batch = max(1, BATCH_BYTES // largest_bytes)
             for at in range(0, len(records), per_batch):
-                batch = record_batch.build_batch(records[at : at + per_batch], producer_id=producer_id, producer_epoch=0, base_sequence=at)
-                batches.append((index, batch))
+                batches.append(_Batch(partition=partition, base_sequence=at, records=records[at : at + per_batch]))
         return batches
+
+    def _partition_of(self, key: bytes | None, partition_count: int) -> int:
+        if self._partition is not None:
+            return self._partition
+        return next(self._turns) % partition_count if key is None else partition_for(key, partition_count)
 
 
 class Reader:

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Any
 
+from raftkafka.base import helper_clients
 from raftkafka.base.errors import ErrorCode
 from raftkafka.base.ids import TopicPartition
 from raftkafka.client.cluster import ClusterClient, open_cluster
@@ -15,7 +16,6 @@ from raftkafka.cluster.securing import security_of
 from raftkafka.protocol.messages.create_topics import CreatableTopic, CreatableTopicConfig, CreateTopicsRequest
 from raftkafka.protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicState
 
-CLIENT_ID = "raftkafka-testing"
 TIMEOUT_S = 30.0
 
 
@@ -43,7 +43,7 @@ async def lead(layout: ClusterLayout, node_id: int, topic: str, partition: int) 
 
 
 def _admin_client(layout: ClusterLayout) -> AbstractAsyncContextManager[ClusterClient]:
-    return open_cluster(layout.bootstrap, client_id=CLIENT_ID, timeout_s=TIMEOUT_S, security=security_of(layout.directory))
+    return open_cluster(layout.bootstrap, client_id=helper_clients.TESTING, timeout_s=TIMEOUT_S, security=security_of(layout.directory))
 
 
 async def _ask(layout: ClusterLayout, request: object, *, what: str) -> None:

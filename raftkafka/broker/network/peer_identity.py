@@ -11,6 +11,8 @@ from __future__ import annotations
 
 import enum
 
+from raftkafka.base import helper_clients
+from raftkafka.base.errors import DecodeError
 from raftkafka.base.ids import NO_NODE, NodeId
 from raftkafka.broker.network.connection import Connection
 from raftkafka.broker.network.inter_broker_client import CLIENT_PREFIX as PEER_CLIENT_PREFIX
@@ -32,6 +34,8 @@ class NotAPeer(enum.Enum):
 
     CLIENT = enum.auto()
     """The connection belongs to a client. Later requests need no check."""
+    HELPER = enum.auto()
+    """The connection belongs to a client of the test API, to which no injected fault applies. Later requests need no check."""
     AUTHENTICATING = enum.auto()
     """The request is part of a SASL exchange that may be a node's."""
     UNAUTHORIZED = enum.auto()
@@ -52,6 +56,17 @@ def identify_peer(
     if claimed < 0:
         return NotAPeer.CLIENT
     return claimed if may_act_for_cluster(authorizer, connection.principal, connection.client_host) else NotAPeer.UNAUTHORIZED
+
+
+def exempt_helpers(identity: NodeId | NotAPeer, frame: memoryview) -> NodeId | NotAPeer:
+    """Returns `HELPER` in place of `CLIENT` if the request is from the test API. Only the nodes of a temporary cluster use this."""
+    if identity is not NotAPeer.CLIENT:
+        return identity
+    try:
+        header, _ = read_request_header(frame)
+    except DecodeError:  # the node reports a malformed request when it handles it
+        return identity
+    return NotAPeer.HELPER if header.client_id in helper_clients.ALL else identity
 
 
 def _id_in_hello(frame: memoryview) -> NodeId:

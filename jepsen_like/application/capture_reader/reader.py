@@ -200,6 +200,7 @@ class CaptureReader:
         api_key = pending.header.api_key
         api_version = pending.header.api_version
         _, body_offset = read_response_header(entry.payload, api_key, api_version)
+        response: Any
         response, _ = read_message(APIS[api_key].response, api_version, entry.payload, body_offset)
         pending.note_error(getattr(response, "error_code", 0))
         self._read_response_body(pending, response, entry.at_s)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 import attrs
@@ -18,7 +18,7 @@ from raftkafka.cluster.layout import LAB_SOLUTIONS_FILE, load_layout
 from raftkafka.cluster.processes import pid_of
 from raftkafka.operating_system import usable_cpu_count
 from raftkafka.teaching.fault_plans import exercise_file
-from raftkafka.teaching.labs.catalog import Lab, LabError, has_lab_line, lab_named, lab_of, load_exercises
+from raftkafka.teaching.labs.catalog import Exercise, Lab, LabError, has_lab_line, lab_named, lab_of, load_exercises
 from raftkafka.teaching.labs.grade_files import GradeFiles, gradescope_student, write_grades
 from raftkafka.teaching.labs.gradebook import Gradebook
 from raftkafka.teaching.labs.isolation import Job, grade_in_processes
@@ -35,14 +35,22 @@ BASE_TIME_LIMIT_S = 30
 MEMORY_LIMIT_MB = 1024
 
 
+def print_lab_notices(exercises: Iterable[Exercise]) -> None:
+    """Prints the parts of a lecturer's labs that have no effect."""
+    for exercise in exercises:
+        for notice in exercise.notices if isinstance(exercise, Lab) else ():
+            click.echo(printable_lines(f"Notice: {notice}"), err=True)
+
+
 class LabActions:
     """The lab commands for one set of labs and one language. Each raises `LabError` or `OSError` for an expected failure."""
 
-    def __init__(self, folder: Path | None, language: str, *, stage: int | None = None) -> None:
+    def __init__(self, folder: Path | None, language: str, *, stages: Sequence[int] = ()) -> None:
         self._folder = folder
-        self._stage = stage
+        self._stages = sorted(set(stages))
         self._labs = load_exercises(folder)
         self._language = language
+        print_lab_notices(self._labs.values())
 
     def list_labs(self) -> None:
         titles = {name: lab.title(self._language) for name, lab in self._labs.items()} | {FAULT_PLAN: self._say("fault-plan-title")}
@@ -199,7 +207,7 @@ class LabActions:
 
     def _job(self, lab: str, source: str, file_name: str, *, seeds: int) -> Job:
         exercise = self._labs.get(lab)
-        stages = len(exercise.stages) if isinstance(exercise, Project) and self._stage is None else 1
+        stage_count = len(self._stages or exercise.stages) if isinstance(exercise, Project) else 1
         return Job(
             lab=lab,
             source=source,
@@ -207,8 +215,8 @@ class LabActions:
             language=self._language,
             seeds=seeds,
             labs_folder=None if self._folder is None else str(self._folder.absolute()),
-            stage=self._stage,
-            time_limit_s=(BASE_TIME_LIMIT_S + seeds) * stages,
+            stages=self._stages,
+            time_limit_s=(BASE_TIME_LIMIT_S + seeds) * stage_count,
             memory_limit_mb=MEMORY_LIMIT_MB,
         )
 

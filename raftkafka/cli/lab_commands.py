@@ -39,13 +39,13 @@ def lab_command(name: str) -> Callable[[Callable[..., bool | None]], click.Comma
         )
         @click.option("--lang", "language", type=click.Choice(["en", "ko"]), callback=_language, help="Default: the terminal's locale.")
         @functools.wraps(function)
-        def run(folder: Path | None, language: str, stage: int | None = None, **options: Any) -> None:
+        def run(folder: Path | None, language: str, stages: tuple[int, ...] = (), **options: Any) -> None:
             from raftkafka.base.printable import printable_lines
             from raftkafka.cli.lab_actions import LabActions
             from raftkafka.teaching.labs.catalog import LabError
 
             try:
-                succeeded = function(LabActions(folder, language, stage=stage), **options)
+                succeeded = function(LabActions(folder, language, stages=stages), **options)
             except BrokenPipeError:
                 raise
             except (LabError, OSError) as error:
@@ -59,7 +59,13 @@ def lab_command(name: str) -> Callable[[Callable[..., bool | None]], click.Comma
 
 
 seeds_option = click.option("--seeds", type=click.IntRange(0, 10_000), default=20, show_default=True, help="The number of random runs.")
-stage_option = click.option("--stage", type=click.IntRange(1, 3), help="Grade only this stage of a project. Default: all three.")
+stage_option = click.option(
+    "--stage",
+    "stages",
+    type=click.IntRange(1, 3),
+    multiple=True,
+    help="Grade only this stage of a project. Repeat it for more. Default: all three.",
+)
 
 
 @click.group("lab", cls=SectionedGroup, sections=SECTIONS)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -63,12 +64,22 @@ def learn(name: str | None, lang: str | None, live: bool, predict: bool | None, 
         lesson = find_lesson(known, name)
     except LessonError as error:
         raise click.UsageError(str(error)) from None
+    _print_notices([lesson])
     try:
         terminal.teach(lesson)
         if live:
             _teach_live(lesson, terminal)
     except LessonError as error:
         raise click.ClickException(str(error)) from None
+
+
+def _print_notices(lessons: Iterable[Lesson]) -> None:
+    from raftkafka.base.printable import printable_lines
+    from raftkafka.teaching.lesson_notices import notices_of
+
+    for lesson in lessons:
+        for notice in notices_of(lesson):
+            click.echo(printable_lines(f"Notice: {notice}"), err=True)
 
 
 def _choose(prompt: str, count: int) -> int:
@@ -106,8 +117,9 @@ def site(output: Path, folder: Path | None, labs_folder: Path | None, hide_solut
 
     The build needs npm and node. It plays every lesson, and fails if one does not match its run.
     """
+    from raftkafka.cli.lab_actions import print_lab_notices
     from raftkafka.teaching.course import course
-    from raftkafka.teaching.labs.catalog import LabError
+    from raftkafka.teaching.labs.catalog import LabError, load_labs
     from raftkafka.teaching.lessons import LessonError
     from raftkafka.teaching.site.build import BuildError, build
 
@@ -115,7 +127,10 @@ def site(output: Path, folder: Path | None, labs_folder: Path | None, hide_solut
         if own is not None and own.resolve().is_relative_to(output.resolve()):
             raise click.UsageError(f"the build replaces {output}, and would delete your {what} in {own}; choose another --output")
     try:
-        size = build(output, Path("build") / "site-parts", lessons=course(folder), labs_folder=labs_folder, hide_solutions=hide_solutions)
+        lessons = course(folder)
+        _print_notices(lessons)
+        print_lab_notices(load_labs(labs_folder).values())
+        size = build(output, Path("build") / "site-parts", lessons=lessons, labs_folder=labs_folder, hide_solutions=hide_solutions)
     except (BuildError, LabError, LessonError, OSError) as error:
         click.echo(str(error), err=True)
         sys.exit(1)

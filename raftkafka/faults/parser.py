@@ -32,6 +32,8 @@ TARGETS = (
 ZONES = ("a", "b", "c")
 """Brokers without a `broker.rack` are assigned to these zones in turn."""
 COORDINATOR_TOPICS = {"group-coordinator": "__consumer_offsets", "transaction-coordinator": "__transaction_state"}
+CLIENT_LINK_KINDS = ("cut", "cut-one-way", "clog", "slow-network", "drop-connections")
+"""The faults of a link for which the simulator also accepts a client at either end."""
 _NODES = re.compile(r"n?[0-9]{1,9}(\+n?[0-9]{1,9})*")
 _ROLE = re.compile(
     r"any|all|controller|(leader|follower)(:[A-Za-z0-9._-]+(:[0-9]{1,9})?)?|(group-coordinator|transaction-coordinator|zone)(:.+)?"
@@ -135,6 +137,11 @@ def node_ids_in(target: str) -> tuple[int, ...]:
     return tuple(dict.fromkeys(int(each.lstrip("n")) for each in target.split("+"))) if _NODES.fullmatch(target) else ()
 
 
+def is_client(target: str) -> bool:
+    """Returns whether a target names a simulated client, such as `c2`."""
+    return re.fullmatch(r"c[0-9]{1,9}", target) is not None
+
+
 def target_of(node_ids: Iterable[int]) -> str:
     """Returns the target that names these nodes."""
     return "+".join(f"n{node_id}" for node_id in node_ids)
@@ -168,7 +175,8 @@ def _parse_arguments(name: str, words: list[str], runtime: Runtime, node_ids: Co
     notices = _bare_number_notices(rest, kind, node_ids)
     amount = _take_amount(rest, kind, runtime)
     checked = _checked_instance if kind.only is Runtime.APPLICATION else _checked_target
-    targets = [checked(word) for word in rest[: 1 + kind.has_peer]]
+    takes_clients = runtime is Runtime.SIMULATOR and name in CLIENT_LINK_KINDS
+    targets = [word if takes_clients and is_client(word) else checked(word) for word in rest[: 1 + kind.has_peer]]
     if len(rest) > len(targets):
         raise InvalidFault(f"unexpected text {' '.join(rest[len(targets) :])!r}.")
     target, peer = [*(targets or [kind.target]), ""][:2]

@@ -9,6 +9,7 @@ Read the modules in this order:
     expressions.py    evaluates those conditions and texts
     director.py       plays a lesson's run, and checks its statements
     source_links.py   finds the functions that a lesson links to
+    lesson_notices.py finds the parts of a lesson that do not work as written
     terminal.py       presents a lesson for `raftkafka learn`
     live.py           runs a lesson's commands on a real cluster
     labs/             the exercises in which a student's function runs inside the nodes

@@ -20,6 +20,7 @@ import attrs
 
 from raftkafka.base.rules import UnknownRule, rule_named
 from raftkafka.base.texts import ENGLISH
+from raftkafka.broker.config.loader import ConfigError
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.events import US_PER_MS
 from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan
@@ -30,7 +31,6 @@ from raftkafka.simulation.settings_paths import UnknownSetting, with_settings
 from raftkafka.teaching.cluster_state import ClusterState
 from raftkafka.teaching.expressions import evaluate, explain, fill, match_pattern, shown
 from raftkafka.teaching.lessons import BROKEN, GOOD, LOST, Instruction, LessonError, Part, Prediction, Step, Text, Verb
-from raftkafka.trace.buffer import KINDS
 from raftkafka.trace.event_log import EventLog, TraceLine
 
 MAX_DURATION_MS = 20_000
@@ -82,7 +82,7 @@ def play(part: Part) -> PlayedPart:
     except _OtherSeed as error:
         raise LessonError(f"{error} does not hold when the run is replayed") from None
     outcome = f"{BROKEN}{result.violations[0].invariant}" if result.violations else LOST if result.allowed_losses else GOOD
-    if outcome != part.end:
+    if outcome.split()[:2] != part.end.split()[:2]:  # An invariant keeps its id, but its name may change.
         raise LessonError(f"{part.title[ENGLISH]}: the run ends with {outcome!r}, but the lesson says {part.end!r}")
     return PlayedPart(script=script, steps=tuple(director.played), closing=director.filled(part.closing))
 
@@ -90,7 +90,7 @@ def play(part: Part) -> PlayedPart:
 def plan_of(script: Script, steps: Sequence[Step]) -> Script:
     """Returns the script with the seed, the faults and the duration that make a run follow these steps. Raises `LessonError`."""
     first_seed = script.seed or 0
-    if not any(each.verb in (Verb.DO, Verb.GIVEN) for step in steps for each in step.instructions):
+    if not chooses_its_duration(steps):
         return attrs.evolve(script, seed=first_seed)
     unmet = ""
     for seed in range(first_seed, first_seed + MAX_SEEDS):
@@ -107,6 +107,11 @@ def plan_of(script: Script, steps: Sequence[Step]) -> Script:
     raise LessonError(f"{unmet} holds with none of {MAX_SEEDS} seeds")
 
 
+def chooses_its_duration(steps: Sequence[Step]) -> bool:
+    """Returns whether a run needs the first pass, which ends it after its last step. Any other run follows its script as it is."""
+    return any(each.verb in (Verb.DO, Verb.GIVEN) for step in steps for each in step.instructions)
+
+
 def run_of(script: Script) -> Run:
     """Prepares the run that a script describes. Raises `LessonError` if the script names something that does not exist."""
     try:
@@ -115,9 +120,12 @@ def run_of(script: Script) -> Run:
     except (ProfileError, UnknownSetting, UnknownRule) as error:
         raise LessonError(str(error)) from None
     ignored = script.ignored_invariants
-    run = Run(
-        script.seed or 0, profile=profile, plan=script.plan, broken_rules=rules, ignored_invariants=ignored, sink=None, detailed=False
-    )
+    try:
+        run = Run(
+            script.seed or 0, profile=profile, plan=script.plan, broken_rules=rules, ignored_invariants=ignored, sink=None, detailed=False
+        )
+    except ConfigError as error:
+        raise LessonError(str(error)) from None
     for fault in script.plan.faults:
         _check_targets(fault, run)
     return run
@@ -284,9 +292,9 @@ class _Director:
         match what:
             case "view" if value in VIEWS:
                 self._focus["view"] = value
-            case "partition" if re.fullmatch(r"\S+-[0-9]+", name := fill(value, self._names)):
-                self._focus["partition"] = name
-            case "messages" if value == "none" or (value and all(each in KINDS or each[0].isupper() for each in value.split())):
+            case "partition" if value:
+                self._focus["partition"] = fill(value, self._names)
+            case "messages" if value:
                 self._focus["messages"] = [] if value == "none" else value.split()
             case "clients" if value in ("yes", "no"):
                 self._focus["clients"] = value == "yes"

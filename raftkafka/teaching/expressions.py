@@ -93,4 +93,7 @@ def _compiled(expression: str) -> CodeType:
         name = node.attr if isinstance(node, ast.Attribute) else node.id if isinstance(node, ast.Name) else ""
         if not isinstance(node, ALLOWED) or name.startswith("_"):
             raise LessonError(f"{expression!r} may use only public names, calls, numbers, strings, +, -, comparisons, and, or and not")
-    return compile(tree, "<lesson>", "eval")
+    try:
+        return compile(tree, "<lesson>", "eval")
+    except RecursionError:
+        raise LessonError("the expression is nested too deeply") from None

@@ -20,7 +20,7 @@ import attrs
 from raftkafka.base.rules import Rule
 from raftkafka.base.texts import named, phrase, say, translate
 from raftkafka.faults.kinds import InvalidFault
-from raftkafka.faults.parser import InvalidTarget
+from raftkafka.faults.parser import InvalidTarget, is_client
 from raftkafka.simulation.faults import Fault, FaultPlan
 from raftkafka.simulation.invariants.registry import INVARIANTS
 from raftkafka.simulation.script import Script
@@ -244,7 +244,7 @@ def _fault(line: str, number: int) -> Fault:
         fault = None
     if fault is None or fault.kind not in KINDS:
         raise _InvalidPlan(phrase("plan.bad-fault", line=number, kinds=", ".join(KINDS)))
-    if not set(fault.machines) <= set(NODES):
+    if not set(fault.machines) <= set(NODES) or is_client(fault.node) or is_client(fault.peer):
         raise _InvalidPlan(phrase("plan.bad-node", line=number))
     if not 0 <= fault.at_ms < DURATION_MS or fault.duration_ms < 0:
         raise _InvalidPlan(phrase("plan.bad-time", line=number, limit=DURATION_MS))

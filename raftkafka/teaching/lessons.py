@@ -21,7 +21,8 @@
 A line that starts with a keyword begins a block. Its indented lines are instructions or choices, and its other lines are text. A
 translation has the same blocks, with the choices but without the instructions, so the scenario is written only once.
 
-Invariant: every line that is not a comment is either used or rejected with its place.
+Invariant: every line that is not a comment is used, gets a notice, or is rejected with its place. What a release has accepted is never
+rejected.
 """
 
 from __future__ import annotations
@@ -46,7 +47,6 @@ UNTRANSLATED = ("number", "code")
 WITH_FIXED_HEADING = (*UNTRANSLATED, "see", "end")
 """The keywords whose heading is not a text for the student."""
 WITH_INDENTED_LINES = ("run", "predict", "step", "see", "live")
-WITHOUT_TEXT = (*UNTRANSLATED, "unit")
 REPEATABLE = ("code", "predict", "step", "see")
 EVENT = re.compile(r"\S+ \S+: .*")
 OUTCOME = re.compile(f"{GOOD}|{LOST}|{BROKEN}.*")
@@ -138,6 +138,8 @@ class Lesson:
     live_closing: Text | None = None
     live: tuple[str, ...] = ()
     """Commands for a real cluster (`teaching.live`)."""
+    notices: tuple[str, ...] = attrs.field(default=(), eq=False)
+    """The lines that are not shown, or that may not be read as the author meant. Each notice names its place."""
 
 
 @attrs.frozen(kw_only=True)
@@ -181,12 +183,22 @@ class _Translated:
 
 def parse_lesson(name: str, text: str, *, file: str = "", translations: Mapping[str, tuple[str, str]] | None = None) -> Lesson:
     """Parses a lesson. `translations` maps a language to (file name, text). Raises `LessonError` with the file and line of a mistake."""
-    file = file or name
+    notices: list[str] = []
+    try:
+        lesson = _parse(name, text, file or name, translations or {}, notices)
+    except LessonError as error:
+        raise LessonError("\n".join([*notices, str(error)])) from None  # A notice often names the cause.
+    return attrs.evolve(lesson, notices=tuple(notices))
+
+
+def _parse(name: str, text: str, file: str, translations: Mapping[str, tuple[str, str]], notices: list[str]) -> Lesson:
+    blocks = list(_blocks(text, file, notices))
+    notices += _repeat_notices(blocks)
     head: dict[str, _Translated] = {}
     code: list[str] = []
     parts: list[Part] = []
     prediction: _Translated | None = None
-    for each in _with_translations(_without_repeats(_blocks(text, file)), translations or {}):
+    for each in _with_translations(blocks, translations, notices):
         block = each.original
         if prediction is not None and block.keyword not in ("step", "see"):
             break
@@ -195,6 +207,7 @@ def parse_lesson(name: str, text: str, *, file: str = "", translations: Mapping[
                 code.append(block.heading)
             case "run":
                 parts.append(Part(title=each.heading, text=each.body, script=_script(block)))
+                notices += [f"{block.place}: in the script of this run, {notice}" for notice in parts[-1].script.notices]
             case "predict" | "step" | "see" | "end" if not parts:
                 raise LessonError(f"{block.place}: {block.keyword!r} must come after a 'run' line")
             case "predict":
@@ -211,7 +224,7 @@ def parse_lesson(name: str, text: str, *, file: str = "", translations: Mapping[
     if prediction is not None:
         raise LessonError(f"{prediction.original.place}: 'predict' must be followed by the step that shows the result")
     if "live" in head and not head["live"].original.indented:
-        raise LessonError(f"{head['live'].original.place}: 'live' needs indented commands. {HOW_TO_WRAP}")
+        notices.append(f"{head['live'].original.place}: 'live' needs indented commands. {HOW_TO_WRAP}")
     if not {"title", "ask"} <= head.keys() or not parts or not all(part.steps for part in parts):
         raise LessonError(f"{file}: a lesson needs a 'title', an 'ask' and a 'run' line, and every run needs a 'step'")
     return _lesson(name, head, tuple(parts), tuple(code))
@@ -239,29 +252,29 @@ def _lesson(name: str, head: Mapping[str, _Translated], parts: tuple[Part, ...],
     )
 
 
-def _blocks(text: str, file: str) -> Iterator[_Block]:
-    lines = list(_without_comments(text, file))
+def _blocks(text: str, file: str, notices: list[str]) -> Iterator[_Block]:
+    lines = list(_without_comments(text, file, notices))
     starts = [index for index, (_, line) in enumerate(lines) if _keyword_of(line)]
     for place, line in lines[: starts[0] if starts else None]:
         if line:
-            raise LessonError(f"{place}: this text comes before the first block; move it into a block, or start it with '# '")
+            notices.append(f"{place}: this text before the first block is not shown; move it into a block, or start it with '# '")
     for start, end in zip(starts, [*starts[1:], len(lines)], strict=False):
-        block = _block(*lines[start], lines[start + 1 : end])
+        block = _block(*lines[start], lines[start + 1 : end], notices)
         previous = lines[start - 1][1] if start else ""
         if _is_text(previous) and not SENTENCE_END.search(previous) and _could_be_text(block):
-            raise LessonError(
+            notices.append(
                 f"{block.place}: {block.keyword!r} starts a block in the middle of a sentence. {HOW_TO_WRAP}; otherwise add a blank line"
             )
         yield block
 
 
-def _without_comments(text: str, file: str) -> Iterator[tuple[str, str]]:
+def _without_comments(text: str, file: str, notices: list[str]) -> Iterator[tuple[str, str]]:
     """Yields (place, line) pairs."""
     previous = ""
     for number, line in enumerate(map(str.rstrip, text.splitlines()), start=1):
         place = f"{file}, line {number}"
         if _is_text(previous) and re.match(r"#\w", line):
-            raise LessonError(f"{place}: '#' starts a comment. {HOW_TO_WRAP}; otherwise add a space after '#'")
+            notices.append(f"{place}: '#' starts a comment. {HOW_TO_WRAP}; otherwise add a space after '#'")
         if not line.lstrip().startswith("#"):
             previous = line
             yield place, line
@@ -282,13 +295,15 @@ def _could_be_text(block: _Block) -> bool:
     return not block.indented and not (syntax and syntax.fullmatch(block.heading))
 
 
-def _block(place: str, first: str, rest: Sequence[tuple[str, str]]) -> _Block:
+def _block(place: str, first: str, rest: Sequence[tuple[str, str]], notices: list[str]) -> _Block:
     keyword, _, heading = first.partition(" ")
     for where, line in rest:
-        if line and keyword in WITHOUT_TEXT:
-            raise LessonError(f"{where}: this text would not be shown, because {keyword!r} takes only one line; move it into a run")
         if line[:1].isspace() and keyword not in WITH_INDENTED_LINES:
-            raise LessonError(f"{where}: {keyword!r} takes no indented lines; remove the indentation to show this line as text")
+            notices.append(f"{where}: this line is not shown, because {keyword!r} takes no indented lines; remove the indentation")
+        elif line and keyword in UNTRANSLATED:
+            notices.append(f"{where}: this text is not shown, because {keyword!r} takes only one line; move it into a run")
+        elif line and keyword == "unit":
+            notices.append(f"{where}: this text becomes a part of the unit's name; move it into a run")
     body = "\n".join(line for _, line in rest if not line[:1].isspace()).strip()
     return _Block(
         keyword=keyword,
@@ -299,29 +314,28 @@ def _block(place: str, first: str, rest: Sequence[tuple[str, str]]) -> _Block:
     )
 
 
-def _without_repeats(blocks: Iterator[_Block]) -> list[_Block]:
-    """Returns the blocks. Raises `LessonError` if one of them would replace an earlier one."""
-    found: list[_Block] = []
+def _repeat_notices(blocks: Sequence[_Block]) -> Iterator[str]:
+    """Yields a notice for each block that replaces an earlier one."""
     places: dict[str, str] = {}
     for block in blocks:
         if block.keyword == "run":
             places.pop("end", None)
-        elif block.keyword not in REPEATABLE and places.setdefault(block.keyword, block.place) != block.place:
-            raise LessonError(f"{block.place}: this {block.keyword!r} would replace the one in {places[block.keyword]}. {HOW_TO_WRAP}")
-        found.append(block)
-    return found
+        elif block.keyword not in REPEATABLE:
+            if block.keyword in places:
+                yield f"{block.place}: this {block.keyword!r} replaces the one in {places[block.keyword]}. {HOW_TO_WRAP}"
+            places[block.keyword] = block.place
 
 
-def _with_translations(blocks: Sequence[_Block], translations: Mapping[str, tuple[str, str]]) -> Iterator[_Translated]:
+def _with_translations(blocks: Sequence[_Block], translations: Mapping[str, tuple[str, str]], notices: list[str]) -> Iterator[_Translated]:
     """Pairs each block with its translations. A language without a translation gets the original."""
-    others = {language: (file, _translated_blocks(text, file, blocks)) for language, (file, text) in translations.items()}
+    others = {language: (file, _translated_blocks(text, file, blocks, notices)) for language, (file, text) in translations.items()}
     for block in blocks:
         found = dict.fromkeys(LANGUAGES, block)
         for language, (file, translated) in others.items() if block.keyword not in UNTRANSLATED else ():
             other = next(translated, None)
             if other is None or other.keyword != block.keyword:
                 raise LessonError(f"{other.place if other else file}: expected {block.keyword!r}, as in {block.place}")
-            _check_untranslated_parts(other, block)
+            notices += _untranslated_part_notices(other, block)
             found[language] = other
         yield _Translated(found)
     for _, translated in others.values():
@@ -329,20 +343,24 @@ def _with_translations(blocks: Sequence[_Block], translations: Mapping[str, tupl
             raise LessonError(f"{extra.place}: the original has no such {extra.keyword!r} block")
 
 
-def _translated_blocks(text: str, file: str, originals: Sequence[_Block]) -> Iterator[_Block]:
-    """Yields the blocks of a translation, without the `number` and `code` lines that it has copied from the original."""
-    copies = {(block.keyword, block.heading) for block in originals if block.keyword in UNTRANSLATED}
-    return (block for block in _blocks(text, file) if (block.keyword, block.heading) not in copies)
+def _translated_blocks(text: str, file: str, originals: Sequence[_Block], notices: list[str]) -> Iterator[_Block]:
+    """Yields the blocks of a translation without its `number` and `code` lines, because only those of the original are used."""
+    copies = {(block.keyword, block.heading) for block in originals}
+    for block in _blocks(text, file, notices):
+        if block.keyword not in UNTRANSLATED:
+            yield block
+        elif (block.keyword, block.heading) not in copies:
+            notices.append(f"{block.place}: this line has no effect, because only the original's {block.keyword!r} lines are used")
 
 
-def _check_untranslated_parts(translated: _Block, original: _Block) -> None:
-    """Only the original's instructions and fixed headings are used, so a translation may have nothing but copies of them."""
+def _untranslated_part_notices(translated: _Block, original: _Block) -> Iterator[str]:
+    """Yields a notice for each instruction or fixed heading of a translation that is not a copy, because only the original's are used."""
     if original.keyword in WITH_FIXED_HEADING and translated.heading not in ("", original.heading):
-        raise LessonError(f"{translated.place}: this line must be the same as {original.place}; put the text on the next line")
+        yield f"{translated.place}: {original.place} is used instead of this line; put the text on the next line"
     copies = {line for _, line in original.indented}
     for place, line in translated.indented if original.keyword != "predict" else ():
         if line not in copies:
-            raise LessonError(f"{place}: the original has no such indented line; remove it, or remove its indentation to show it as text")
+            yield f"{place}: the original has no such indented line, so it has no effect; remove its indentation to show it as text"
 
 
 def _script(block: _Block) -> Script:

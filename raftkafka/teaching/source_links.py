@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import importlib
 import inspect
@@ -11,7 +12,7 @@ from types import FunctionType
 
 import attrs
 
-from raftkafka.teaching.lessons import LessonError
+from raftkafka.teaching.lessons import Lesson, LessonError
 
 REFERENCE = re.compile(r"(raftkafka(?:\.[a-z]\w*)+):([\w.]+)")
 
@@ -31,6 +32,15 @@ class SourceLink:
         return self.function.__qualname__
 
 
+def source_links(lesson: Lesson) -> list[SourceLink]:
+    """Returns the links of a lesson. A link to a function that has moved is left out, so that a refactoring never stops a lesson."""
+    links = []
+    for reference in lesson.code:
+        with contextlib.suppress(LessonError):
+            links.append(source_link(reference))
+    return links
+
+
 def source_link(reference: str) -> SourceLink:
     """Resolves `module:function` or `module:Class.method`. Raises `LessonError` if raftkafka has no such function."""
     found = REFERENCE.fullmatch(reference)
@@ -39,7 +49,7 @@ def source_link(reference: str) -> SourceLink:
     except (ImportError, AttributeError):
         function = None
     if not isinstance(function, FunctionType) or not function.__module__.startswith("raftkafka."):
-        raise LessonError(f"'code {reference}' names no function of raftkafka; expected a line like 'code raftkafka.raft.status:role_name'")
+        raise LessonError(f"'code {reference}' names no function of this version of raftkafka, such as raftkafka.raft.status:role_name")
     function = inspect.unwrap(function)
     lines, first_line = inspect.getsourcelines(function)
     file = Path(inspect.getfile(function))

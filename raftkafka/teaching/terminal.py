@@ -14,7 +14,7 @@ from raftkafka.base.texts import catalogue, say
 from raftkafka.teaching.cluster_state import PARTITION
 from raftkafka.teaching.director import PlayedStep, play
 from raftkafka.teaching.lessons import Lesson, Part, Prediction
-from raftkafka.teaching.source_links import source_link
+from raftkafka.teaching.source_links import source_links
 
 _TYPOGRAPHY = "\u00a0\u00ad\u2009\u200b\u200c\u200d\u200e\u200f\u202f\u3000"
 """The special spaces, joiners and marks that the text of a lesson may need. A terminal does not execute them."""
@@ -45,7 +45,6 @@ class Terminal:
 
     def teach(self, lesson: Lesson) -> None:
         """Presents the simulated part of a lesson. Raises `LessonError` if a run does not match it."""
-        links = [source_link(reference) for reference in lesson.code]
         self.say(lesson.title[self.language])
         self.say(lesson.ask[self.language])
         for part in lesson.parts:
@@ -53,7 +52,7 @@ class Terminal:
         self.write("")
         if lesson.answer[self.language]:
             self.say(self._word("answer", answer=lesson.answer[self.language]))
-        for link in links:
+        for link in source_links(lesson):
             self.write(self._word("code", place=f"{link.name}, {link.file}:{link.first_line}"))
 
     def say(self, text: str, indent: str = "") -> None:

@@ -258,6 +258,31 @@ def test_real_brokers_fail_over_with_a_students_election() -> None:
     assert not Path("clusters/lab").exists()
 
 
+def test_repeated_stage_option_grades_all_the_stages() -> None:
+    write("raft.py", BUGS["raft: never syncs"].source)
+    done = lab("check", "--stage", "3", "--stage", "1", "--seeds", "0")
+    assert (done.exit_code, "Only stages 1, 3 were graded" in done.output) == (1, True), done.output
+
+
+def test_parts_of_a_lab_without_an_effect_get_notices() -> None:
+    write("labs/mine/task.en.txt", "The task.")
+    write(
+        "labs/mine/lab.toml",
+        f"""functions = {list(LABS["vote"].functions)}
+        title = {{ en = "Mine", ja = "Mine" }}
+        random_runs = "seed 3"
+        scenarios = [
+            {{ en = "One", script = "break truncate-by-epoch" }},
+            {{ en = "Two", script = "seed 1", counterexample = "answer-after-commit" }},
+        ]""",
+    )
+    done = lab("list", "--labs", "labs")
+    assert done.exit_code == 0, done.output
+    for part in ("title.ja is never shown", "the seed and the faults in random_runs", "lines of scenario 1", "script of scenario 2"):
+        assert part in done.output
+    assert "Notice" not in lab("list").output
+
+
 def test_project_is_started_checked_by_stage_and_graded_with_a_class() -> None:
     assert "kafka-replication" in lab("list").output
     assert lab("start", "raft").exit_code == 0

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from raftkafka.teaching.director import PlayedPart, play
 from raftkafka.teaching.expressions import fill
+from raftkafka.teaching.lesson_notices import notices_of
 from raftkafka.teaching.lessons import LessonError, parse_lesson
 from raftkafka.teaching.source_links import source_link
 
@@ -44,13 +47,28 @@ def test_seed_is_chosen_to_meet_the_given_conditions() -> None:
         ("do kill n9", "there is no node 'n9'"),
         ("wait a while", "expected a line like 'wait 200 ms'"),
         ("show view films", "expected view logs"),
-        ("show messages that are lost", "expected view logs"),
-        ("show partition leaders in blue", "expected view logs"),
     ],
 )
 def test_false_or_invalid_instruction_fails_with_its_place(instruction: str, message: str) -> None:
     with pytest.raises(LessonError, match=message):
         played("until acked == 0", instruction)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("lines", "notice"),
+    [
+        ("step s\n    show messages that are lost", "line 5: .* 'that' is not a kind of message"),
+        ("step s\n    show partition leaders in blue", "line 5: .* not the name of a partition"),
+        ("step s\n    do cut n1 n1", "line 5: .* node 1 is on both sides"),
+        ("    set duration_ms 900\nstep s\n    do cut n1 all", "'set duration_ms' has no effect in run 1"),
+        ("    ignore X99\nstep s\n    given acked < 0", "line 3: .* no invariant with the id 'X99'"),
+    ],
+)
+def test_doubtful_line_gets_a_notice_and_the_lesson_plays(lines: str, notice: str) -> None:
+    lesson = parse_lesson("x", f"{HEAD}{lines}\n    given acked < 0")
+    assert re.search(notice, notices_of(lesson)[0])
+    assert len(play(lesson.parts[0]).steps) == 1
 
 
 @pytest.mark.slow
@@ -65,7 +83,7 @@ def test_see_blocks_follow_a_fixed_plan_or_a_counterexample() -> None:
         f"{HEAD}    profile lesson\n    set duration_ms 600\n    300 ms +100 kill n2\n"
         "see {node} machine: is killed\n{node} crashes.\nend good\n"
         "run s\n    counterexample bump-leader-epoch-on-election\nsee world VIOLATION: both lead epoch {epoch}\nEpoch {epoch}.\n"
-        "end broken: D11 one-leader-per-epoch\n"
+        "end broken: D11 a-former-name\n"
     )
     assert [play(part).steps[0].caption["en"] for part in parse_lesson("x", text).parts] == ["n2 crashes.", "Epoch 0."]
 

@@ -31,6 +31,16 @@ def test_unknown_lesson_is_rejected(name: str, message: str) -> None:
     assert message in text
 
 
+def test_lesson_with_a_dead_link_and_a_preface_plays_with_notices(tmp_path: Path) -> None:
+    links = "code raftkafka.replication.leader:Leader.propose_shrink\ncode raftkafka.raft.status:role_name"
+    (tmp_path / "old.txt").write_text(f"A preface.\ntitle t\nask a\n{links}\nrun r\nstep s\n    given acked < 0\n")
+    code, text = run_learn("old", "--lessons", str(tmp_path))
+    assert code == 0
+    assert "Notice: old.txt, line 1: this text before the first block is not shown" in text
+    assert "Notice: old: 'code raftkafka.replication.leader:Leader.propose_shrink' names no function" in text
+    assert "In the code: role_name" in text
+
+
 def test_result_is_shown_only_after_the_prediction() -> None:
     code, text = run_learn("full-disk", "--predict")
     assert code == 1, "the input ends at the prompt"

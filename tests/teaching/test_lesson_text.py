@@ -1,6 +1,8 @@
-"""Tests that every line of a lesson file is either shown or rejected with its line number."""
+"""Tests that every line of a lesson file is shown, or gets a notice with its line number."""
 
 from __future__ import annotations
+
+import re
 
 import pytest
 
@@ -29,6 +31,14 @@ def translated(text: str) -> Lesson:
     return parse_lesson("x", ORIGINAL, translations={"ko": ("x.ko", text)})
 
 
+def has_notice(lesson: Lesson, pattern: str) -> bool:
+    return any(re.search(pattern, notice) for notice in lesson.notices)
+
+
+def test_lesson_without_such_lines_has_no_notice() -> None:
+    assert translated(ORIGINAL).notices == ()
+
+
 @pytest.mark.parametrize(
     ("after", "line"),
     [
@@ -41,37 +51,45 @@ def translated(text: str) -> Lesson:
     ],
 )
 @pytest.mark.parametrize("is_translation", [False, True])
-def test_line_that_would_not_be_shown_is_rejected(after: str, line: str, is_translation: bool) -> None:
+def test_line_that_is_not_shown_gets_a_notice(after: str, line: str, is_translation: bool) -> None:
     text, number = inserted(after, line)
-    with pytest.raises(LessonError, match=rf"^x(\.ko)?, line {number}: "):
-        translated(text) if is_translation else parse_lesson("x", text)
+    try:
+        message = "\n".join((translated(text) if is_translation else parse_lesson("x", text)).notices)
+    except LessonError as error:
+        assert is_translation, "only a translation whose blocks differ from the original's has always been an error"
+        message = str(error)
+    assert re.search(rf"^x(\.ko)?, line {number}: ", message, re.MULTILINE)
 
 
 @pytest.mark.parametrize("word", ["title", "ask", "unit", "number", "code", "run", "predict", "step", "see", "end", "answer", "live"])
 @pytest.mark.parametrize("start", ["A sentence that wraps before", "answer An answer that wraps before"])
-def test_sentence_that_wraps_before_a_keyword_is_rejected(word: str, start: str) -> None:
-    with pytest.raises(LessonError, match=f"^x, line 7: .*'{word}'"):
-        parse_lesson("x", f"title t\nask a\nrun r\nstep s\n\n{start}\n{word} and continues.\n\nstep t\n")
+def test_sentence_that_wraps_before_a_keyword_is_named_in_a_notice_or_in_the_error(word: str, start: str) -> None:
+    try:
+        message = parse_lesson("x", f"title t\nask a\nrun r\nstep s\n\n{start}\n{word} and continues.\n\nstep t\n").notices[0]
+    except LessonError as error:
+        message = str(error)
+    assert message.startswith(f"x, line 7: '{word}' starts a block in the middle of a sentence")
 
 
 @pytest.mark.parametrize("is_translation", [False, True])
-def test_text_before_the_first_block_is_rejected(is_translation: bool) -> None:
+def test_text_before_the_first_block_gets_a_notice(is_translation: bool) -> None:
     text = f"# A comment\nA preface.\n{ORIGINAL}"
-    with pytest.raises(LessonError, match=r"line 2: .* before the first block"):
-        translated(text) if is_translation else parse_lesson("x", text)
+    assert has_notice(translated(text) if is_translation else parse_lesson("x", text), r"line 2: .* before the first block")
 
 
 @pytest.mark.parametrize("after", ["Introduction.", "Explanation.", "Start.", "Result."])
-def test_indented_text_in_a_translation_is_rejected(after: str) -> None:
+def test_indented_text_in_a_translation_gets_a_notice(after: str) -> None:
     text, number = inserted(after, "    들여 쓴 문장입니다.")
-    with pytest.raises(LessonError, match=rf"^x\.ko, line {number}: "):
-        translated(text)
+    assert has_notice(translated(text), rf"^x\.ko, line {number}: ")
 
 
 @pytest.mark.parametrize("line", ["end good", "see n1 machine: starts", "code a:b"])
-def test_text_after_an_untranslated_heading_is_rejected(line: str) -> None:
-    with pytest.raises(LessonError, match=rf"^x\.ko, line {LINES.index(line) + 1}: "):
-        translated(ORIGINAL.replace(line, f"{line} 문장입니다."))
+def test_text_after_an_untranslated_heading_gets_a_notice(line: str) -> None:
+    assert has_notice(translated(ORIGINAL.replace(line, f"{line} 문장입니다.")), rf"^x\.ko, line {LINES.index(line) + 1}: ")
+
+
+def test_name_of_a_unit_may_continue_on_the_next_line() -> None:
+    assert parse_lesson("x", inserted("unit Unit", "two")[0]).unit["en"] == "Unit two"
 
 
 def test_translation_may_be_a_copy_and_falls_back_to_the_original_text() -> None:

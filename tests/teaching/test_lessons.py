@@ -15,6 +15,7 @@ from raftkafka.simulation.trace_recorder import RunRecorder
 from raftkafka.teaching.course import course, find_lesson
 from raftkafka.teaching.director import play, run_of
 from raftkafka.teaching.expressions import PLACEHOLDER
+from raftkafka.teaching.lesson_notices import notices_of
 from raftkafka.teaching.lessons import Lesson, Text, Verb
 from raftkafka.teaching.source_links import source_link
 from tests.trace.viewer_scripts import HANGUL
@@ -45,6 +46,7 @@ def texts_of(lesson: Lesson) -> Iterator[Text]:
 def test_lesson_matches_its_runs_and_executes_the_functions_that_it_links_to(lesson: Lesson) -> None:
     uncalled: set[CodeType] = {source_link(reference).function.__code__ for reference in lesson.code}
     assert uncalled
+    assert notices_of(lesson) == []
     previous = sys.getprofile()
 
     def on_call(frame: FrameType, event: str, argument: object) -> None:

@@ -7,16 +7,17 @@ from __future__ import annotations
 
 import difflib
 import re
-import tomllib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import attrs
 
 from raftkafka.base.data_files import COUNTEREXAMPLES
+from raftkafka.base.former_names import current_path
 from raftkafka.base.text_files import read_text_file
 from raftkafka.base.texts import LANGUAGES, say
+from raftkafka.base.toml_files import read_toml_file
 from raftkafka.broker.config.loader import ConfigError
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.cluster import SimCluster
@@ -72,6 +73,8 @@ class Lab:
     examples: Sequence[Example]
     scenarios: Sequence[Scenario]
     random_profile: Profile
+    notices: Sequence[str] = ()
+    """The parts of `lab.toml` that have no effect."""
 
     @property
     def file_name(self) -> str:
@@ -149,13 +152,15 @@ def _labs_in(folder: Path) -> dict[str, Lab]:
             labs.append(_read_lab(path.absolute().parent))
         except KeyError as error:
             raise LabError(f"{path}: the key {error} is missing") from None
-        except (OSError, ValueError, TypeError, AttributeError, ConfigError, InvalidFault, UnknownSetting) as error:
+        except (RecursionError, MemoryError):  # Python's parser reports a deeply nested call in either way.
+            raise LabError(f"{path}: an example is nested too deeply") from None
+        except (OSError, ValueError, TypeError, AttributeError, OverflowError, ConfigError, InvalidFault, UnknownSetting) as error:
             raise LabError(f"{path}: {error}") from None
     return {lab.name: lab for lab in sorted(labs, key=lambda lab: lab.order)}
 
 
 def _read_lab(folder: Path) -> Lab:
-    table = tomllib.loads(read_text_file(folder / "lab.toml"))
+    table = read_toml_file(folder / "lab.toml")
     _require_known_keys(table, "order", "functions", "title", "random_runs", "examples", "scenarios")
     if not _NAME.fullmatch(folder.name):
         raise ValueError(f"the folder name {folder.name!r} is the lab's name, and may have only lower-case letters, digits and hyphens")
@@ -172,7 +177,28 @@ def _read_lab(folder: Path) -> Lab:
         examples=[_example(each, functions) for each in table.get("examples", ())],
         scenarios=[_scenario(each) for each in table.get("scenarios", ())],
         random_profile=_profile(table.get("random_runs", "")),
+        notices=[f"{folder / 'lab.toml'}: {notice}" for notice in _notices(table)],
     )
+
+
+def _notices(table: Mapping[str, Any]) -> Iterator[str]:
+    """Yields a notice for each part of a valid lab that has no effect."""
+    for language in table["title"] if isinstance(table["title"], dict) else ():
+        if language not in LANGUAGES:
+            yield f"title.{language} is never shown, because the languages are {' and '.join(LANGUAGES)}."
+    random_runs = parse_script(table.get("random_runs", ""))
+    if random_runs.seed is not None or random_runs.plan.faults:
+        yield "the seed and the faults in random_runs have no effect, because each random run has its own."
+    scripts = {"random_runs": random_runs}
+    for number, scenario in enumerate(table.get("scenarios", ()), start=1):
+        if "counterexample" not in scenario:
+            scripts[f"scenario {number}"] = parse_script(scenario["script"])
+        elif "script" in scenario:
+            yield f"the script of scenario {number} has no effect, because that scenario names a counterexample."
+    for name, script in scripts.items():
+        yield from (f"{name}, {notice}" for notice in script.notices)
+        if script.broken_rules or script.ignored_invariants:
+            yield f"the `break` and `ignore` lines of {name} have no effect, because a lab runs with all safety rules."
 
 
 def _example(table: Mapping[str, Any], functions: Sequence[str]) -> Example:
@@ -191,7 +217,8 @@ def _example(table: Mapping[str, Any], functions: Sequence[str]) -> Example:
 
 def _scenario(table: Mapping[str, Any]) -> Scenario:
     _require_known_keys(table, "script", "counterexample", *LANGUAGES)
-    text = read_text_file(COUNTEREXAMPLES / f"{table['counterexample']}.txt") if "counterexample" in table else table["script"]
+    name = table.get("counterexample")
+    text = table["script"] if name is None else read_text_file(current_path(COUNTEREXAMPLES / f"{name}.txt"))
     script, profile = parse_script(text), _profile(text)
     unknown = {name for fault in script.plan.faults for name in fault.machines} - {f"n{each + 1}" for each in range(profile.node_count)}
     if unknown:

@@ -8,7 +8,7 @@ Invariants
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from fractions import Fraction
 
 import attrs
@@ -56,17 +56,17 @@ def check(
     language: str = "en",
     seeds: int = DEFAULT_SEEDS,
     file_name: str | None = None,
-    stage: int | None = None,
+    stages: Sequence[int] = (),
     on_progress: Callable[[str], None] = lambda line: None,
 ) -> Report:
     """Returns the report for a student's file. It raises nothing for a mistake in that file. `on_progress` gets each row of the score.
 
-    `stage` selects one stage of a project. A lab has no stages, and is always graded whole.
+    `stages` selects stages of a project, by default all. A lab has no stages, and is always graded whole.
     """
     file_name = file_name or lab.file_name
     try:
         if not isinstance(lab, Lab):
-            return check_project(lab, source, language=language, seeds=seeds, stage=stage, file_name=file_name, on_progress=on_progress)
+            return check_project(lab, source, language=language, seeds=seeds, stages=stages, file_name=file_name, on_progress=on_progress)
         load = functools.partial(Solution, source, lab.functions, file_name=file_name)
         return _Grading(lab, load, language, on_progress).run(seeds)
     except SolutionError as error:

@@ -49,7 +49,7 @@ class Job:
     labs_folder: str | None
     time_limit_s: int
     memory_limit_mb: int
-    stage: int | None = None
+    stages: Sequence[int] = ()
     student: str | None = None
     """The student whose variant a fault plan must solve. None accepts the student that the plan names."""
 
@@ -131,7 +131,7 @@ def _work(folder: Path) -> None:
     if job.lab == FAULT_PLAN:
         report = _check_fault_plan(job)
     else:
-        report = check(labs[job.lab], job.source, language=job.language, seeds=job.seeds, file_name=job.file_name, stage=job.stage)
+        report = check(labs[job.lab], job.source, language=job.language, seeds=job.seeds, file_name=job.file_name, stages=job.stages)
     (folder / "report.json").write_text(json.dumps(report.as_json()))
 
 

@@ -18,7 +18,7 @@ from raftkafka.simulation.trace_recorder import describe_rule
 from raftkafka.teaching.director import play
 from raftkafka.teaching.labs.contracts import CONTRACTS
 from raftkafka.teaching.lessons import Lesson, Part
-from raftkafka.teaching.source_links import SourceLink, source_link
+from raftkafka.teaching.source_links import SourceLink, source_links
 from raftkafka.trace.buffer import in_all_languages
 
 SOURCE_PAGE = """<!doctype html>
@@ -42,14 +42,14 @@ def source_pages(lessons: Sequence[Lesson], *, hide_solutions: bool = False) -> 
 
     With `hide_solutions`, no page shows the body of a function that a lab can ask for.
     """
-    links = [source_link(reference) for lesson in lessons for reference in lesson.code]
+    links = [link for lesson in lessons for link in source_links(lesson)]
     return {_page_path(link): _source_page(link, hide_solutions=hide_solutions) for link in links}
 
 
 def _lesson(lesson: Lesson) -> dict[str, Any]:
     return {
         **{name: getattr(lesson, name) for name in ("name", "number", "unit", "title", "ask", "answer")},
-        "code": [{"name": link.name, "href": f"{_page_path(link)}#function"} for link in map(source_link, lesson.code)],
+        "code": [{"name": link.name, "href": f"{_page_path(link)}#function"} for link in source_links(lesson)],
         "parts": [_part(part) for part in lesson.parts],
     }
 

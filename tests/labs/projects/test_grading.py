@@ -44,7 +44,7 @@ def test_correct_solution_scores_100(name: str) -> None:
 @pytest.mark.parametrize("name", BUGS)
 def test_typical_bug_fails_its_stage_with_the_explanation_of_its_cause(name: str) -> None:
     bug, language = BUGS[name], LANGUAGES[list(BUGS).index(name) % 2]
-    report = graded(bug.source, stage=bug.stage, language=language)
+    report = graded(bug.source, stages=[bug.stage], language=language)
     assert (report.status, report.score < 100) == ("failed", True)
     assert is_explained_by(report, bug.cause, language), report.text
 
@@ -59,7 +59,7 @@ def test_typical_bug_fails_its_stage_with_the_explanation_of_its_cause(name: str
     ],
 )
 def test_stage_does_not_need_the_work_of_the_next_one(bug: str, earlier_stage: int) -> None:
-    assert graded(BUGS[bug].source, stage=earlier_stage, seeds=SEEDS).score == 100
+    assert graded(BUGS[bug].source, stages=[earlier_stage], seeds=SEEDS).score == 100
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ def test_stage_does_not_need_the_work_of_the_next_one(bug: str, earlier_stage: i
     ],
 )
 def test_report_shows_the_damage_that_follows_the_mistake(bug: str, case: str, damage: str) -> None:
-    text = graded(BUGS[bug].source, stage=BUGS[bug].stage).text
+    text = graded(BUGS[bug].source, stages=[BUGS[bug].stage]).text
     assert re.search(rf"\n{case}: (?s:.*)\n> (?s:.*)\n! ", text)
     assert damage in " ".join(text.partition("\n! ")[2].split())
 
@@ -91,7 +91,7 @@ def test_failure_of_a_random_run_is_shrunk_and_repeatable() -> None:
     only_random = attrs.evolve(
         project, stages=[attrs.evolve(each, cases=[attrs.evolve(case, script=lambda run: None)]) for each in project.stages]
     )
-    first, second = (check(only_random, source, seeds=2, stage=3) for _ in range(2))
+    first, second = (check(only_random, source, seeds=2, stages=[3]) for _ in range(2))
     assert first == second
     assert is_explained_by(first, "commit-not-synced")
     assert re.search(r"from seed \d, shrunk to [01] fault", first.text), first.text
@@ -101,14 +101,14 @@ def test_report_and_viewer_show_what_the_node_prints_and_its_own_line() -> None:
     source = edited(
         "raft", (" and is_free", ""), ("        if granted:\n", "        print('<b>voted', self.disk.voted_for)\n        if granted:\n")
     )
-    report = graded(source, stage=1, file_name="mine.py")
+    report = graded(source, stages=[1], file_name="mine.py")
     assert re.search(r"print: <b>voted \d", report.text)
     assert re.search(r"mine\.py:\d+: self\.send\(request.*\n    mine\.py:\d+: self\.env\.send\(", report.text)
     assert any(text.startswith("print: <b>voted") for text in report.trace["texts"])
 
 
 def test_report_blames_no_line_for_a_change_of_the_disk_that_an_earlier_line_made() -> None:
-    report = graded(BUGS["kafka: counts what it has sent"].source, stage=1, file_name="mine.py")
+    report = graded(BUGS["kafka: counts what it has sent"].source, stages=[1], file_name="mine.py")
     assert "advanced its high watermark" in report.summary
     assert "mine.py:" not in report.text
 
@@ -119,7 +119,7 @@ def test_nodes_share_no_variable() -> None:
         ("HEARTBEAT_MS = 50", "HEARTBEAT_MS = 50\nNODES = []"),
         ("self.env = env", "self.env = env; NODES.append(env); assert len(NODES) == 1"),
     )
-    assert graded(source, stage=3).score == 100
+    assert graded(source, stages=[3]).score == 100
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.browser]
 )
 def test_failing_run_opens_in_the_viewer(project: str, bug: str, cause: str, tmp_path: Path) -> None:
     source = BUGS[bug].source.replace("        self.env = env\n", "        self.env = env\n        print('<i>hello</i>')\n")
-    report = check(PROJECTS[project], source, seeds=0, stage=BUGS[bug].stage)
+    report = check(PROJECTS[project], source, seeds=0, stages=[BUGS[bug].stage])
     path = tmp_path / "failure.html"
     path.write_text(page("failure", report.trace), encoding="utf-8")
     with opened(path.as_uri()) as shown:

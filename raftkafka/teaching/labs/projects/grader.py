@@ -46,18 +46,18 @@ class _Trial:
 
 
 def check_project(
-    project: Project, source: str, *, language: str, seeds: int, stage: int | None, file_name: str, on_progress: Callable[[str], None]
+    project: Project, source: str, *, language: str, seeds: int, stages: Sequence[int], file_name: str, on_progress: Callable[[str], None]
 ) -> Report:
-    """Returns the report for one stage, or for all. Raises `SolutionError` if the file is not valid Python."""
+    """Returns the report for these stages, or for all if there are none. Raises `SolutionError` if the file is not valid Python."""
     grading = _Grading(project, StudentCode(source, file_name), language)
-    stages = [stage] if stage else range(1, len(project.stages) + 1)
+    graded = stages or range(1, len(project.stages) + 1)
     rows: list[str] = []
-    for number in stages:
+    for number in graded:
         for row in grading.grade_stage(number, seeds):
             rows.append(row)
             on_progress(row)
-    score = int(100 * grading.points / sum(project.stages[number - 1].points for number in stages))
-    return grading.report(rows, score, only_stage=stage)
+    score = int(100 * grading.points / sum(project.stages[number - 1].points for number in graded))
+    return grading.report(rows, score, only_stages=stages)
 
 
 class _Grading:
@@ -91,7 +91,7 @@ class _Grading:
         earned = f"{int(10 * stage.points * share) / 10:g}"
         yield f"        {say('projects.points', language, points=earned, total=stage.points)}"
 
-    def report(self, rows: Sequence[str], score: int, *, only_stage: int | None) -> Report:
+    def report(self, rows: Sequence[str], score: int, *, only_stages: Sequence[int]) -> Report:
         language, title = self._language, self._project.title(self._language)
         lines, summary, trace = [title, "", *rows], "", None
         if self._failures:
@@ -105,7 +105,10 @@ class _Grading:
             else:
                 summary, trace = translate(run.finding.text, language), viewer_data(run, title=title, language=language)
                 lines += explanation_lines(run, language)
-        lines += ["", *([say("projects.only-stage", language, stage=only_stage)] if only_stage else [])]
+        lines.append("")
+        if only_stages:
+            key = "projects.only-stage" if len(only_stages) == 1 else "projects.only-stages"
+            lines.append(say(key, language, stage=", ".join(map(str, only_stages))))
         violated = {run.finding.kind for _, run in self._failures if run.finding is not None}
         return Report(
             lab=self._project.name,

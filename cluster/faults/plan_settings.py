@@ -33,7 +33,7 @@ class PlanSettings:
         """Returns a notice if the plan asks for another number of nodes."""
         if self.node_count in (None, actual):
             return []
-        return [f"the plan sets node_count to {self.node_count}, but it runs on {actual} nodes."]
+        return [f"the plan sets node_count to {self.node_count}, but the cluster has {actual}."]
 
 
 def plan_settings(lines: Iterable[KeywordLine]) -> PlanSettings:

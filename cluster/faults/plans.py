@@ -82,12 +82,6 @@ def plan_for_running_cluster(text: str, nodes: Sequence[NodeLayout], *, seed: in
     return attrs.evolve(plan, notices=(*plan.notices, *plan.settings.node_count_notices(len(nodes))))
 
 
-def plan_notices(text: str, node_ids: Collection[int]) -> list[str]:
-    """Returns the notices of `plan_for_running_cluster`, for a process that knows only the node ids. Raises `InvalidFault`."""
-    plan = parse_whole_plan(text, node_ids=node_ids)
-    return [*plan.notices, *plan.settings.node_count_notices(len(node_ids))]
-
-
 def parse_plan(text: str, *, seed: int = 0, lane: int | None = None, runtime: Runtime = Runtime.REAL) -> tuple[Step, ...]:
     """Returns only the steps of a plan, for plans that raftkafka itself has written. Raises `InvalidFault` with the line number."""
     return parse_whole_plan(text, seed=seed, lane=lane, runtime=runtime).steps

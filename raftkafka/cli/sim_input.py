@@ -13,7 +13,7 @@ from raftkafka.cli.fault_options import plan_text, print_notices
 from raftkafka.faults.kinds import InvalidFault
 from raftkafka.simulation.cluster import SimCluster
 from raftkafka.simulation.faults import FaultPlan
-from raftkafka.simulation.profiles import DEFAULT, MIXED, Profile, ProfileError, load_profile, profile_names
+from raftkafka.simulation.profiles import DEFAULT, MIXED, SUFFIX, Profile, ProfileError, load_profile, profile_names
 from raftkafka.simulation.script import Script, parse_script
 from raftkafka.simulation.settings_paths import UnknownSetting, changed_settings, with_settings
 
@@ -93,8 +93,7 @@ def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_f
         profile = profile.drawn(seed)  # The plan's settings must override those of the swarm.
     try:
         profile = with_settings(profile, script.settings)
-        # This only checks the broker configs, so that a mistake in them is not reported as a failed run.
-        SimCluster(seed=0, node_count=profile.node_count, default_timeouts=profile.default_timeouts, overrides=profile.properties)
+        _check_configs(profile)
     except (UnknownSetting, ConfigError) as error:
         raise click.UsageError(f"{plan_file}: {error}") from None
     machines = [f"n{number}" for number in range(1, profile.node_count + profile.spare_count + 1)]
@@ -118,9 +117,19 @@ def run_input(*, seed: int | None, profile_name: str | None, broken: str, plan_f
 def profile_of(name: str) -> Profile:
     """Loads a profile by name or from a file."""
     try:
-        return load_profile(name)
+        profile = load_profile(name)
+        if SUFFIX in name:
+            _check_configs(profile.drawn(DEFAULT_SEED))
     except ProfileError as error:
         raise click.UsageError(str(error)) from None
+    except ConfigError as error:
+        raise click.UsageError(f"{name}: {error}") from None
+    return profile
+
+
+def _check_configs(profile: Profile) -> None:
+    """Raises `ConfigError` for a mistake in the broker configs, so that it is not reported as a failed run."""
+    SimCluster(seed=0, node_count=profile.node_count, default_timeouts=profile.default_timeouts, overrides=profile.properties)
 
 
 def profiles_of(name: str | None) -> list[tuple[str, Profile]]:

@@ -225,7 +225,7 @@ _TABLE = {
         "rolling-restart": _cluster_wide(
             "restart every node gracefully; each is down for this long, and recovers before the next one stops",
             duration_s=(1, 3),
-            amount=_ms(500, 200, 1_000, 3_000),
+            amount=Amount("ms", 500, (200, 1_000, 3_000), high=HOUR_MS),
             exit=Exit.GRACEFUL,
             disrupts_clients=True,
         ),
@@ -371,7 +371,7 @@ _TABLE = {
             needs_detection=True,
             has_random_links=True,
         ),
-        "slow-network": _on_link("delay the traffic from a node to its peer", amount=_ms(100, 5, 50, 500)),
+        "slow-network": _on_link("delay the traffic from a node to its peer", amount=_ms(100, 5, 50, 500, high=HOUR_MS)),
         "slow-links": _cluster_wide(
             "add this much to the round trip between any two nodes", amount=_ms(100, 100, 260, 500), min_nodes=2, is_lasting=True
         ),

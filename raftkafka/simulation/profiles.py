@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import difflib
 import functools
+import os
 import random
 import typing
 from collections.abc import Iterable, Mapping
@@ -41,6 +42,7 @@ FORMAT = 1
 MIXED = "+mixed"
 """A suffix for profile names that adds clients of every kind."""
 MIXED_DURATION_MS = 5_000
+MAX_NAME_LENGTH = 2_000
 
 
 class ProfileError(ValueError):
@@ -105,10 +107,12 @@ def profile_names() -> list[str]:
 
 def load_profile(name_or_path: str) -> Profile:
     """Loads a profile by name or from a file path. Raises `ProfileError`."""
+    if len(name_or_path) > MAX_NAME_LENGTH:
+        raise ProfileError(f"the name of a profile may have at most {MAX_NAME_LENGTH} characters")
     if name_or_path.endswith(MIXED):
         return _mixed(load_profile(name_or_path.removesuffix(MIXED)))
     path = current_path(Path(name_or_path) if name_or_path.endswith(SUFFIX) else DIRECTORY / f"{name_or_path}{SUFFIX}")
-    if not path.is_file():
+    if not os.path.isfile(path):  # `Path.is_file` raises an error for a name that is too long.
         raise ProfileError(f"there is no profile {name_or_path!r}; {_nearest(name_or_path, profile_names())}")
     try:
         values = read_toml_file(path)
@@ -161,7 +165,11 @@ def profile_from(name: str, values: Mapping[str, Any]) -> Profile:
         raise ProfileError("remove the key 'name': a profile is named after its file")
     settings = {key: value for key, value in values.items() if key != "format"}
     profile: Profile = attrs.evolve(_read(Profile(), settings, ""), name=name)
+    if profile.node_count < 1:
+        raise ProfileError("node_count must be at least 1")
     for path, choice in profile.choices.items():
+        if not choice:
+            raise ProfileError(f"choices.{path} needs at least one value")
         for value in choice:
             _with(profile, path, value)
     return profile

@@ -8,12 +8,13 @@ Invariant: `parse_script(str(script)) == script`.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 import attrs
 
-from raftkafka.faults.plan_format import parse_plan_lines, replaced_line_notices
+from raftkafka.faults.plan_format import KeywordLine, parse_plan_lines, replaced_line_notices
 from raftkafka.simulation.faults import Fault, FaultPlan
+from raftkafka.simulation.invariants import INVARIANTS
 from raftkafka.simulation.profiles import PROPERTIES
 from raftkafka.simulation.settings_paths import Value
 
@@ -60,8 +61,18 @@ def parse_script(text: str) -> Script:
         broken_rules=values("break"),
         ignored_invariants=values("ignore"),
         settings={path: value if path.startswith(f"{PROPERTIES}.") else _value(value) for path, value in settings},
-        notices=(*lines.notices, *replaced_line_notices(keyword_lines)),
+        notices=(*lines.notices, *replaced_line_notices(keyword_lines), *_unknown_invariant_notices(keyword_lines)),
     )
+
+
+def _unknown_invariant_notices(lines: Iterable[KeywordLine]) -> list[str]:
+    return [
+        f"line {line.number}: there is no invariant with the id {name[:200]!r}, so ignoring it has no effect."
+        for line in lines
+        if line.keyword == "ignore"
+        for name in line.values
+        if name not in INVARIANTS
+    ]
 
 
 def _value(text: str) -> Value:

@@ -21,7 +21,7 @@ Value = int | float | str
 
 
 class UnknownSetting(Exception):
-    """A profile has no numeric setting at this path."""
+    """A profile has no numeric setting at this path, or the value is impossible."""
 
 
 def setting(profile: Profile, path: str) -> object:
@@ -42,6 +42,8 @@ def with_settings(profile: Profile, changes: Mapping[str, Value]) -> Profile:
             profile = _changed(profile, path.split("."), _number_like(setting(profile, path), value, path))
         if path in profile.choices:
             profile = attrs.evolve(profile, choices={each: values for each, values in profile.choices.items() if each != path})
+    if profile.node_count < 1:
+        raise UnknownSetting("node_count must be at least 1")
     return profile
 
 

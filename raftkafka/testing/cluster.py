@@ -275,7 +275,7 @@ class Cluster:
 
         A line that has no effect is logged as a warning. The cluster must have been started with the plan's `break` and config lines.
         """
-        log_plan_notices(plan, self.node_ids)
+        log_plan_notices(plan, {node_id: self.log_path(node_id) for node_id in self.node_ids})
         return list(self._call("run_plan", plan=plan, seed=seed))
 
     # --- error injection

@@ -61,6 +61,8 @@ def test_every_plan_line_of_the_simulator_is_understood_or_rejected_by_name() ->
         ("slow-network 1 2 5", Fault(kind="slow-network", target="n1", peer="n2", amount=5)),
         ("isolate-leader all 2", Fault(kind="isolate-leader", target="all", amount=2)),
         ("disk-full 0", Fault(kind="disk-full", target="any", amount=0)),
+        ("rolling-restart all 0 ms", Fault(kind="rolling-restart", target="all", amount=0)),
+        ("slow-network n1 n2 90000 ms", Fault(kind="slow-network", target="n1", peer="n2", amount=90_000)),
         ("stall n2", Fault(kind="stall", target="n2", amount=700)),
         ("clock-skew controller -5000 ms", Fault(kind="clock-skew", target="controller", amount=-5000)),
         ("kill group-coordinator:a:b", Fault(kind="kill", target="group-coordinator:a:b")),

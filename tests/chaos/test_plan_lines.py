@@ -54,7 +54,7 @@ def test_command_line_overrides_the_plan_with_a_notice(chaos: Chaos) -> None:
     options, output = chaos(f"set properties.num.partitions 7\nset node_count 5\n{FAULT}", "--set", "num.partitions=2", "--nodes", "3")
     assert (options.settings, options.node_count) == ({"num.partitions": "2"}, 3)
     assert "--set overrides the plan's value of num.partitions" in output
-    assert "sets node_count to 5, but it runs on 3 nodes" in output
+    assert "sets node_count to 5, but the cluster has 3" in output
 
 
 @pytest.mark.slow

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from raftkafka.faults import kinds
 from raftkafka.faults.kinds import InvalidFault, Runtime, kinds_of
+from raftkafka.faults.parser import CLIENT_LINK_KINDS
 from raftkafka.simulation.cluster_queries import newest_image, partitions_of, running_nodes
 from raftkafka.simulation.faults import ACTIONS, Fault, FaultPlan, FaultSettings, draw_plan
 from raftkafka.simulation.faults.draw import GENERAL_KINDS
@@ -55,6 +56,29 @@ def test_random_refusals_name_the_ports_of_simulated_nodes() -> None:
 )
 def test_omitted_parts_mean_what_they_mean_on_real_processes(text: str, meaning: str) -> None:
     assert str(Fault.parse(f"1 ms +2 {text}")) == f"1 ms +2 {meaning}"
+
+
+@pytest.mark.slow
+def test_cut_from_all_is_the_same_run_as_an_isolation() -> None:
+    profile = attrs.evolve(load_profile("lesson"), duration_ms=1_500)
+    texts = ("cut n1 all", "isolate n1", "cut n1 n1")
+    cut, isolated, untouched = (run_seed(1, profile=profile, plan=FaultPlan.parse(f"100 ms +1200 {text}")).events for text in texts)
+    assert cut == isolated != untouched
+
+
+@pytest.mark.slow
+def test_every_fault_of_a_link_runs_with_the_peers_that_releases_accepted() -> None:
+    names = [name for name, kind in kinds_of(Runtime.SIMULATOR).items() if kind.has_peer and not kind.roles]
+    lines = [*(f"{name} n1 {peer}" for name in names for peer in ("all", "n1")), *(f"{name} c2 n1" for name in CLIENT_LINK_KINDS)]
+    plan = FaultPlan.parse("".join(f"{20 * number} ms +10 {line}\n" for number, line in enumerate(lines)))
+    assert {name for fault in plan.faults for name in fault.machines} == {"n1"}
+    assert not run_seed(1, profile=attrs.evolve(load_profile("lesson"), duration_ms=1_000), plan=plan).violations
+
+
+def test_lines_without_an_effect_get_notices() -> None:
+    script = parse_script("seed 1\nseed 2\nset duration_ms 5\nset duration_ms 6#s\nignore D2, X1\n1 ms +1 cut n1 n1\nseed 2")
+    assert (script.seed, script.settings) == (2, {"duration_ms": 6})
+    assert sorted(notice.partition(":")[0] for notice in script.notices) == [f"line {number}" for number in (1, 3, 4, 5, 6)]
 
 
 def test_repeated_keyword_lines_add_up_and_overlook_means_ignore() -> None:

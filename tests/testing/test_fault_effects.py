@@ -365,7 +365,7 @@ def test_fault_of_a_running_plan_is_active_and_can_be_removed(kafka: Kafka) -> N
 # --- plans and scenarios
 
 
-def test_zone_is_a_rack_and_a_plan_returns_after_recovery() -> None:
+def test_zone_is_a_rack_and_a_plan_returns_after_recovery(caplog: pytest.LogCaptureFixture) -> None:
     with Cluster(nodes=1, settings={"broker.rack": "east"}) as cluster:
         pid = pid_of(cluster, 1)
         with pytest.raises(ClusterError, match="The zones are: east"):
@@ -376,8 +376,10 @@ def test_zone_is_a_rack_and_a_plan_returns_after_recovery() -> None:
         assert pid_of(cluster, 1) != pid
         with pytest.raises(ClusterError, match="there is no topic"):
             cluster.run_plan("0 ms +10 kill leader")
-        with pytest.raises(ClusterError, match=r"^line 1: 'set node_count 5' works only in the simulator"):
-            cluster.run_plan("set node_count 5\n0 ms +10 pause n1")
+        with pytest.raises(ClusterError, match=r"need broker\.rack=west, but node 1 was started without that"):
+            cluster.run_plan("set properties.broker.rack west\n0 ms +10 pause n1")
+        assert cluster.run_plan("set properties.broker.rack east\nset node_count 5\n0 ms +10 slow-disk 2")
+        assert "sets node_count to 5, but the cluster has 1" in caplog.text
 
 
 @pytest.mark.long

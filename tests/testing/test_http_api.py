@@ -145,7 +145,7 @@ def test_invalid_requests_get_a_reason(api: Api) -> None:
         ("POST", "/v1/faults", {"fault": "kill leader:nothing"}, 409, "there is no topic nothing"),
         ("POST", "/v1/scenarios/leader-crush", None, 400, "Did you mean leader-crash"),
         ("POST", "/v1/plans", {"plan": "kill n1"}, 400, "line 1"),
-        ("POST", "/v1/plans", {"plan": "break truncate-by-epoch\n0 ms +1 pause n1"}, 400, "works only in the simulator"),
+        ("POST", "/v1/plans", {"plan": "break truncate-by-epoch\n0 ms +1 pause n1"}, 400, "node 1 was started without that"),
         ("POST", "/v1/faults", {"fault": "slow-disk 2"}, 400, "could be a node or an amount"),
         ("POST", "/v1/inject-error", {"api": "Produce", "error": "NOPE"}, 409, "there is no error 'NOPE'"),
         ("POST", "/v1/topics", {"name": "a b"}, 409, "was not created"),
@@ -199,7 +199,9 @@ def test_every_operation_has_its_effect(api: Api) -> None:
     crash = api("POST", "/v1/faults", fault=f"kill follower:{topic}")
     api("DELETE", f"/v1/faults/{crash['id']}")
     assert crash["nodes"][0] in api("GET", f"{partition}/isr")["node_ids"]
-    (record,) = api("POST", "/v1/plans", plan=f"0 ms +10 elect-leader leader:{topic}")["faults"]
+    result = api("POST", "/v1/plans", plan=f"set duration_ms 2000\n0 ms +10 elect-leader leader:{topic}")
+    assert result["notices"] == ["line 1: 'set duration_ms 2000' concerns only the simulator, and has no effect on real brokers."]
+    (record,) = result["faults"]
     assert record["partitions"] == [[topic, 0]]
     (record,) = api("POST", "/v1/scenarios/leader-crash")["faults"]
     assert record["recovered_s"] > record["began_s"]

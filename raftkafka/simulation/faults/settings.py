@@ -26,7 +26,7 @@ def setting_error(setting: str) -> str | None:
     if key == ACKS:
         return None if value in ACKS_VALUES else f"acks must be {' or '.join(ACKS_VALUES)}"
     if key == REPLICATION_FACTOR:
-        return None if value.isdecimal() and int(value) > 0 else "replication.factor must be a positive integer"
+        return None if value.isdecimal() and len(value) < 10 and int(value) > 0 else "replication.factor must be a positive integer"
     if key == BROKEN_RULES_KEY:
         try:
             rules_named(value)

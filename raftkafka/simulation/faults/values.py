@@ -19,7 +19,7 @@ import attrs
 
 from raftkafka.base.texts import joined, named
 from raftkafka.faults.kinds import ALL, KINDS, Actions, InvalidFault, Runtime
-from raftkafka.faults.parser import HoldOptions, InvalidTarget, node_ids_in, option_words, parse_fault
+from raftkafka.faults.parser import HoldOptions, InvalidTarget, is_client, node_ids_in, option_words, parse_fault
 from raftkafka.faults.plan_format import parse_plan_lines, split_fault_line
 from raftkafka.simulation.faults.settings import setting_error
 from raftkafka.simulation.world import World
@@ -60,10 +60,10 @@ class Fault:
 
     @property
     def machines(self) -> tuple[str, ...]:
-        """The names of the affected machines. It is empty for a fault of the whole cluster, or one that names only roles."""
+        """The names of the affected machines. It is empty for a fault of the whole cluster, or one that names only roles or clients."""
         if KINDS[self.kind].moves_leaders:
             return tuple(f"n{node_id}" for target in (self.node, self.peer) for node_id in node_ids_in(target))
-        return tuple(name for name in (self.node, self.peer) if name and name != ALL)
+        return tuple(name for name in (self.node, self.peer) if name and name != ALL and not is_client(name))
 
     @property
     def location(self) -> str:
@@ -92,7 +92,7 @@ class Fault:
         if needs_machines and kind.has_peer and not fault.peer:
             raise InvalidFault(f"{text!r}: {fault.kind} needs a second machine.")
         single_machines = [fault.target] if fault.peer in ("", ALL) else [fault.target, fault.peer]
-        if needs_machines and any(len(node_ids_in(target)) != 1 for target in single_machines):
+        if needs_machines and any(len(node_ids_in(target)) != 1 and not is_client(target) for target in single_machines):
             raise InvalidTarget(f"{text!r}: in the simulator, each target of {fault.kind} must be one machine, such as n2.")
         if kind.has_setting and (reason := setting_error(fault.setting)):
             raise InvalidFault(f"{text!r}: {reason}")

@@ -7,13 +7,14 @@ from typing import Any
 
 import attrs
 
-from raftkafka.cluster.faults.plans import plan_notices, scenario_plan
+from raftkafka.cluster.faults.plans import scenario_plan
 from raftkafka.cluster.faults.scenarios import catalogue
 from raftkafka.faults.kinds import HOUR_MS
 from raftkafka.faults.parser import parse_fault
 from raftkafka.testing.cluster import HEALTHY_TIMEOUT_S
 from raftkafka.testing.http_api.schemas import Schema, array, boolean, fields, integer, nullable, number, settings, string
 from raftkafka.testing.http_api.session import Session
+from raftkafka.testing.notices import plan_notices
 
 JSON = "application/json"
 NOTHING = fields()
@@ -130,7 +131,7 @@ def _run_scenario(session: Session, name: str, seed: int) -> dict[str, Any]:
 
 
 def _run_plan(session: Session, plan: str, seed: int) -> dict[str, Any]:
-    notices = plan_notices(plan, session.cluster.node_ids)
+    notices = plan_notices(plan, {node_id: session.cluster.log_path(node_id) for node_id in session.cluster.node_ids})
     return {"faults": session.cluster.run_plan(plan, seed=seed), "notices": notices}
 
 

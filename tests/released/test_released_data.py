@@ -20,7 +20,7 @@ from tests.released.contents import differences
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 HERE = Path(__file__).parent
-ARCHIVES = sorted(HERE.glob("*/*.tar.xz"))
+ARCHIVES = sorted([*HERE.glob("*/stopped.tar.xz"), *HERE.glob("*/killed.tar.xz")])
 DESCRIBE = {"0.1.0": contents.describe, "0.2.0": version2.describe, "0.3.0": version2.describe, "0.4.0": version2.describe}
 
 

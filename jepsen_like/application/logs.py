@@ -32,18 +32,26 @@ class Logs:
     """The final state of all partitions and committed offsets."""
 
     def __init__(self, seen: Observations) -> None:
-        self.leaderships = grouped(sorted(seen.leaderships, key=lambda each: each.epoch), lambda each: each.partition)
-        markers = [each for each in seen.markers if self.truncated_by(each) is None]
-        self._markers = grouped(sorted(markers, key=lambda each: each.offset), lambda each: (each.partition, each.producer_id))
-        self._offset_markers = grouped((each for each in markers if each.partition.topic == OFFSETS_TOPIC), lambda each: each.producer_id)
-        self.outcomes = {each: self._outcome(each) for each in (*seen.inputs, *seen.sends)}
-        stored = sorted((each for each, outcome in self.outcomes.items() if outcome is Outcome.STORED), key=lambda each: each.offset or 0)
-        self.stored = grouped(stored, lambda each: each.partition)
+        self._sends = seen.sends
+        by_epoch = sorted(seen.leaderships, key=lambda leadership: leadership.epoch)
+        self.leaderships = grouped(by_epoch, lambda leadership: leadership.partition)
+        """The leaderships of each partition, in order of epoch."""
+
+        markers = [marker for marker in seen.markers if self.truncated_by(marker) is None]
+        by_offset = sorted(markers, key=lambda marker: marker.offset)
+        self._markers = grouped(by_offset, lambda marker: (marker.partition, marker.producer_id))
+        offset_markers = [marker for marker in markers if marker.partition.topic == OFFSETS_TOPIC]
+        self._offset_markers = grouped(offset_markers, lambda marker: marker.producer_id)
+
+        self.outcomes = {send: self._outcome(send) for send in (*seen.inputs, *seen.sends)}
+        stored = [send for send in self.outcomes if self.is_stored(send)]
+        stored.sort(key=lambda send: send.offset or 0)
+        self.stored = grouped(stored, lambda send: send.partition)
         """The batches of each partition, in order of offset."""
         self._offsets = {partition: Offsets(sends) for partition, sends in self.stored.items()}
-        self._sends = seen.sends
-        resumed = {(each.group, each.partition, each.offset) for each in seen.lookups}
-        self.commits = [each for each in seen.commits if self._took_effect(each, resumed)]
+
+        returned_offsets = {(lookup.group, lookup.partition, lookup.offset) for lookup in seen.lookups}
+        self.commits = [commit for commit in seen.commits if self._took_effect(commit, returned_offsets)]
         """The commits that are known to have taken effect."""
 
     # These two decode records, which the observations of a run in progress do not keep.
@@ -51,12 +59,13 @@ class Logs:
     @cached_property
     def confirmed(self) -> dict[Send, Send]:
         """The appended batches whose retry the broker recognized and acknowledged, each with that retry."""
-        return {original: each for each, original in self._originals() if self._is_retry(each, original)}
+        return {original: repeat for repeat, original in self._repeats() if self._is_retry(repeat, original)}
 
     @cached_property
     def discarded(self) -> dict[Send, Send]:
         """The new batches that the broker acknowledged as retries, each with the earlier batch whose sequence numbers it reused."""
-        return {each: original for each, original in self._originals() if not self._is_retry(each, original) and self._is_committed(each)}
+        different = [(repeat, original) for repeat, original in self._repeats() if not self._is_retry(repeat, original)]
+        return {repeat: original for repeat, original in different if self._is_committed(repeat)}
 
     def is_aborted(self, send: Send) -> bool:
         return self.outcomes[send] is Outcome.ABORTED
@@ -65,6 +74,7 @@ class Logs:
         return self.outcomes[send] is Outcome.STORED
 
     def offsets(self, partition: Partition) -> Offsets:
+        """Returns the offsets of the records that a `read_committed` consumer finds in a partition."""
         return self._offsets.get(partition) or Offsets(())
 
     def truncated_by(self, batch: Send | Marker) -> Leadership | None:
@@ -72,14 +82,15 @@ class Logs:
         if batch.offset is None:
             return None
         first_without = None
-        for each in reversed(self.leaderships[batch.partition]):
-            if each.epoch <= batch.leader_epoch:
+        for leadership in reversed(self.leaderships[batch.partition]):
+            if leadership.epoch <= batch.leader_epoch:
                 break
-            # Retention removes old epochs, and such a leader says nothing about the batch.
-            epoch = next((epoch for epoch, start_offset in reversed(each.epochs) if start_offset <= batch.offset), None)
+            epoch = _epoch_at(leadership, batch.offset)
             if epoch == batch.leader_epoch:
                 break
-            first_without = first_without if epoch is None else each
+            # Retention removes old epochs, and such a leader says nothing about the batch.
+            if epoch is not None:
+                first_without = leadership
         return first_without
 
     def marker_of(self, send: Send) -> Marker | None:
@@ -87,7 +98,7 @@ class Logs:
         if send.offset is None or not send.header.is_transactional:
             return None
         markers = self._markers[send.partition, send.header.producer_id]
-        index = bisect_right(markers, send.offset, key=lambda each: each.offset)
+        index = bisect_right(markers, send.offset, key=lambda marker: marker.offset)
         return markers[index] if index < len(markers) else None
 
     def _outcome(self, send: Send) -> Outcome:
@@ -98,68 +109,110 @@ class Logs:
         if not send.header.is_transactional:
             return Outcome.STORED
         marker = self.marker_of(send)
-        return Outcome.UNDECIDED if marker is None else Outcome.STORED if marker.is_commit else Outcome.ABORTED
+        if marker is None:
+            return Outcome.UNDECIDED
+        return Outcome.STORED if marker.is_commit else Outcome.ABORTED
 
-    def _originals(self) -> Iterator[tuple[Send, Send]]:
+    def _repeats(self) -> Iterator[tuple[Send, Send]]:
         """Yields each batch that a broker acknowledged without appending it, and the appended batch with its sequence numbers."""
-        repeated = {each.sequence for each in self._sends if each.is_acknowledged and each.offset is None and each.header.producer_id >= 0}
+        repeated_sequences = set()
+        for send in self._sends:
+            is_idempotent = send.header.producer_id >= 0
+            if is_idempotent and send.is_acknowledged and send.offset is None:
+                repeated_sequences.add(send.sequence)
+
         appended: dict[object, Send] = {}
-        for send in (each for each in self._sends if each.sequence in repeated):
-            earlier = appended.get(send.sequence)
+        for send in self._sends:
+            if send.sequence not in repeated_sequences:
+                continue
+            original = appended.get(send.sequence)
             if send.offset is None:
-                if earlier is not None and send.is_acknowledged:
-                    yield send, earlier
+                if original is not None and send.is_acknowledged:
+                    yield send, original
             # A former leader may append a retry of a batch that the new leader already has.
-            elif earlier is None or self.outcomes[earlier] is Outcome.TRUNCATED:
+            elif original is None or self.outcomes[original] is Outcome.TRUNCATED:
                 appended[send.sequence] = send
 
     def _is_retry(self, send: Send, original: Send) -> bool:
-        """A retry may have new timestamps and headers. After an abort, even equal records belong to a new transaction."""
+        """Whether a batch holds the same records as the appended one with its sequence numbers.
+
+        After an abort, even equal records belong to a new transaction.
+        """
         marker = self.marker_of(original)
         if marker is not None and not marker.is_commit and marker.at_s < send.at_s:
             return False
-        return [(each.key, each.value) for each in send.records()] == [(each.key, each.value) for each in original.records()]
+        return _contents(send) == _contents(original)
 
     def _is_committed(self, send: Send) -> bool:
         """Whether a batch without an offset was sent outside a transaction, or in one that committed."""
-        markers = self._markers[send.partition, send.header.producer_id]
-        return not send.header.is_transactional or next((each.is_commit for each in markers if each.at_s > send.at_s), False)
+        if not send.header.is_transactional:
+            return True
+        for marker in self._markers[send.partition, send.header.producer_id]:
+            if marker.at_s > send.at_s:
+                return marker.is_commit
+        return False
 
-    def _took_effect(self, commit: Commit, resumed: set[tuple[str | None, Partition, int]]) -> bool:
-        """A commit without a response took effect if the coordinator later returned its offset."""
+    def _took_effect(self, commit: Commit, returned_offsets: set[tuple[str | None, Partition, int]]) -> bool:
+        """Whether a commit is known to have taken effect. `returned_offsets` holds the offsets that clients have looked up."""
         if commit.error:
             return False
         if not commit.is_transactional:
-            return commit.has_response or (commit.group, commit.partition, commit.offset) in resumed
+            # A commit without a response took effect if the coordinator later returned its offset.
+            return commit.has_response or (commit.group, commit.partition, commit.offset) in returned_offsets
+        if not commit.has_response:
+            return False
         markers = self._offset_markers[commit.producer_id]
-        index = bisect_right(markers, commit.at_s, key=lambda each: each.at_s)
-        return commit.has_response and index < len(markers) and markers[index].is_commit
+        index = bisect_right(markers, commit.at_s, key=lambda marker: marker.at_s)
+        return index < len(markers) and markers[index].is_commit
 
 
 class Offsets:
     """The offsets that some batches of a partition take."""
 
     def __init__(self, sends: Iterable[Send]) -> None:
-        self._spans = merged((each.offset, each.offset + each.header.record_count) for each in sends if each.offset is not None)
-        self._starts = [start for start, _ in self._spans]
-        self._before = [0, *accumulate(end - start for start, end in self._spans)]
-        self.end_offset = self._spans[-1][1] if self._spans else 0
+        spans = merged((send.offset, send.offset + send.header.record_count) for send in sends if send.offset is not None)
+        self._start_offsets = [start for start, _ in spans]
+        self._end_offsets = [end for _, end in spans]
+        self._counts_before = [0, *accumulate(end - start for start, end in spans)]
+        """For each number of spans, how many records the first so many spans hold."""
+        self.end_offset = max(self._end_offsets, default=0)
 
     def count(self, start_offset: int, end_offset: int | None = None) -> int:
         """Returns the number of records in a range, which by default reaches to the end."""
-        return max(0, self._count_below(self.end_offset if end_offset is None else end_offset) - self._count_below(start_offset))
+        if end_offset is None:
+            end_offset = self.end_offset
+        return max(0, self._count_below(end_offset) - self._count_below(start_offset))
 
     def _count_below(self, offset: int) -> int:
-        index = bisect_right(self._starts, offset)
-        return self._before[index] - max(0, self._spans[index - 1][1] - offset) if index else 0
+        begun_spans = bisect_right(self._start_offsets, offset)
+        if begun_spans == 0:
+            return 0
+        # The last of these spans may continue beyond the offset.
+        beyond = max(0, self._end_offsets[begun_spans - 1] - offset)
+        return self._counts_before[begun_spans] - beyond
 
 
 def merged(spans: Iterable[tuple[int, int]]) -> Sequence[tuple[int, int]]:
     """Joins the ranges that overlap or touch."""
     joined: list[tuple[int, int]] = []
     for start, end in sorted(spans):
-        if joined and start <= joined[-1][1]:
-            joined[-1] = (joined[-1][0], max(end, joined[-1][1]))
-        else:
-            joined.append((start, end))
+        if joined:
+            last_start, last_end = joined[-1]
+            if start <= last_end:
+                joined[-1] = (last_start, max(end, last_end))
+                continue
+        joined.append((start, end))
     return joined
+
+
+def _epoch_at(leadership: Leadership, offset: int) -> int | None:
+    """Returns the leader epoch at an offset of a leader's log, or None if its log no longer has an epoch that early."""
+    for epoch, start_offset in reversed(leadership.epochs):
+        if start_offset <= offset:
+            return epoch
+    return None
+
+
+def _contents(send: Send) -> list[tuple[object, object]]:
+    """Returns the keys and values of a batch. A retry may have new timestamps and headers."""
+    return [(record.key, record.value) for record in send.records()]

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
+from jepsen_like.application.libraries import REMEDIES
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.testing import Cluster
 from raftkafka.tools.librdkafka.clients import retry_offset_fetch
@@ -83,7 +84,8 @@ def test_tool_consumes_after_not_coordinator(cluster: Cluster, tool: str, limit:
 def test_producer_that_closes_idle_connections_sends_offsets_after_the_group_coordinator_was_killed(cluster: Cluster) -> None:
     with consumer_at_offset_1(cluster, "copiers", {}) as consumer:
         group = consumer.consumer_group_metadata()
-    producer = Producer({**cluster.confluent_config(), "transactional.id": "copier", "connections.max.idle.ms": 2000, "log_level": 0})
+    advised = dict(setting.split("=") for setting in REMEDIES["close-idle-connections"]["librdkafka"].settings["producer"])
+    producer = Producer({**cluster.confluent_config(), "transactional.id": "copier", "log_level": 0, **advised})
     producer.init_transactions(60)
 
     def commit_offset() -> None:

@@ -262,6 +262,10 @@ test-lowest: $(VENV)/.dev ## test with the lowest allowed dependency versions | 
 chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known bugs | SEED=1,2,3
 	@$(PY) -m tests.applications.suite $(call option,SEED,--seeds)
 
+.PHONY: chaos-advice
+chaos-advice: $(VENV)/.dev ## run the advice of chaos reports in every client library, and in Spring, Streams and Connect
+	@ADVICE_FRAMEWORKS=1 $(PY) -m pytest tests/advice
+
 coverage: $(VENV)/.dev ## measure test coverage
 	@$(PY) -m coverage run -m pytest -m "not java" $(call setting,T) && $(PY) -m coverage report
 

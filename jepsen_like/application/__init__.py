@@ -6,6 +6,6 @@ Read in this order:
 - `running`: one run, from starting the cluster to writing the reports.
 - `observations`: what the brokers saw. `capture_reader` builds it from their capture files, and `logs` says what is stored in the end.
 - `checks`: pure functions of the observations. `analysis` combines their results into the verdict, with `client_sections`.
-- `findings` and `kinds`: what a check reports, and its advice. `libraries` has the settings of each client library.
+- `findings` and `kinds`: what a check reports, and its advice. `libraries` words it for each client library and framework.
 - `reports`: text, HTML, JSON and JUnit XML.
 """

@@ -287,7 +287,8 @@ MEMBER_VANISHED = Kind(
     severity=Severity.WARNING,
     unit="group member",
     summary="disconnected without leaving the group",
-    advice="The consumer crashed or was not closed, and its partitions are not read until its session expires. Close it before exiting.",
+    advice="The consumer crashed or was not closed, and its partitions are not read until its session expires. Close it before exiting. "
+    "A shorter session timeout shortens the wait after a crash.",
     remedy="close-consumer",
 )
 

@@ -70,6 +70,13 @@ def run_setup_with_fake_uv(checkout: Path, uv: str, **variables: str) -> subproc
     return subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True, start_new_session=True)
 
 
+def test_the_runtime_setup_creates_the_link_for_editors(tmp_path):
+    for name in ("raftkafka", "cluster"):
+        (tmp_path / name).mkdir()
+    run_setup_with_fake_uv(tmp_path, "exit 0")
+    assert (tmp_path / "raftkafka/cluster").samefile(tmp_path / "cluster")
+
+
 def test_python_starts_in_the_c_locale_from_a_checkout_with_a_korean_name(tmp_path):
     checkout = tmp_path / "내 카프카"
     run_setup_with_fake_uv(checkout, 'for folder in .venv/lib/*/site-packages; do pwd > "$folder/_raftkafka.pth"; done', LC_ALL="C")

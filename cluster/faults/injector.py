@@ -236,23 +236,24 @@ class Injector:
 
     def _undo(self, fault: ActiveFault) -> None:
         """Undoes a fault whose action has ended. Its record stays in the journal if anything is left."""
-        is_undone = False
+        stays = fault.kind.stays_until_healed and fault.lasting != Conditions()
         try:
             with self._lock:
-                if not fault.kind.stays_until_healed:
-                    self._lasting = combined([self._lasting, fault.lasting])
-                elif fault.lasting != Conditions():
+                if stays:
                     self._unfinished.append(fault)
+                else:
+                    self._lasting = combined([self._lasting, fault.lasting])
                 self.hold(fault, Conditions())
             restore_topics(fault, fault.undo)
-            is_undone = fault not in self._unfinished
-        finally:
-            if fault.entry is not None and is_undone:
+            if fault.entry is not None and not stays:
                 fault.entry.delete()
-            elif fault.entry is not None:
+        except BaseException:
+            if not stays:
+                self._unfinished.append(fault)
+            raise
+        finally:
+            if fault.entry is not None:
                 fault.entry.release()
-                with self._lock:
-                    self._unfinished += [] if fault in self._unfinished else [fault]
 
     def _finish_undoing(self, fault: ActiveFault) -> None:
         """Restores the topics of an unfinished fault and deletes its record, unless `cluster heal` has taken it over."""

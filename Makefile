@@ -263,7 +263,7 @@ chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known b
 	@$(PY) -m tests.applications.suite $(call option,SEED,--seeds)
 
 .PHONY: chaos-advice
-chaos-advice: $(VENV)/.dev ## run the advice of chaos reports in every client library, and in Spring, Streams and Connect
+chaos-advice: $(VENV)/.dev ## run the advice of chaos reports in each library and framework
 	@ADVICE_FRAMEWORKS=1 $(PY) -m pytest tests/advice
 
 coverage: $(VENV)/.dev ## measure test coverage

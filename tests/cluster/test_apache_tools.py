@@ -1,7 +1,7 @@
 """Runs the command-line tools of Apache Kafka 4.3.1 against real brokers, and expects the output that they print against Apache Kafka.
 
-Every call starts a JVM (one to four seconds). So each test covers a whole scenario, and creates its topics with another client unless it
-tests topic creation. The expected text comes from transcripts that were recorded once against Apache Kafka 4.3.1.
+The tools run in one shared JVM. Each test covers a whole scenario, and creates its topics with another client unless it tests topic
+creation. The expected text comes from transcripts that were recorded once against Apache Kafka 4.3.1.
 """
 
 from __future__ import annotations
@@ -15,7 +15,8 @@ from confluent_kafka import Consumer, Producer
 
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
-from tests.java.apache_kafka import ToolResult, run_tool
+from tests.java.apache_kafka import ToolResult
+from tests.java.tool_server import run_tool
 
 pytestmark = [pytest.mark.cluster, pytest.mark.java]
 

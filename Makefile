@@ -189,31 +189,51 @@ setup: $(VENV)/.dev ## install everything into .venv (also done on demand)
 lock: ## update requirements.lock from pyproject.toml (needs uv)
 	@bash scripts/lock
 
-.PHONY: test test-rest test-all computing-tests waiting-tests
+.PHONY: test test-rest test-all computing-tests waiting-tests rest-computing rest-waiting rest-java
 .PHONY: check format lint types linux-types layers fast-tests fast-tests-of-the-rest coverage bench
 
-# These markers divide the tests between `make test` and `make test-rest`, so that each test runs in exactly one of them.
-REST := long or java or go or node or browser
+# `make test-rest` runs the tests that match this expression, and `make test` runs the others. CONTRIBUTING.md explains the markers.
+REST := long or java or go or node or browser or ((slow or cluster) and not essential)
 
-test: $(VENV)/.dev lint types layers ## run all checks, and the tests that need only Python | T=tests/raft (all tests of one part)
-	@$(if $(filter tests,$(T)),$(MAKE) -j2 -k computing-tests waiting-tests MARKERS='not ($(REST))',$(PY) -m pytest $(call setting,T))
+# tests/workers.py chooses the number of workers and the order of the files. tests/durations.py writes build/durations/TARGET.csv.
+# Without cached bytecode, each worker would compile all test modules again.
+PYTEST = PYTHONDONTWRITEBYTECODE= $(PY) -m pytest --durations-name=$@
+BY_FILE := -n auto --dist loadgroup --no-loadscope-reorder
 
-test-rest: $(VENV)/.dev ## run the long tests, and those that need more than Python
-	@$(MAKE) -j2 -k computing-tests waiting-tests MARKERS='$(REST)'
+test: $(VENV)/.dev $(if $(filter tests,$(T)),,lint types layers) ## test every package, in about five minutes | T=tests/raft (lint, types and all tests of a part)
+ifeq ($(T),tests)
+	@echo "Collecting the tests, which can take a minute. Then each dot is a test that has passed."
+	@$(PYTEST) $(BY_FILE) -m 'not ($(REST))' tests
+else
+	@$(PY) -m pytest $(call setting,T)
+endif
 
-# In one run, the CPU-bound tests fill the time in which the long tests wait.
+# In one run, the CPU-bound tests and the static checks fill the time in which the tests of real processes wait.
+test-rest: $(VENV)/.dev ## run lint, types and the tests that make test leaves out
+	@$(MAKE) -j3 -k waiting-tests computing-tests lint types layers MARKERS='$(REST)'
+
 test-all: $(VENV)/.dev ## run everything that make test and make test-rest run
 	@$(MAKE) -j3 -k waiting-tests computing-tests lint types layers MARKERS=
+
+# The GitHub workflow runs the tests of `make test-rest` as these three jobs.
+rest-computing: $(VENV)/.dev
+	@$(MAKE) computing-tests MARKERS='($(REST)) and not java'
+
+rest-waiting: $(VENV)/.dev
+	@$(MAKE) waiting-tests MARKERS='($(REST)) and not java'
+
+rest-java: $(VENV)/.dev
+	@$(PYTEST) $(BY_FILE) -m '($(REST)) and java' tests
 
 # Tests of real processes mostly wait, and tests in virtual time are CPU-bound, so the two sets run in parallel. The CPU-bound set has a
 # lower priority, and prints its output only at the end. From nice 5 on, a busy machine starves it until tests time out.
 COMPUTING := tests/simulation tests/broker tests/raft tests/controller tests/group tests/replication tests/protocol
 
 computing-tests: $(VENV)/.dev
-	@output=$$(nice -n 2 $(PY) -m pytest -n 2 --dist worksteal --durations 10 -m '$(MARKERS)' $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
+	@output=$$(nice -n 2 env $(PYTEST) -n auto --dist worksteal --durations 10 -m '$(MARKERS)' $(COMPUTING) 2>&1); code=$$?; printf '\n%s\n' "$$output"; exit $$code
 
 waiting-tests: $(VENV)/.dev
-	@$(PY) -m pytest -n 3 --dist loadgroup --durations 10 -m '$(MARKERS)' tests $(addprefix --ignore ,$(COMPUTING))
+	@$(PYTEST) $(BY_FILE) --extra-workers=2 --durations 10 -m '$(MARKERS)' tests $(addprefix --ignore ,$(COMPUTING))
 
 check: $(VENV)/.dev ## check format, lint, types and layers; run the fast tests
 	@$(MAKE) -j2 lint layers linux-types fast-tests fast-tests-of-the-rest
@@ -236,8 +256,7 @@ layers: $(VENV)/.dev
 	@output=$$($(VENV)/bin/lint-imports 2>&1) || { echo "$$output"; exit 1; }
 
 # The fast tests are split into two halves of similar duration, which run in parallel on two cores.
-# Without cached bytecode, pytest would compile all test modules again in each run.
-FAST := PYTHONDONTWRITEBYTECODE= HYPOTHESIS_PROFILE=fast $(PY) -m pytest -m 'not (slow or cluster or $(REST))'
+FAST = HYPOTHESIS_PROFILE=fast $(PYTEST) -m 'not (slow or cluster or $(REST))'
 
 HALF := tests/protocol tests/project tests/broker tests/raft tests/replication
 
@@ -247,7 +266,10 @@ fast-tests: $(VENV)/.dev
 fast-tests-of-the-rest: $(VENV)/.dev
 	@$(FAST) $(call setting,T) $(if $(filter tests,$(T)),$(addprefix --ignore ,$(HALF)))
 
-.PHONY: test-install test-lowest
+.PHONY: test-install test-lowest test-live-tools
+test-live-tools: $(VENV)/.dev ## compare with Apache Kafka's tools, not stored output
+	@$(PYTEST) $(BY_FILE) --apache-tools=live -m stored_output tests/tools
+
 test-install: $(VENV)/.dev ## test each installation method with each Python on PATH
 	@INSTALL_MATRIX=full $(PY) -m pytest -rs tests/installation/test_methods.py
 
@@ -256,15 +278,18 @@ test-lowest: $(VENV)/.dev ## test with the lowest allowed dependency versions | 
 	@$(PY) -m venv --clear build/lowest && $(PY) scripts/lowest_versions.py > build/lowest/requirements.txt
 	@build/lowest/bin/pip install --quiet --constraint requirements.lock --editable '.[dev]'
 	@build/lowest/bin/pip install --quiet --no-warn-conflicts --only-binary :all: --requirement build/lowest/requirements.txt
-	@build/lowest/bin/python -m pytest $(call setting,T)
+	@build/lowest/bin/python -m pytest $(BY_FILE) $(call setting,T)
 
-.PHONY: chaos-applications
+.PHONY: chaos-applications chaos-examples
 chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known bugs | SEED=1,2,3
 	@$(PY) -m tests.applications.suite $(call option,SEED,--seeds)
 
 .PHONY: chaos-advice
 chaos-advice: $(VENV)/.dev ## run the advice of chaos reports in each library and framework
 	@ADVICE_FRAMEWORKS=1 $(PY) -m pytest tests/advice
+
+chaos-examples: $(VENV)/.dev ## test chaos runs on the services in examples/ | SEED=1,2,3
+	@$(PY) -m tests.examples.suite $(call option,SEED,--seeds)
 
 coverage: $(VENV)/.dev ## measure test coverage
 	@$(PY) -m coverage run -m pytest -m "not java" $(call setting,T) && $(PY) -m coverage report

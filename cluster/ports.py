@@ -25,7 +25,7 @@ Address = tuple[str, int]
 
 FIRST_PORTS = range(11_092, 22_000, 100)
 """A cluster that cannot have the default ports begins at one of these, which are below the ephemeral port range."""
-_MAX_SHARES = 6
+MAX_SHARES = 6
 """The HTTP ports of nodes, 9404 to 9999, have six different hundreds digits."""
 _RELEASE_S = 0.5
 """A killed process closes its sockets a moment after it has left the process table."""
@@ -132,7 +132,7 @@ def may_choose(port: int) -> bool:
     worker, count = os.environ.get("PYTEST_XDIST_WORKER", "").removeprefix("gw"), os.environ.get("PYTEST_XDIST_WORKER_COUNT", "")
     if not (worker.isdecimal() and count.isdecimal()):
         return True
-    shares = max(1, min(int(count), _MAX_SHARES))
+    shares = max(1, min(int(count), MAX_SHARES))
     return port // 100 % 10 % shares == int(worker) % shares
 
 

@@ -13,8 +13,10 @@ from hypothesis import HealthCheck, settings
 
 from raftkafka.cluster.apache_kafka import missing_reason
 from raftkafka.operating_system import is_linux, raise_open_file_limit
-from tests import balancing
+from tests import balancing, workers
 from tests.chromium import CHROMIUM
+from tests.durations import Durations
+from tests.java import stored_output
 from tests.java.tool_server import end_open_clients
 from tests.open_clients import end_unused_clients, end_waiting_producers
 from tests.ports import unused_ports
@@ -30,26 +32,34 @@ settings.register_profile(
 settings.register_profile("fast", settings.get_profile("default"), max_examples=10)
 settings.register_profile("thorough", settings.get_profile("default"), derandomize=False, max_examples=2000)
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "default"))
+gc.set_threshold(50_000, 5, 50)  # with the default, garbage collection takes a seventh of the time of collecting the tests
 raise_open_file_limit()  # some tests open more than the 256 descriptors that macOS allows by default
+
+
+def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginManager) -> None:
+    parser.addoption("--durations-name", default="pytest", metavar="NAME", help="save the tests' durations in build/durations/NAME.csv")
+    parser.addoption("--apache-tools", choices=stored_output.MODES, default="stored", help="see tests/java/stored_output.py")
+    if pluginmanager.has_plugin("xdist"):
+        pluginmanager.register(workers)  # pytest-xdist counts its workers before `pytest_configure`.
 
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Watchdog(config))
+    config.pluginmanager.register(Durations(config))
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Groups the tests for `--dist loadgroup`. A file's tests share clusters, and two cores cannot run the JVMs of two workers."""
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Marks the tests that need Java because of a fixture, or because stored output is not used."""
+    is_live = config.getoption("apache_tools") != "stored"
     for item in items:
-        if "apache_cluster" in getattr(item, "fixturenames", ()):
+        if "apache_cluster" in getattr(item, "fixturenames", ()) or (is_live and item.get_closest_marker("stored_output")):
             item.add_marker(pytest.mark.java)
-        item.add_marker(pytest.mark.xdist_group("java" if item.get_closest_marker("java") else item.nodeid.partition("::")[0]))
 
 
 def pytest_collection_finish() -> None:
     """Otherwise every full garbage collection scans all test modules, which takes a tenth of the time of a simulation."""
     gc.freeze()
-    gc.set_threshold(50_000, 5, 50)
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

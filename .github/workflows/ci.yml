@@ -13,30 +13,70 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
+  static:
+    name: lint, types and layers
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - run: make -j2 -k lint types layers
+
+  # Together, the four targets run each test once.
   test:
-    name: make ${{ matrix.target }} (${{ matrix.os }}, Python ${{ matrix.python }})
-    runs-on: ${{ matrix.os }}
-    timeout-minutes: 90
+    name: make ${{ matrix.target }} (${{ matrix.platform.os }}, Python ${{ matrix.platform.python }})
+    runs-on: ${{ matrix.platform.os }}
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - { os: ubuntu-latest, python: "3.11", target: test-all }
-          - { os: ubuntu-latest, python: "3.15", target: test-all }
-          - { os: ubuntu-latest, python: "3.11", target: test-lowest }
-          - { os: macos-latest, python: "3.13", target: test-all }
+        target: [test, rest-computing, rest-waiting, rest-java]
+        platform:
+          - { os: ubuntu-latest, python: "3.11" }
+          - { os: ubuntu-latest, python: "3.15" }
+          - { os: macos-latest, python: "3.13" }
     steps:
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # The upgrade tests run released commits.
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version: ${{ matrix.platform.python }}
       - uses: actions/setup-java@v5
+        if: matrix.target != 'test'
         with:
           distribution: temurin
           java-version: "21"
       - run: make ${{ matrix.target }}
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: durations-${{ matrix.target }}-${{ matrix.platform.os }}-${{ matrix.platform.python }}
+          path: build/durations
+
+  lowest:
+    name: make test-lowest
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "21"
+      - run: make test-lowest
+      - uses: actions/upload-artifact@v4
+        if: ${{ !cancelled() }}
+        with:
+          name: durations-test-lowest
+          path: build/durations
 
   install:
     runs-on: ${{ matrix.os }}

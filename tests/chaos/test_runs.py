@@ -71,8 +71,14 @@ def test_a_minute_of_kill_pause_and_partition_leaves_a_valid_history(tmp_path: P
     assert nodes_of(tmp_path) == []
 
 
-@pytest.mark.parametrize("consumers", ["classic", "consumer", "share"])
-@pytest.mark.long
+@pytest.mark.parametrize(
+    "consumers",
+    [
+        pytest.param("classic", marks=pytest.mark.essential),
+        pytest.param("consumer", marks=pytest.mark.long),
+        pytest.param("share", marks=pytest.mark.long),
+    ],
+)
 def test_histories_of_each_group_type_are_valid(consumers: str, tmp_path: Path) -> None:
     done = chaos(tmp_path, "--time", "20", "--faults", "kill,pause", "--consumers", consumers, "--seed", "3")
     assert done.returncode == 0, done.stdout + done.stderr
@@ -97,6 +103,7 @@ def test_ctrl_c_ends_a_run_with_a_report_and_no_process(tmp_path: Path) -> None:
     assert nodes_of(tmp_path) == []
 
 
+@pytest.mark.essential
 def test_script_runs_on_an_existing_cluster_and_leaves_it_healthy(tmp_path: Path) -> None:
     """The user's own producer runs throughout, and none of its records fails."""
     cluster = RealCluster(tmp_path / "clusters")

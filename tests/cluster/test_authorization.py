@@ -17,7 +17,7 @@ from raftkafka.protocol import messages
 from raftkafka.protocol.registry import APIS
 from tests.cluster.secured_system import ADMIN, BOB, allow, as_user, delete_acls_of, secured_system
 
-pytestmark = [pytest.mark.cluster, pytest.mark.slow]
+pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.essential]
 
 TOPIC, GROUP, CLUSTER, TXN = AclResource.TOPIC, AclResource.GROUP, AclResource.CLUSTER, AclResource.TRANSACTIONAL_ID
 _CODE_OF = {TOPIC: 29, GROUP: 30, CLUSTER: 31, TXN: 53}

@@ -13,7 +13,7 @@ from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from raftkafka.tools.librdkafka.clients import retry_offset_fetch
 from tests.cluster.real_cluster import RealCluster
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 
 Names = Callable[[str], str]
 

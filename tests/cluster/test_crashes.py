@@ -20,7 +20,7 @@ from raftkafka.tools.librdkafka.clients import records_of
 from tests.cluster.real_cluster import RealCluster
 from tests.cluster.workload import PARTITIONS, Load, load_on
 
-pytestmark = [pytest.mark.cluster, pytest.mark.slow]
+pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.essential]
 
 Start = Callable[..., RealCluster]
 

@@ -17,7 +17,7 @@ from raftkafka.cluster.waiting import wait_until
 from raftkafka.console.routes.faults import command_of
 from tests.cluster.real_cluster import RealCluster
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 
 
 @pytest.fixture(scope="module")

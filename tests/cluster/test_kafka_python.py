@@ -16,7 +16,7 @@ from kafka.structs import OffsetAndMetadata
 from raftkafka.cluster.waiting import TIMEOUT_S, wait_until
 from tests.cluster.real_cluster import RealCluster
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 
 Names = Callable[[str], str]
 

@@ -12,7 +12,7 @@ from raftkafka.cluster.layout import existing_layout
 from raftkafka.cluster.ports import free_range
 from raftkafka.cluster.waiting import TIMEOUT_S
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 
 
 def test_make_cluster_prints_the_metrics_addresses(

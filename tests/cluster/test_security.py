@@ -55,7 +55,7 @@ from tests.cluster.real_cluster import RealCluster
 from tests.cluster.secured_system import allow
 from tests.java.tool_server import run_tool
 
-pytestmark = [pytest.mark.cluster, pytest.mark.slow]
+pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.essential]
 
 TOPIC = "orders"
 CLIENT_OPERATIONS = (Operation.WRITE, Operation.DESCRIBE, Operation.CREATE, Operation.READ)

@@ -22,7 +22,7 @@ from raftkafka.protocol.messages.produce import PartitionProduceData, ProduceReq
 from raftkafka.storage.record_batch import Record, build_batch
 from tests.cluster.real_cluster import RealCluster
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 
 Names = Callable[[str], str]
 VALUES = 3_000

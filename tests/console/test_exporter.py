@@ -18,6 +18,8 @@ from raftkafka.console.target import Target
 from tests.cluster.conftest import fresh_name, shared_cluster
 from tests.cluster.real_cluster import RealCluster
 
+pytestmark = pytest.mark.essential
+
 __all__ = ["fresh_name", "shared_cluster"]
 
 NAMES = {

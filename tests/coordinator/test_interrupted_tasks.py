@@ -39,6 +39,8 @@ from tests.group.share.test_members import ShareWorld
 from tests.transaction.world import ORDERS
 from tests.transaction.world import World as TransactionWorld
 
+pytestmark = pytest.mark.essential
+
 HOUR_MS = 3_600_000
 TOPIC_ID = TopicId(b"the-topic-id-16b")
 PARTITIONS = [PartitionKey(TOPIC_ID, number) for number in range(4)]

@@ -17,6 +17,7 @@ import attrs
 from raftkafka.cluster import apache_kafka
 from raftkafka.cluster.apache_kafka import TOOL_TIMEOUT_S, TOOLS, ToolResult
 from tests.java.apache_kafka import kafka_home
+from tests.java.stored_output import Transcript
 
 _SOURCE = Path(__file__).with_name("ToolServer.java")
 _FLAGS = ("-Xms64m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
@@ -48,15 +49,22 @@ class ToolServer:
 
 
 _server: ToolServer | None = None
+transcript: Transcript | None = None
+"""The stored output of the current test, if it is marked `stored_output`."""
 
 
 def run_tool(tool: str, *arguments: str, stdin: str = "", timeout_s: float = TOOL_TIMEOUT_S) -> ToolResult:
-    """Runs a tool to completion in the shared JVM, which the first call starts."""
+    """Runs a tool to completion in the shared JVM, which the first call starts, or returns its stored output."""
     global _server
+    if transcript is not None and not transcript.is_recording:
+        return transcript.replay(tool, arguments, stdin)
     if _server is None or _server.process.poll() is not None:
         _server = ToolServer(_start())
         atexit.register(_server.process.kill)
-    return _server.run(tool, *arguments, stdin=stdin, timeout_s=timeout_s)
+    result = _server.run(tool, *arguments, stdin=stdin, timeout_s=timeout_s)
+    if transcript is not None:
+        transcript.record(tool, arguments, stdin, result)
+    return result
 
 
 def end_open_clients() -> None:

@@ -232,7 +232,7 @@ def test_cluster_does_not_start_with_code_that_cannot_run() -> None:
 
 
 @pytest.mark.cluster
-@pytest.mark.long
+@pytest.mark.essential
 def test_real_brokers_fail_over_with_a_students_election() -> None:
     def run(*arguments: str) -> str:
         done = subprocess.run(program(*arguments), capture_output=True, text=True, timeout=300)

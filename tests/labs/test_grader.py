@@ -22,7 +22,7 @@ from raftkafka.teaching.labs.solution import Solution, SolutionError
 from raftkafka.unsafe_decisions import VARIANTS, decisions_without
 from tests.labs.solutions import CORRECT, LABS, WRONG, reference, source
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
 SIMULATOR_WORDS = re.compile(r"\b[QDT]\d+[a-z]? [a-z]+-|\d ms \+\d|refuse n\d|isolate-\w+ all|below_high_watermark")
 EXPLAINING_LINES = {

@@ -22,7 +22,7 @@ from tests.labs.large_inputs import allowed_answers, large_calls
 from tests.labs.mutants import mutants
 from tests.labs.solutions import CORRECT, LABS, reference
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
 IS_SOAK = "SOAK" in os.environ
 LARGE_CALLS = 3_000 if IS_SOAK else 1_000

@@ -23,6 +23,7 @@ from raftkafka.tools.registry import SCRIPTS
 
 MAKEFILE = Path(__file__).parents[2] / "Makefile"
 INTERNAL_MAKE_VARIABLES = {
+    "BY_FILE",
     "CLUSTER",
     "COMPUTING",
     "FAST",
@@ -32,6 +33,7 @@ INTERNAL_MAKE_VARIABLES = {
     "NAMED",
     "NEED_NODE",
     "PY",
+    "PYTEST",
     "RUN",
     "SIM_CHOICE",
     "SIM_SEED",

@@ -20,6 +20,8 @@ from raftkafka.cluster.bench import run
 from raftkafka.tools.run import run_tool
 from tests.project.test_broker_config import GOOD
 
+pytestmark = pytest.mark.essential
+
 
 def properties_file(directory: Path, **extra: str) -> Path:
     path = directory / "server.properties"

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
 ROOT = Path(__file__).parents[2]
 WSL = {"WSL_DISTRO_NAME": "Ubuntu"}

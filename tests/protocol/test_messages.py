@@ -36,6 +36,8 @@ from raftkafka.protocol.registry import APIS
 
 from .generated_messages import CASES, case_id, messages, quick_when_newest
 
+pytestmark = pytest.mark.essential
+
 QUICK = settings(max_examples=max(2, settings.default.max_examples * 3 // 100), deadline=None, derandomize=True)
 
 RECORD_CASES: list[tuple[type, int]] = [

@@ -15,7 +15,7 @@ from tests.replication.pairs import POSSIBLE, Change, Pair, Waiter
 from tests.replication.walk import Walk
 from tests.replication.watched_world import WatchedWorld
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
 SEEDS = 200
 

@@ -15,6 +15,8 @@ from raftkafka.simulation.faults import Fault, FaultPlan, FaultSettings, draw_pl
 from raftkafka.simulation.profiles import Profile
 from raftkafka.simulation.run import run_seed
 
+pytestmark = pytest.mark.essential
+
 SHORT = Profile(duration_ms=4_000, faults=FaultSettings(mean_interval_ms=700, max_fault_ms=2_000, power_off_distance_ms=4_000))
 
 PRINT_DIGEST = """

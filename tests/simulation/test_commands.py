@@ -25,6 +25,8 @@ from raftkafka.simulation.world import Violation
 from raftkafka.trace.event_log import TraceLine
 from raftkafka.trace.phrases import Category
 
+pytestmark = pytest.mark.essential
+
 PLAN = FaultPlan(
     (
         Fault(at_ms=1_200, duration_ms=300, kind="kill", node="n2"),

@@ -21,6 +21,8 @@ from raftkafka.simulation.run import run_seed
 from raftkafka.simulation.script import parse_script
 from raftkafka.simulation.world import CLIENT_PORT, CONTROLLER_PORT, World
 
+pytestmark = pytest.mark.essential
+
 ALL = FaultSettings(kinds=tuple(kinds_of(Runtime.SIMULATOR)), kind_share=1.0, mean_interval_ms=300)
 FIVE = tuple(f"n{number}" for number in range(1, 6))
 

@@ -26,6 +26,8 @@ from raftkafka.simulation.workload.settings import WorkloadSettings
 from raftkafka.simulation.world import World
 from tests.simulation.state_builders import KEY
 
+pytestmark = pytest.mark.essential
+
 NODES = ("n1", "n2", "n3")
 QUIET = Profile(duration_ms=1_500, core_share=0.0, workload=WorkloadSettings(batches_per_second=10))
 LEADER_MOVES = tuple(name for name, kind in KINDS.items() if kind.moves_leaders)

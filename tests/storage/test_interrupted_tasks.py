@@ -21,7 +21,7 @@ from raftkafka.storage.record_batch import ControlType
 from tests.storage.compact_world import SMALL, CompactWorld, PowerFailure
 from tests.storage.test_cleaner_transactions import PRODUCER, send
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
 TABLE = {b"a": b"3", b"b": b"3", b"first": b"1"}
 

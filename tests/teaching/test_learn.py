@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from raftkafka.cli.commands import commands
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.essential]
 
 GUIDE = Path(__file__).parents[2] / "docs" / "learn" / "writing-lessons.md"
 

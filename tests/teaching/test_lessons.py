@@ -20,6 +20,8 @@ from raftkafka.teaching.lessons import Lesson, Text, Verb
 from raftkafka.teaching.source_links import source_link
 from tests.trace.viewer_scripts import HANGUL
 
+pytestmark = pytest.mark.essential
+
 LESSONS = course()
 each_lesson = pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
 LISTED = ("fault", "machine", "election", "leader", "isr", "log", "broker", "client", "VIOLATION")

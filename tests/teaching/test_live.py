@@ -12,13 +12,15 @@ from raftkafka.teaching.course import course
 from raftkafka.teaching.expressions import fill
 from raftkafka.teaching.lessons import Lesson, LessonError
 
-LIVE = [pytest.param(lesson, id=lesson.name) for lesson in course() if lesson.live]
+LESSONS = [lesson for lesson in course() if lesson.live]
+LIVE = [
+    pytest.param(lesson, id=lesson.name, marks=pytest.mark.essential if lesson is LESSONS[0] else pytest.mark.long) for lesson in LESSONS
+]
 
 
 @pytest.mark.slow
 @pytest.mark.cluster
 @pytest.mark.parametrize("lesson", LIVE)
-@pytest.mark.long
 def test_live_part_runs_on_real_brokers(lesson: Lesson, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("RAFTKAFKA_HOME", str(tmp_path))
     output: list[str] = []

@@ -22,7 +22,7 @@ from raftkafka.testing.plugin import Kafka
 from raftkafka.tools.librdkafka.clients import records_of
 from tests.balancing import NO_BALANCING
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 
 
 def pid_of(cluster: Cluster, node_id: int) -> int:

@@ -15,7 +15,7 @@ from raftkafka.testing import ClusterError, InjectedFault
 from raftkafka.testing.plugin import Kafka
 from tests.testing.test_cluster import read, send
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 
 
 def test_injected_error_affects_the_next_three_requests_of_one_client(kafka: Kafka) -> None:

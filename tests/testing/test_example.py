@@ -15,7 +15,7 @@ from raftkafka.cluster.waiting import wait_until
 from raftkafka.testing.plugin import Kafka
 from tests.testing.test_cluster import read, send
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "invoices"
 

@@ -1,4 +1,4 @@
-"""Cluster fixtures for the tests of the tools: three raftkafka brokers, and one Apache Kafka broker."""
+"""Fixtures for the tests of the tools: stored output of Apache Kafka's tools, three raftkafka brokers, and one Apache Kafka broker."""
 
 from __future__ import annotations
 
@@ -13,7 +13,22 @@ from tests.cluster.conftest import balancing_cluster as balancing_cluster
 from tests.cluster.conftest import fresh_name as fresh_name
 from tests.cluster.conftest import own_cluster as own_cluster
 from tests.cluster.real_cluster import RealCluster
+from tests.java import stored_output, tool_server
 from tests.java.apache_kafka import kafka_home
+
+
+@pytest.fixture(autouse=True)
+def _stored_output(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Gives a test that is marked `stored_output` its transcript."""
+    mode = request.config.getoption("apache_tools")
+    if request.node.get_closest_marker("stored_output") and mode != "live":
+        transcript = stored_output.Transcript(
+            path=stored_output.FOLDER / f"{request.path.stem}.json",
+            test_name=request.node.name,
+            temporary_root=tmp_path_factory.getbasetemp(),
+            is_recording=mode == "record",
+        )
+        monkeypatch.setattr(tool_server, "transcript", transcript)
 
 
 @pytest.fixture(scope="module")

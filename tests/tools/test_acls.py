@@ -13,7 +13,7 @@ from tests.cluster.secured_system import ADMIN, client_keys, secured_system
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, run_ours
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java]
+pytestmark = pytest.mark.cluster
 
 Tool = Callable[..., ToolResult]
 
@@ -47,6 +47,7 @@ ACL_OPTIONS = [
 ]
 
 
+@pytest.mark.java
 @pytest.mark.parametrize("wish", ACL_OPTIONS)
 def test_add_list_and_remove_match_apache_kafka(access: tuple[str, ...], wish: tuple[str, ...]) -> None:
     def both(*arguments: str) -> None:
@@ -70,6 +71,7 @@ def test_add_list_and_remove_match_apache_kafka(access: tuple[str, ...], wish: t
     assert run_ours("kafka-acls", *access, "--list").stdout == ""
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [

@@ -18,7 +18,7 @@ from tests.cluster.real_cluster import RealCluster
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, both, ours_only, replacing, sorted_lines, with_bootstrap
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java]
+pytestmark = pytest.mark.cluster
 
 OFFSETS = "kafka-get-offsets"
 DELETE = "kafka-delete-records"
@@ -41,6 +41,7 @@ def filled(our_cluster: RealCluster) -> RealCluster:
     return our_cluster
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -74,6 +75,7 @@ def test_offsets_match_apache_kafka(filled: RealCluster, arguments: str) -> None
     assert ours.exit_code == 0
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -94,6 +96,7 @@ def test_get_offsets_errors_match_apache_kafka(filled: RealCluster, arguments: s
     assert ours.exit_code == 1
 
 
+@pytest.mark.java
 def test_delete_records_matches_apache_kafka(filled: RealCluster, tmp_path: Path) -> None:
     """Covers an offset, all records, an offset beyond the end, and a duplicate partition. Each tool uses its own topic."""
     same = replacing("ours", "java")
@@ -118,6 +121,7 @@ def test_delete_records_matches_apache_kafka(filled: RealCluster, tmp_path: Path
     assert same(offsets[0]) == same(offsets[1]) == "NAME:0:5\nNAME:1:10\nNAME:2:0\n"
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "text",
     [
@@ -138,6 +142,7 @@ def test_invalid_offset_file_gives_a_short_error(filled: RealCluster, tmp_path: 
     assert "Traceback" not in ours.stderr
 
 
+@pytest.mark.java
 def test_api_versions_match_apache_kafka(filled: RealCluster) -> None:
     """Apache Kafka's tool lists the brokers in any order, and ours sorts them by id."""
     ours, apaches = both(filled, "kafka-broker-api-versions")
@@ -146,6 +151,7 @@ def test_api_versions_match_apache_kafka(filled: RealCluster) -> None:
     assert paragraphs[0] == sorted(paragraphs[1], key=lambda text: text.partition("(id:")[2])
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     ("tool", "arguments"),
     [

@@ -29,7 +29,7 @@ from tests.cluster.workload import offsets_of
 from tests.java.tool_server import run_tool as run_apaches
 from tests.tools.compare import assert_same, both, ours_only, run_ours
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.essential]
 
 PRODUCER, CONSUMER = "kafka-console-producer", "kafka-console-consumer"
 MATRIX_TOPIC = "matrix"
@@ -246,7 +246,7 @@ def test_consumer_output_matches_apache_kafka(cluster: RealCluster, topic: str, 
     assert processed(ours) == processed(apaches)
 
 
-@pytest.mark.java
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -269,7 +269,7 @@ def test_consumer_usage_errors_match_apache_kafka(cluster: RealCluster, argument
     assert_same(*both(cluster, CONSUMER, *arguments))
 
 
-@pytest.mark.java
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -285,7 +285,7 @@ def test_producer_usage_errors_match_apache_kafka(cluster: RealCluster, argument
     assert_same(*both(cluster, PRODUCER, *arguments))
 
 
-@pytest.mark.java
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     ("tool", "arguments"),
     [
@@ -308,7 +308,7 @@ def test_invalid_client_configs_give_java_messages(cluster: RealCluster, tool: s
     assert sentence in apaches.stderr
 
 
-@pytest.mark.java
+@pytest.mark.stored_output
 def test_conflicting_separators_match_apache_kafka(cluster: RealCluster) -> None:
     ours, apaches = both(cluster, PRODUCER, "--topic", "a", "--reader-property", "null.marker=,")
     assert (ours.exit_code, ours.stdout) == (apaches.exit_code, apaches.stdout) == (1, "")

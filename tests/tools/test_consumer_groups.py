@@ -19,7 +19,7 @@ from tests.cluster.real_cluster import RealCluster
 from tests.tools.compare import HasBootstrap, assert_same, replacing
 from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java]
+pytestmark = pytest.mark.cluster
 
 TOOL = "kafka-consumer-groups"
 TOPICS = {"alpha": 3, "beta": 2}
@@ -121,18 +121,21 @@ def groups(our_cluster: RealCluster) -> Iterator[RealCluster]:
 DESCRIPTIONS = ["", "--offsets", "--verbose", "--members", "--members --verbose", "--state", "--state --verbose"]
 
 
+@pytest.mark.java
 @pytest.mark.parametrize("group", ["g-empty", "g-live", "g-static", "g-missing"])
 def test_describe_matches_apache_kafka(groups: RealCluster, group: str) -> None:
     for options in DESCRIPTIONS:
         assert_same(*both_in_process(groups, TOOL, "--describe", "--group", group, *options.split()), stderr="ignore")
 
 
+@pytest.mark.java
 def test_empty_group_warning_goes_to_stderr(groups: RealCluster) -> None:
     ours, apaches = both_in_process(groups, TOOL, "--describe", "--group", "g-empty")
     assert_same(ours, apaches, stderr="all")
     assert ours.stderr == "\nConsumer group 'g-empty' has no active members.\n"
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -167,6 +170,7 @@ def test_output_matches_apache_kafka(groups: RealCluster, arguments: str) -> Non
     assert_same(*both_in_process(groups, TOOL, *shlex.split(arguments)), stderr="ignore")
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     "scenario",
     [
@@ -194,6 +198,7 @@ def test_reset_plans_match_apache_kafka(groups: RealCluster, scenario: str) -> N
         assert_same(*both_in_process(groups, TOOL, *shlex.split(arguments)), stderr="ignore" if "nonsense" in scenario else "all")
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -213,6 +218,7 @@ def test_reset_plans_for_other_scopes_match_apache_kafka(groups: RealCluster, ar
     assert_same(*both_in_process(groups, TOOL, "--reset-offsets", *shlex.split(arguments)), stderr="ignore")
 
 
+@pytest.mark.java
 def test_reset_plan_is_exported_and_imported_as_csv(groups: RealCluster, tmp_path: Path) -> None:
     path = tmp_path / "offsets.csv"
     reset = ("--reset-offsets", "--group", "g-empty")
@@ -226,6 +232,7 @@ def test_reset_plan_is_exported_and_imported_as_csv(groups: RealCluster, tmp_pat
     assert_same(*both_in_process(groups, TOOL, *reset, "--from-file", "/nowhere", "--dry-run"), stderr="ignore")
 
 
+@pytest.mark.java
 def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
     """Each tool applies every modifying command to its own group. The group names have the same length."""
     names = ("life-1", "life-2")
@@ -248,6 +255,7 @@ def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
         assert_same(*results, normalise=same, stderr="ignore")
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -281,6 +289,7 @@ def test_usage_errors_match_apache_kafka(groups: RealCluster, arguments: str) ->
     assert ours.exit_code == 1
 
 
+@pytest.mark.java
 def test_reset_without_execute_warns(groups: RealCluster) -> None:
     """The expected text comes from a transcript of Apache Kafka's tool."""
     ours, apaches = both_in_process(groups, TOOL, *["--reset-offsets", "--group", "g-empty", "--topic", "alpha", "--to-earliest"])
@@ -288,6 +297,7 @@ def test_reset_without_execute_warns(groups: RealCluster) -> None:
     assert ours.stderr.startswith(NO_EXECUTE)
 
 
+@pytest.mark.java
 @pytest.mark.parametrize("whose", ["apache_cluster", "groups"])
 def test_consumer_protocol_group_matches_apache_kafka(request: pytest.FixtureRequest, whose: str) -> None:
     """Tests a KIP-848 group on an Apache Kafka broker and on raftkafka."""

@@ -14,6 +14,8 @@ from raftkafka.tools.run import run_program, run_tool
 from tests.ports import unused_ports
 from tests.tools.compare import run_ours
 
+pytestmark = pytest.mark.essential
+
 HELP_EXITS_0 = frozenset({"features", "metadata-quorum", "server-start", "storage"})
 """The tools that exit with 0 after --help. As in Apache Kafka, all others exit with 1."""
 WITHOUT_CLUSTER = frozenset({"dump-log", "server-start", "server-stop", "storage"})

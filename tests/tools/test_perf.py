@@ -155,7 +155,7 @@ def test_latency_output_matches_apache_kafka(cluster: RealCluster, fresh_name: C
     assert_same(run_ours(LATENCY, *by_position), run_apaches(LATENCY, *by_position), normalise=without_topic_creation, stderr="ignore")
 
 
-@pytest.mark.java
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     ("tool", "arguments"),
     [

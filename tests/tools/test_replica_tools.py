@@ -22,7 +22,7 @@ from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, replacing, significant_lines
 from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java]
+pytestmark = pytest.mark.cluster
 
 REASSIGN, ELECT, LOG_DIRS, QUORUM = "kafka-reassign-partitions", "kafka-leader-election", "kafka-log-dirs", "kafka-metadata-quorum"
 NAMES = ("moves-1", "moves-2")
@@ -108,6 +108,7 @@ class Pair:
         )
 
 
+@pytest.mark.java
 def test_execute_and_verify_match_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     pair = Pair(replicas, tmp_path, {0: [2, 3], 1: [3, 1]})
     pair.step("--verify")
@@ -119,6 +120,7 @@ def test_execute_and_verify_match_apache_kafka(replicas: TwoDirectories, tmp_pat
     assert_same(*both_in_process(replicas, REASSIGN, "--list"), stderr="all")
 
 
+@pytest.mark.java
 def test_throttled_reassignment_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     pair = Pair(replicas, tmp_path, {0: [1, 2, 3], 1: [2, 1]})
     seen: list[list[str]] = [[], []]
@@ -157,6 +159,7 @@ def _is_current_replica(part: Mapping[str, object], topic: str) -> bool:
     return part["partition"] == f"{topic}-0" and not part["isFuture"]
 
 
+@pytest.mark.java
 def test_log_directory_moves_match_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     """The moves happen on broker 2, which has partition 0 of both topics."""
     first, second = (str(path) for path in (replicas.node(2).data_dir, replicas.second(2)))
@@ -183,6 +186,7 @@ def test_log_directory_moves_match_apache_kafka(replicas: TwoDirectories, tmp_pa
     assert rejected == without_trace(pair.one(1, "--execute")) + "\n"
 
 
+@pytest.mark.java
 def test_generate_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     """The proposal is random, so the test compares only its structure."""
     path = tmp_path / "topics.json"
@@ -197,6 +201,7 @@ def test_generate_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path)
         assert_same(*results, normalise=without_trace, stderr="all")
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "document",
     [
@@ -218,6 +223,7 @@ def test_invalid_plan_errors_match_apache_kafka(replicas: TwoDirectories, tmp_pa
         assert_same(*results, normalise=without_trace, stderr="all")
 
 
+@pytest.mark.java
 def test_clearing_throttles_on_a_dead_broker_fails_immediately(replicas: TwoDirectories, tmp_path: Path) -> None:
     """Apache Kafka's tool waits a minute for the broker."""
     path = plan_file(tmp_path, "still", {0: [9]})
@@ -226,12 +232,14 @@ def test_clearing_throttles_on_a_dead_broker_fails_immediately(replicas: TwoDire
     assert output.stdout.splitlines()[-1].endswith("TimeoutException: Broker 9 is not alive, so its throttles cannot be changed.")
 
 
+@pytest.mark.java
 def test_disallow_replication_factor_change_matches_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     path = plan_file(tmp_path, "still", {2: [1, 2, 3]})
     arguments = ("--reassignment-json-file", path, "--execute", "--disallow-replication-factor-change")
     assert_same(*both_in_process(replicas, REASSIGN, *arguments), stderr="all")
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -253,6 +261,7 @@ def test_reassign_partitions_usage_errors_match_apache_kafka(replicas: TwoDirect
 # --- leaders
 
 
+@pytest.mark.java
 def test_elections_match_apache_kafka(replicas: TwoDirectories, tmp_path: Path) -> None:
     path = tmp_path / "elections.json"
 
@@ -279,6 +288,7 @@ def test_elections_match_apache_kafka(replicas: TwoDirectories, tmp_path: Path) 
         assert_same(*both_in_process(replicas, ELECT, "--election-type", "preferred", "--path-to-json-file", str(path)))
 
 
+@pytest.mark.java
 def test_preferred_election_is_not_needed_for_a_preferred_leader(replicas: TwoDirectories) -> None:
     for run, topic in ((run_in_process, "home-1"), (run_tool, "home-2")):
         address = ("--bootstrap-server", replicas.bootstrap)
@@ -291,6 +301,7 @@ def test_preferred_election_is_not_needed_for_a_preferred_leader(replicas: TwoDi
 # --- directories
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -317,6 +328,7 @@ def changing(text: str) -> str:
     return re.sub(r"^(\d+ *\t\S+\t)\d+ *\t-?\d+ *\t", r"\1N\tN\t", text, flags=re.MULTILINE)
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -337,11 +349,13 @@ def test_metadata_quorum_output_matches_apache_kafka(replicas: TwoDirectories, a
     assert_same(*both_in_process(replicas, QUORUM, *arguments.split()), normalise=changing, stderr="all")
 
 
+@pytest.mark.java
 def test_add_controller_dry_run_matches_apache_kafka(replicas: TwoDirectories) -> None:
     path = str(replicas.node(2).properties_path)
     assert_same(*both_in_process(replicas, QUORUM, "--command-config", path, "add-controller", "--dry-run"), stderr="all")
 
 
+@pytest.mark.java
 def test_removing_an_unknown_voter_matches_apache_kafka(replicas: TwoDirectories) -> None:
     arguments = "remove-controller -i 9 -d AAAAAAAAAAAAAAAAAAAAAQ"
     ours, apaches = both_in_process(replicas, QUORUM, *arguments.split())

@@ -19,7 +19,7 @@ from tests.cluster.real_cluster import RealCluster
 from tests.tools.compare import HasBootstrap, assert_same, replacing
 from tests.tools.in_process import both_in_process, both_on_separate_resources, run_in_process
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java]
+pytestmark = pytest.mark.cluster
 
 TOOL = "kafka-share-groups"
 TOPICS = {"alpha": 3, "beta": 1}
@@ -83,12 +83,14 @@ def groups(our_cluster: RealCluster) -> Iterator[RealCluster]:
             threads[name].join()
 
 
+@pytest.mark.java
 @pytest.mark.parametrize("group", ["g-empty", "g-live", "g-missing"])
 def test_describe_matches_apache_kafka(groups: RealCluster, group: str) -> None:
     for options in DESCRIPTIONS:
         assert_same(*both_in_process(groups, TOOL, "--describe", "--group", group, *options.split()), stderr="ignore")
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -118,11 +120,13 @@ def test_output_matches_apache_kafka(groups: RealCluster, arguments: str) -> Non
     assert_same(*both_in_process(groups, TOOL, *shlex.split(arguments)), stderr="ignore")
 
 
+@pytest.mark.java
 @pytest.mark.parametrize("arguments", ["--list", "--list --share", "--list --group-type share", "--list --protocol share"])
 def test_kafka_groups_matches_apache_kafka(groups: RealCluster, arguments: str) -> None:
     assert_same(*both_in_process(groups, "kafka-groups", *arguments.split()), stderr="ignore")
 
 
+@pytest.mark.java
 def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
     """Each tool applies every modifying command to its own group. The group names have the same length."""
     names = ("life-1", "life-2")
@@ -142,6 +146,7 @@ def test_modifying_commands_match_apache_kafka(groups: RealCluster) -> None:
         assert_same(*results, normalise=replacing(*names), stderr="ignore")
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -169,6 +174,7 @@ def test_usage_errors_match_apache_kafka(groups: RealCluster, arguments: str) ->
     assert ours.exit_code == 1
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     "options",
     [
@@ -192,6 +198,7 @@ def test_console_share_consumer_matches_apache_kafka(groups: RealCluster, option
     assert_same(*results, stderr="ignore")
 
 
+@pytest.mark.java
 def test_share_state_dump_matches_apache_kafka(groups: RealCluster) -> None:
     """Apache Kafka's tool can decode the records that our share coordinators write."""
     directories = [groups.node(node_id).data_dir for node_id in groups.node_ids]
@@ -201,6 +208,7 @@ def test_share_state_dump_matches_apache_kafka(groups: RealCluster) -> None:
     assert '"groupId":"g-live"' in ours.stdout
 
 
+@pytest.mark.java
 def test_perf_test_reports_consumed_records(groups: RealCluster) -> None:
     """The columns match Apache Kafka's. Only the record count is checked, because the other numbers vary between runs."""
     names = ("bench-1", "bench-2")

@@ -10,7 +10,7 @@ import pytest
 from tests.java.tool_server import run_tool
 from tests.tools.compare import assert_same, run_ours
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java]
+pytestmark = pytest.mark.cluster
 
 TOOL = "kafka-storage"
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"
@@ -28,6 +28,7 @@ def properties(directory: Path, *, directories: int = 2, node_id: int = 5) -> st
     return str(path)
 
 
+@pytest.mark.java
 @pytest.mark.parametrize("directories", [1, 2])
 def test_apache_kafka_accepts_directories_that_we_format(tmp_path: Path, directories: int) -> None:
     path = properties(tmp_path, directories=directories)
@@ -43,6 +44,7 @@ def test_apache_kafka_accepts_directories_that_we_format(tmp_path: Path, directo
     assert "is already formatted. Use --ignore-formatted to ignore this directory and format the others." in ours.stderr
 
 
+@pytest.mark.java
 def test_we_accept_directories_that_apache_kafka_formats(tmp_path: Path) -> None:
     path = properties(tmp_path)
     assert run_tool(TOOL, "format", "-c", path, "-t", CLUSTER_ID).exit_code == 0
@@ -51,6 +53,7 @@ def test_we_accept_directories_that_apache_kafka_formats(tmp_path: Path) -> None
     assert_same(ours, apaches)
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -92,6 +95,7 @@ def test_usage_errors_have_apache_kafkas_messages(arguments: str, sentence: str)
 ONE, TWO = "3Db5QLSqSZieL3rJBUUegA", "JEXY6aqzQY-32P5TStzaFg"
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     "options",
     [
@@ -124,6 +128,7 @@ def test_initial_voters_match_apache_kafka(tmp_path: Path, kind: str, options: s
     assert done["ours"] == done["apaches"]
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "voters",
     [

@@ -15,7 +15,7 @@ from tests.cluster.real_cluster import RealCluster
 from tests.tools.compare import assert_same, both, ours_only, replacing, with_bootstrap
 from tests.tools.compare import run_ours as ours_anywhere
 
-pytestmark = [pytest.mark.cluster, pytest.mark.java]
+pytestmark = pytest.mark.cluster
 
 TOOL = "kafka-topics"
 WARNING = (
@@ -38,6 +38,7 @@ def topics(our_cluster: RealCluster) -> RealCluster:
     return our_cluster
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -65,6 +66,7 @@ def test_output_matches_apache_kafka(topics: RealCluster, arguments: str) -> Non
     assert ours.exit_code == 0
 
 
+@pytest.mark.java
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -83,6 +85,7 @@ def test_describing_many_topics_matches_apache_kafka(topics: RealCluster, argume
     assert_same(*both(topics, TOOL, *shlex.split(arguments)), stderr="all")
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -123,6 +126,7 @@ def test_errors_match_apache_kafka(topics: RealCluster, arguments: str) -> None:
     assert "Error while executing topic command : " in ours.stdout
 
 
+@pytest.mark.stored_output
 @pytest.mark.parametrize(
     "arguments",
     [
@@ -150,6 +154,7 @@ def test_usage_errors_match_apache_kafka(topics: RealCluster, arguments: str) ->
     assert ours.exit_code == 1
 
 
+@pytest.mark.stored_output
 def test_alter_rejects_config_changes(topics: RealCluster) -> None:
     """Java lists the two options in either order."""
     ours, apaches = both(topics, TOOL, "--alter", "--topic", "x", "--config", "a=b", "--partitions", "3")
@@ -161,6 +166,7 @@ def test_bootstrap_server_is_required(topics: RealCluster) -> None:
     assert (ours.exit_code, ours.stderr.splitlines()[0]) == (1, "--bootstrap-server must be specified")
 
 
+@pytest.mark.java
 def test_create_alter_and_delete_match_apache_kafka(topics: RealCluster) -> None:
     """Each tool applies the same commands to its own topic. The topic names have the same length."""
     from tests.java.tool_server import run_tool
@@ -180,6 +186,7 @@ def test_create_alter_and_delete_match_apache_kafka(topics: RealCluster) -> None
         assert_same(ours, apaches, normalise=same)
 
 
+@pytest.mark.java
 def test_output_matches_the_transcripts(topics: RealCluster) -> None:
     created = ours_only(topics, TOOL, "--create", "--topic", "hello.kafka")
     assert created.stdout == f"{WARNING}\nCreated topic hello.kafka.\n"
@@ -196,6 +203,7 @@ def test_output_matches_the_transcripts(topics: RealCluster) -> None:
     assert (deleted.exit_code, deleted.stdout, deleted.stderr) == (0, "", "")
 
 
+@pytest.mark.java
 def test_partition_filters_after_a_broker_failure(topics: RealCluster, own_cluster: object, tmp_path: Path) -> None:
     """Compares the filters of --describe with Apache Kafka's tool on a cluster that has lost a node."""
     from collections.abc import Callable

@@ -1,0 +1,80 @@
+"""A pytest plugin that chooses the number of workers for `-n auto`, and groups and orders the tests for `--dist loadgroup`.
+
+PYTEST_XDIST_AUTO_NUM_WORKERS overrides the number of workers.
+"""
+
+from __future__ import annotations
+
+import collections
+import math
+import os
+from collections.abc import Generator
+from pathlib import Path
+
+import pytest
+
+from raftkafka.cluster.ports import MAX_SHARES
+from raftkafka.operating_system import usable_cpu_count
+
+_CPU_QUOTA = Path("/sys/fs/cgroup/cpu.max")
+_CORES_PER_JAVA_WORKER = 2
+
+
+def core_count(quota_path: Path = _CPU_QUOTA) -> int:
+    """Returns the number of cores that the tests can use. A container sees all cores of its host, so its quota counts too."""
+    try:
+        quota_us, period_us = map(int, quota_path.read_text().split())
+    except (OSError, ValueError):  # There is no such file, or the quota is "max".
+        return usable_cpu_count()
+    return min(usable_cpu_count(), math.ceil(quota_us / period_us))
+
+
+def waiting_worker_count(cores: int, *, extra: int) -> int:
+    """Returns the number of workers for tests with real processes. These often wait, and each worker needs its own share of the ports."""
+    return min(cores + extra, MAX_SHARES)
+
+
+def java_worker_count(cores: int) -> int:
+    """Returns how many of the workers may run JVMs at the same time."""
+    return min(max(1, cores // _CORES_PER_JAVA_WORKER), MAX_SHARES)
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--extra-workers", type=int, default=1, help="how many more workers than cores `-n auto --dist loadgroup` starts")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_xdist_auto_num_workers(config: pytest.Config) -> int | None:
+    if os.environ.get("PYTEST_XDIST_AUTO_NUM_WORKERS"):
+        return None
+    if config.getoption("dist") == "loadgroup":
+        return waiting_worker_count(core_count(), extra=config.getoption("extra_workers"))
+    return core_count()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> Generator[None]:
+    """Keeps each file in one worker, because its tests share clusters. The longest groups start first, so that all workers end together."""
+    yield  # The other plugins deselect tests.
+    if not config.getoption("loadgroup", default=False):
+        return
+    java_files = sorted({item.path for item in items if item.get_closest_marker("java")})
+    java_workers = java_worker_count(core_count())
+    groups: dict[str, list[pytest.Item]] = collections.defaultdict(list)
+    for item in items:
+        if item.get_closest_marker("java"):
+            name = f"java{java_files.index(item.path) % java_workers}"
+        else:
+            name = item.nodeid.partition("::")[0]
+        item.add_marker(pytest.mark.xdist_group(name))
+        groups[name].append(item)
+    items[:] = [item for group in sorted(groups.values(), key=_priority, reverse=True) for item in group]
+
+
+def _priority(group: list[pytest.Item]) -> tuple[bool, bool, int, int]:
+    """Ranks a group by its markers. CPU-bound groups come last, because they keep the cores busy while the last clusters wait."""
+
+    def count(marker: str) -> int:
+        return sum(item.get_closest_marker(marker) is not None for item in group)
+
+    return count("java") > 0, count("cluster") > 0, count("long"), count("slow")

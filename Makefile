@@ -285,7 +285,7 @@ chaos-applications: $(VENV)/.dev ## test chaos runs on applications with known b
 	@$(PY) -m tests.applications.suite $(call option,SEED,--seeds)
 
 .PHONY: chaos-advice
-chaos-advice: $(VENV)/.dev ## run the advice of chaos reports in each library and framework
+chaos-advice: $(VENV)/.dev ## try the reports' advice in each library and framework
 	@ADVICE_FRAMEWORKS=1 $(PY) -m pytest tests/advice
 
 chaos-examples: $(VENV)/.dev ## test chaos runs on the services in examples/ | SEED=1,2,3

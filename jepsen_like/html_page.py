@@ -6,7 +6,7 @@ import html
 from collections.abc import Collection, Iterable, Sequence
 from urllib.parse import quote
 
-from raftkafka.base.printable import printable as printable
+from raftkafka.base.printable import printable
 
 _STYLE = """
 body{font:15px/1.5 system-ui,sans-serif;color:#1c1c1c;background:#fff;max-width:1100px;margin:2rem auto;padding:0 1rem}

@@ -1,11 +1,15 @@
 """`raftkafka chaos --run`: runs any Kafka application under faults, and checks it by what the brokers observed and by its output.
 
 Read in this order:
-- `settings`: what the user has asked for. `inputs` sends the input, and finds its ids in any output.
-- `processes`: starts the user's commands, and kills, pauses and stops the instances.
-- `running`: one run, from starting the cluster to writing the reports.
+- `settings`: what the user has asked for. `thresholds` has every duration that can change a verdict.
+- `running`: one run, from starting the cluster to writing the reports. It uses these parts:
+  - `inputs` sends the input, and `outputs` reads the outputs and says what they must contain.
+  - `processes` starts the user's commands, and kills, pauses and stops the instances.
+  - `measuring` watches the application without faults, and `faults` then aims the faults with the results.
 - `observations`: what the brokers saw. `capture_reader` builds it from their capture files, and `logs` says what is stored in the end.
-- `checks`: pure functions of the observations. `analysis` combines their results into the verdict, with `client_sections`.
+  `activity` tells from it when the application worked, and `pipeline` adds where each id is.
+- `checks`: pure functions that state facts. `analysis` combines their results into the `verdict`.
+- `diagnosis`: guesses at causes, and never changes the verdict. `coverage` and `client_sections` word the rest of the result.
 - `findings` and `kinds`: what a check reports, and its advice. `libraries` words it for each client library and framework.
 - `reports`: text, HTML, JSON and JUnit XML.
 """

@@ -1,11 +1,12 @@
-"""Runs all checks, and combines their results into a verdict with one section per client."""
+"""Runs all checks, and combines their results into the verdict.
+
+A run fails if it has a finding that the criteria do not allow. Otherwise it passes, unless there is a doubt.
+"""
 
 from __future__ import annotations
 
-import enum
-import math
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 import attrs
 
@@ -13,272 +14,250 @@ from jepsen_like.application import kinds
 from jepsen_like.application.checks import progress, retries, transactions
 from jepsen_like.application.checks.client_bugs import with_remedies_for_hangs
 from jepsen_like.application.checks.consumers import check_consumers
-from jepsen_like.application.checks.end_to_end import EndToEnd, Pipeline, Unfinished, check_end_to_end
+from jepsen_like.application.checks.end_to_end import Comparison, compare, has_keys
 from jepsen_like.application.checks.evidence import evidence_of
-from jepsen_like.application.checks.lifecycle import check_processes, is_fenced_zombie
+from jepsen_like.application.checks.lifecycle import check_processes
+from jepsen_like.application.checks.losses import FinalState, find_losses, has_finished, without_answered_by_output
 from jepsen_like.application.checks.members import check_members
 from jepsen_like.application.checks.producers import check_producers, check_replicas
 from jepsen_like.application.checks.stalls import check_stalls, measure_stalls
 from jepsen_like.application.checks.storms import check_storms
-from jepsen_like.application.client_sections import ClientSection, client_sections
+from jepsen_like.application.client_sections import client_sections
+from jepsen_like.application.coverage import tested_texts, untested_texts
+from jepsen_like.application.diagnosis.causes import Diagnosis, parked_inputs
+from jepsen_like.application.diagnosis.setup_advice import no_output_advice, with_advice
 from jepsen_like.application.findings import Finding, Incident, counted, fault_during, findings_of
-from jepsen_like.application.kinds import Severity
-from jepsen_like.application.logs import Logs, Outcome
-from jepsen_like.application.observations import End, FaultSpan, Observations
-from jepsen_like.application.settings import Guarantee, Output
+from jepsen_like.application.logs import Logs
+from jepsen_like.application.measuring.setup_problems import Symptom
+from jepsen_like.application.observations import Observations
+from jepsen_like.application.pipeline import Traces
 from jepsen_like.application.thresholds import SETTLE_S
-from raftkafka.base.errors import RETRIABLE, ErrorCode
-
-LIMITS = (
-    "What the application did with a record. Fetched does not mean processed, so only a check of the output finds a commit before "
-    "processing, and prefetched records that a rebalance discards count as delivered.",
-    "Records that never reached a broker, and whether the application noticed an error response.",
-    "Whether a response reached the application. A record counts as acknowledged once the broker has sent the response.",
-    "Whether the application meant to send equal records, or to move its offsets. Only repeats after a failed attempt count as duplicates.",
-    "Which of an instance's producers or consumers sent a request, if they share a client id. One can then hide the mistakes of another.",
-    "Settings that are not sent to a broker, such as retries, backoffs and automatic commits.",
-    "Side effects, such as database writes. Check them with --output-command or --verify.",
-)
-"""What a broker cannot know. Every report says so."""
-
-_FINAL_ERROR = "--faults 'inject-error all api=Produce error=UNKNOWN_SERVER_ERROR times=1' --time 12 --allow application-crashed"
-"""Not a default fault, because a correct application may exit or park the record. The short time keeps exits below the restart limit."""
-
-_ALLOWED_BY_GUARANTEE = {
-    Guarantee.AT_LEAST_ONCE: (kinds.DUPLICATED.name, kinds.COMMIT_OUTSIDE_TRANSACTION.name),
-    Guarantee.AT_MOST_ONCE: tuple(
-        each.name
-        for each in (
-            kinds.LOST_WITH_ACKS_0,
-            kinds.LOST_WITH_ACKS_1,
-            kinds.REJECTED_AND_DROPPED,
-            kinds.ABORTED_INPUT_SKIPPED,
-            kinds.COMMIT_SKIPS,
-            kinds.COMMIT_OUTSIDE_TRANSACTION,
-        )
-    ),
-    Guarantee.EXACTLY_ONCE: (),
-}
-
-
-class Result(enum.Enum):
-    """The result of a run. It is unknown if no error was found, but the run could not have shown one."""
-
-    PASSED = "passed"
-    FAILED = "failed"
-    UNKNOWN = "unknown"
-
-
-@attrs.frozen(kw_only=True)
-class Ending:
-    """What the run knows apart from the observations."""
-
-    pipeline: Pipeline | None = None
-    verify_failure: str = ""
-    doubts: Sequence[str] = ()
-    """What went wrong with the run itself."""
-
-
-@attrs.frozen(kw_only=True)
-class Criteria:
-    """What makes a run fail, and whether it is meaningless without a fault. `settings.Application` explains `allowed`."""
-
-    max_outage_s: float | None = None
-    fail_on: Severity = Severity.ERROR
-    needs_faults: bool = True
-    allowed: Sequence[tuple[str, str | None]] = ()
-    usual_replicas: int = 3
-    output: Output | None = None
-    """Its guarantee allows some findings."""
-
-    def fails(self, finding: Finding) -> bool:
-        return not finding.allowed_by and (finding.kind.severity is Severity.ERROR or self.fail_on is Severity.WARNING)
-
-
-@attrs.frozen(kw_only=True)
-class Verdict:
-    """The result of the analysis. `findings` holds those of the whole application, and then those of every client."""
-
-    result: Result
-    reason: str
-    criteria: Criteria
-    findings: Sequence[Finding]
-    clients: Sequence[ClientSection]
-    faults: Mapping[FaultSpan, Sequence[str]]
-    """Each fault, with the clients that it has tested."""
-    tested: Sequence[str]
-    untested: Sequence[str]
-    lags: Sequence[progress.GroupLag]
-    doubts: Sequence[str]
-    start_s: float
-    end_s: float
-
-    @property
-    def exit_code(self) -> int:
-        return {Result.PASSED: 0, Result.FAILED: 1, Result.UNKNOWN: 3}[self.result]
+from jepsen_like.application.verdict import Criteria, Ending, Result, Verdict
 
 
 def analyze(seen: Observations, ending: Ending, criteria: Criteria) -> Verdict:
     """Returns the verdict on a run."""
-    logs, pipeline = Logs(seen), ending.pipeline
-    is_cut_short = bool(seen.gaps or ending.doubts)
-    backlogs = [] if is_cut_short else progress.backlogs(seen, logs)
-    guesses = [backlog for backlog in backlogs if backlog.is_guess]
-    backlogs = [backlog for backlog in backlogs if not backlog.is_guess]
-    stuck = [each for each in backlogs if progress.is_stuck(seen, each, seen.end_s)]
-    slow = [each for each in backlogs if each not in stuck]
-    lags = progress.group_lags(seen, logs)
-    outputs = check_end_to_end(seen, logs, pipeline, unfinished=_unfinished(seen, ending, stuck, slow, lags)) if pipeline else EndToEnd()
-    # A check of the output knows better than the brokers whether records were sent again, because it does not need equal bytes.
-    complete = (
-        {pipeline.output.topic or "", *(each.partition.topic for each in seen.deliveries)} if pipeline and outputs.is_complete else set()
-    )
-    producers, stalls = check_producers(seen, logs), measure_stalls(seen)
-    incidents = [
-        *outputs.incidents,
-        *check_processes(seen),
-        *([Incident(kind=kinds.VERIFY_FAILED, client=None, fault=None, example=ending.verify_failure)] if ending.verify_failure else []),
-        *check_replicas(seen, usual=criteria.usual_replicas),
-        *(_stopped(seen, each) for each in stuck),
-        *producers.incidents,
-        *([] if is_cut_short else retries.check_dropped(seen, logs, except_topics=complete)),
-        *retries.check_order(seen, logs),
-        *transactions.check_aborted_input(seen, logs, except_topics=complete),
-        *transactions.check_commits_outside(
-            seen, logs, pipeline=(pipeline.input.topic, [pipeline.output.topic or ""]) if pipeline else None
-        ),
-        *transactions.check_aborted_reads(seen, logs),
-        *check_consumers(seen),
-        *check_members(seen),
-        *check_stalls(seen, stalls, max_outage_s=criteria.max_outage_s),
-        *check_storms(seen),
-    ]
-    incidents = list(with_remedies_for_hangs(seen, incidents))
-    found = [attrs.evolve(each, allowed_by=_allowed_by(seen, each, criteria)) for each in findings_of(incidents)]
-    clients = client_sections(seen, found, stalls, producers.notes)
-    evidence = evidence_of(seen, needs_faults=criteria.needs_faults)
-    doubts = [*ending.doubts, *seen.gaps, *outputs.doubts, *_unread_at_exit(seen, logs, lags, pipeline)]
-    if evidence.doubt is not None and (seen.faults or not outputs.doubts):  # Without an output, the faults do not begin.
-        doubts.append(evidence.doubt)
-    doubts += (
-        f"{each.client} had not resumed when --catch-up was over. {each.text}"
-        for each in slow
-        if not each.is_lag or each.since_s < seen.healed_s
-    )
-    if not outputs.is_complete:
-        doubts += (backlog.text for backlog in guesses)
-    tested_faults = sum(map(bool, evidence.tested.values()))
-    reason = f"{_counts(found)} for {counted(len(clients), 'client')} under {counted(tested_faults, 'fault')}."
-    if any(map(criteria.fails, found)):
-        result = Result.FAILED
-    elif doubts:
-        result, reason = Result.UNKNOWN, doubts.pop(0)
-    else:
-        result = Result.PASSED
-    return Verdict(
-        result=result,
-        reason=reason,
-        criteria=criteria,
-        findings=[*(each for each in found if each.client is None), *(each for section in clients for each in section.findings)],
-        clients=clients,
-        faults=evidence.tested,
-        tested=list(_tested(seen, logs, evidence.tested, pipeline, outputs)),
-        untested=[*evidence.untested, *_untested(seen, logs, pipeline)],
-        lags=lags,
-        doubts=doubts,
-        start_s=seen.start_s,
-        end_s=seen.end_s,
-    )
+    return _Analysis(seen, ending, criteria).verdict()
 
 
-def _counts(found: Sequence[Finding]) -> str:
-    labels = Counter(each.label for each in found)
-    text = f"{counted(labels['error'], 'error')} and {counted(labels['warning'], 'warning')}"
-    return (
-        f"{text.replace(' and ', ', ')} and {counted(labels['allowed'], 'allowed finding')}"
-        if labels["allowed"]
-        else text
-        if found
-        else "No findings"
-    )
+class _Analysis:
+    """Each `_check` method adds to the incidents, which become findings, or to the doubts."""
 
+    def __init__(self, seen: Observations, ending: Ending, criteria: Criteria) -> None:
+        self._seen = seen
+        self._ending = ending
+        self._criteria = criteria
+        self._logs = Logs(seen)
+        self._incidents: list[Incident] = []
+        self._doubts = [*ending.doubts, *seen.gaps]
 
-def _stopped(seen: Observations, backlog: progress.Backlog) -> Incident:
-    fault = fault_during(seen.faults, backlog.since_s, backlog.since_s + 1)
-    return Incident(kind=kinds.STOPPED_WORKING, client=backlog.client, fault=fault, example=backlog.text)
+        self._traces = Traces(seen, self._logs, ending.pipeline) if ending.pipeline else None
+        self._comparison: Comparison | None = None
+        if self._traces is not None and self._traces.appearances:
+            self._comparison = compare(seen, self._traces)
+        self._is_output_complete = self._comparison is not None and not self._comparison.missing
+        self._state = self._final_state()
 
+    def verdict(self) -> Verdict:
+        seen = self._seen
+        ending = self._ending
+        producers = check_producers(seen, self._logs)
+        stalls = measure_stalls(seen)
+        evidence = evidence_of(seen, needs_faults=self._criteria.needs_faults)
 
-def _has_finished(seen: Observations) -> bool:
-    """Whether the application ended the run by exiting without an error."""
-    last = {each.instance: each for each in seen.processes}.values()
-    return bool(last) and all(each.end is End.EXITED and not each.exit_code and not is_fenced_zombie(seen, each) for each in last)
+        self._check_outputs()
+        if ending.setup_problem is None:  # How the processes ended is then part of that problem, and not a finding.
+            self._incidents += check_processes(seen)
+            self._incidents += check_members(seen)
+            self._doubts += filter(None, [evidence.doubt])
+        self._check_verify()
+        self._check_progress()
+        self._incidents += producers.incidents
+        self._incidents += check_stalls(seen, stalls, max_outage_s=self._criteria.max_outage_s)
+        self._check_requests()
+        self._doubts += ending.unmet
 
+        setup_problem = ending.setup_problem and with_advice(ending.setup_problem, seen, self._logs, self._traces)
+        if setup_problem is not None:
+            self._doubts.insert(0, f"{setup_problem.text} {setup_problem.advice}".strip())
+        findings = self._findings()
+        clients = client_sections(seen, findings, stalls, producers.notes)
+        result = self._result(findings)
+        if result is Result.UNKNOWN:
+            reason = self._doubts.pop(0)
+        else:
+            tested_faults = [fault for fault, tested_clients in evidence.tested.items() if tested_clients]
+            reason = f"{_counts_of(findings)} for {counted(len(clients), 'client')} under {counted(len(tested_faults), 'fault')}."
 
-def _unfinished(
-    seen: Observations,
-    ending: Ending,
-    stuck: Sequence[progress.Backlog],
-    slow: Sequence[progress.Backlog],
-    lags: Sequence[progress.GroupLag],
-) -> Unfinished | None:
-    written = {each.partition.topic for each in seen.sends}
-    has_later_stages = any(each.uncommitted and each.topic in written for each in lags)
-    if ending.doubts or seen.healed_s == math.inf:
-        reason = "the run did not get to its normal end."
-    elif _has_finished(seen):
-        reason = f"the application exited at {seen.when(seen.end_s)}. Let it work until it gets SIGTERM."
-    elif stuck or any(each.end is End.EXITED for each in {each.instance: each for each in seen.processes}.values()):
-        return None
-    elif slow:
-        reason = "the application was still catching up. Lower --input-rate, or raise --catch-up."
-    else:
-        reason = "the application had not committed them, so a restart would process them. Let it write its output sooner, or on SIGTERM."
-        return Unfinished(reason=reason, is_working=False)
-    return Unfinished(reason=reason, has_later_stages=has_later_stages)
+        ordered_findings = [finding for finding in findings if finding.client is None]
+        for section in clients:
+            ordered_findings += section.findings
+        return Verdict(
+            result=result,
+            reason=reason,
+            criteria=self._criteria,
+            findings=ordered_findings,
+            clients=clients,
+            faults=evidence.tested,
+            tested=list(tested_texts(self._logs, evidence.tested, ending.pipeline, self._comparison)),
+            untested=[*untested_texts(seen, self._logs, evidence.tested, ending.pipeline), *ending.untested],
+            lags=self._state.lags,
+            doubts=self._doubts,
+            start_s=seen.start_s,
+            end_s=seen.end_s,
+            measured=seen.measured,
+            setup_problem=setup_problem,
+        )
 
+    def _result(self, findings: Sequence[Finding]) -> Result:
+        if any(self._criteria.fails(finding) for finding in findings):
+            return Result.FAILED
+        return Result.UNKNOWN if self._doubts else Result.PASSED
 
-def _unread_at_exit(seen: Observations, logs: Logs, lags: Sequence[progress.GroupLag], pipeline: Pipeline | None) -> Iterator[str]:
-    """A batch job that has finished leaves nothing unread. A service that gives up with exit code 0 does."""
-    if _has_finished(seen) and seen.faults and pipeline is None:
-        for lag in lags:
-            recent = (each for sends in logs.stored.values() for each in sends if each.at_s > seen.end_s - SETTLE_S)
-            if lag.unfetched > sum(each.header.record_count for each in recent if each.partition.topic == lag.topic):
+    def _findings(self) -> list[Finding]:
+        findings = []
+        for finding in findings_of(with_remedies_for_hangs(self._seen, self._incidents)):
+            client_id = None if finding.client is None else self._seen.identity(finding.client).client_id
+            findings.append(attrs.evolve(finding, allowed_by=self._criteria.allowance(finding.kind.name, client_id)))
+        return findings
+
+    def _final_state(self) -> FinalState:
+        seen = self._seen
+        is_cut_short = bool(seen.gaps or self._ending.doubts or self._ending.setup_problem)
+        backlogs = [] if is_cut_short else progress.backlogs(seen, self._logs)
+        if self._is_output_complete or self._ending.is_verified:
+            backlogs = without_answered_by_output(seen, backlogs)
+        stuck = [backlog for backlog in backlogs if not backlog.is_guess and progress.is_stuck(seen, backlog, seen.end_s)]
+        slow = [backlog for backlog in backlogs if backlog not in stuck]
+        return FinalState(is_cut_short=is_cut_short, stuck=stuck, slow=slow, lags=progress.group_lags(seen, self._logs))
+
+    # --- the outputs
+
+    def _check_outputs(self) -> None:
+        traces = self._traces
+        comparison = self._comparison
+        if traces is None:
+            return
+        if comparison is None:
+            if self._ending.setup_problem is None and traces.fed:
+                self._doubts.append(f"No input has reached the output. {no_output_advice(self._seen, self._logs, traces)}")
+            return
+        outputs = traces.pipeline.outputs
+        diagnosis = Diagnosis(self._seen, self._logs, traces)
+        self._check_losses(traces, comparison, diagnosis)
+        if outputs.guarantee.forbids_repeats:
+            self._incidents += diagnosis.repeats(comparison.repeated)
+            self._doubts += _hidden_repeats(traces)
+        if outputs.is_ordered:
+            self._incidents += diagnosis.disorders(comparison.disorders)
+            if not has_keys(traces):
+                self._doubts.append("The order was not checked, because no input has a key. The input command must print `ID key=KEY`.")
+
+    def _check_losses(self, traces: Traces, comparison: Comparison, diagnosis: Diagnosis) -> None:
+        seen = self._seen
+        losses = find_losses(seen, self._logs, traces, comparison, self._state)
+        lost = losses.lost
+        problem = self._ending.setup_problem
+        if problem is not None and problem.symptom is not Symptom.MISSING_OUTPUT:
+            return  # The run has not waited for the missing inputs.
+        if problem is not None:
+            # Without a fault, an input in another topic only shows that the user has not named that output.
+            elsewhere = parked_inputs(seen, self._logs, traces, lost)
+            lost = [record_id for record_id in lost if record_id not in elsewhere]
+        elif losses.doubt is not None:
+            self._doubts.append(losses.doubt)
+
+        if traces.pipeline.outputs.guarantee.forbids_loss:
+            self._incidents += diagnosis.losses(lost)
+            return
+        # An application may lose inputs under this guarantee, but it must not stop working.
+        after_faults = [record_id for record_id in comparison.required if traces.fed[record_id].sent_s > seen.healed_s]
+        if after_faults and set(after_faults) <= set(lost):
+            self._incidents += diagnosis.stopped_output(after_faults[0])
+
+    def _check_verify(self) -> None:
+        failure = self._ending.verify_failure
+        if not failure:
+            return
+        input_topics = {send.partition.topic for send in self._seen.inputs}
+        has_unread_input = any(lag.unfetched and lag.topic in input_topics for lag in self._state.lags)
+        if has_unread_input and not self._state.stuck:
+            text = "The --verify command failed, but the application had not read all of its input. Raise --catch-up."
+            self._doubts.append(f"{text} {failure}")
+        else:
+            self._incidents.append(Incident(kind=kinds.VERIFY_FAILED, client=None, fault=None, example=failure))
+
+    # --- the clients
+
+    def _check_progress(self) -> None:
+        seen = self._seen
+        for backlog in self._state.stuck:
+            fault = fault_during(seen.faults, backlog.since_s, backlog.since_s + 1)
+            self._incidents.append(Incident(kind=kinds.STOPPED_WORKING, client=backlog.client, fault=fault, example=backlog.text))
+        for backlog in self._state.slow:
+            has_resumed = backlog.is_lag and backlog.since_s >= seen.healed_s
+            if backlog.is_guess:
+                self._doubts.append(f"The brokers cannot tell whether {backlog.client} still works, so check an output. {backlog.text}")
+            elif not has_resumed:
+                self._doubts.append(f"{backlog.client} had not resumed when --catch-up was over. {backlog.text}")
+        if has_finished(seen) and seen.faults and self._traces is None:
+            self._doubts += self._unread_at_exit()
+
+    def _unread_at_exit(self) -> Iterator[str]:
+        """Yields what an application left unread when it exited with code 0. A batch job leaves only records that came at its very end."""
+        last_records: Counter[str] = Counter()
+        for partition, sends in self._logs.stored.items():
+            last_records[partition.topic] += sum(send.header.record_count for send in sends if send.at_s > self._seen.end_s - SETTLE_S)
+        for lag in self._state.lags:
+            if lag.unfetched > last_records[lag.topic]:
                 yield f"The application exited before group {lag.group} had fetched {counted(lag.unfetched, 'record')} of {lag.topic}."
 
+    def _check_requests(self) -> None:
+        """Finds the mistakes that the requests alone reveal."""
+        seen = self._seen
+        logs = self._logs
+        pipeline = self._ending.pipeline
+        # A complete output proves that records were sent again, and unlike the checks of the requests it does not need equal bytes.
+        proven_topics: set[str] = set()
+        if pipeline is not None and self._is_output_complete:
+            proven_topics = {*pipeline.outputs.topics, *(delivery.partition.topic for delivery in seen.deliveries)}
+        named_topics = None
+        if pipeline is not None and pipeline.input.topic is not None:
+            named_topics = (pipeline.input.topic, pipeline.outputs.topics)
 
-def _allowed_by(seen: Observations, finding: Finding, criteria: Criteria) -> str:
-    name, client_id = finding.kind.name, finding.client and seen.identity(finding.client).client_id
-    if (name, None) in criteria.allowed or (name, client_id) in criteria.allowed:
-        return "--allow"
-    if criteria.output is not None and name in _ALLOWED_BY_GUARANTEE[criteria.output.guarantee]:
-        return f"--guarantee {criteria.output.guarantee.value}"
-    if criteria.output is not None and name == kinds.REORDERED_BY_RETRY.name and not criteria.output.is_ordered:
-        return "a guarantee without --ordered"
-    return ""
+        self._incidents += check_replicas(seen, usual=self._criteria.usual_replicas)
+        if not self._state.is_cut_short:
+            self._incidents += retries.check_dropped(seen, logs, except_topics=proven_topics)
+        self._incidents += retries.check_order(seen, logs)
+        self._incidents += transactions.check_aborted_input(seen, logs, except_topics=proven_topics)
+        self._incidents += transactions.check_commits_outside(seen, logs, pipeline=named_topics)
+        self._incidents += transactions.check_aborted_reads(seen, logs)
+        self._incidents += check_consumers(seen)
+        self._incidents += check_storms(seen)
 
 
-def _tested(
-    seen: Observations, logs: Logs, faults: Mapping[FaultSpan, Sequence[str]], pipeline: Pipeline | None, outputs: EndToEnd
-) -> Iterator[str]:
-    if names := list(dict.fromkeys(fault.kind for fault, clients in faults.items() if clients)):
-        yield f"Working through {counted(sum(map(bool, faults.values())), 'fault')}: {', '.join(names)}."
-    if pipeline is not None and outputs.summary:
-        yield f"Processing {pipeline.output.guarantee}{', in order per key' if pipeline.output.is_ordered else ''}. {outputs.summary}."
-    if Outcome.ABORTED in logs.outcomes.values():
-        yield "An aborted transaction."
+def _hidden_repeats(traces: Traces) -> Iterator[str]:
+    """Yields a doubt for each output whose records list several ids, if the run does not know how often a record mentions one input."""
+    counts = traces.pipeline.expectation.counts
+    unclear = set()
+    for appearances in traces.appearances.values():
+        for appearance in appearances:
+            is_in_list = appearance.position.rank > 0
+            if is_in_list and appearance.occurrences > 1 and counts[appearance.output].occurrences is None:
+                unclear.add(appearance.output)
+    for output in sorted(unclear):
+        yield (
+            f"The records of {output} list several ids, some of them more than once, so the run cannot tell whether those are repeats. "
+            "Use an output command that prints one line for each processed input."
+        )
 
 
-def _untested(seen: Observations, logs: Logs, pipeline: Pipeline | None) -> Iterator[str]:
-    if pipeline is None and seen.deliveries:
-        yield "Whether the fetched records were processed. That needs --input-topic, and --output-topic or --output-command."
-    if not seen.faults:
-        return
-    if not any(each.instance for each in seen.faults):
-        yield "Crashes of the application. The default faults include them with --instances or --input-topic."
-    elif seen.member_events and all(each.instance == 1 for each in seen.processes):
-        yield "A zombie whose partitions another instance has taken over. That needs --instances 2."
-    if any(each.header.is_transactional for each in seen.sends) and Outcome.ABORTED not in logs.outcomes.values():
-        yield "Records in an aborted transaction."
-    errors = {each.error for each in seen.sends if not each.header.is_transactional}
-    if errors and errors <= {ErrorCode.NONE, *RETRIABLE}:
-        yield f"A Produce error that is not retriable. That needs another run with {_FINAL_ERROR}."
+def _counts_of(findings: Sequence[Finding]) -> str:
+    if not findings:
+        return "No findings"
+    labels = Counter(finding.label for finding in findings)
+    errors = counted(labels["error"], "error")
+    warnings = counted(labels["warning"], "warning")
+    if labels["allowed"]:
+        return f"{errors}, {warnings} and {counted(labels['allowed'], 'allowed finding')}"
+    return f"{errors} and {warnings}"

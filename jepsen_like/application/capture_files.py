@@ -7,7 +7,7 @@ import heapq
 import math
 import mmap
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 
 from jepsen_like.application.capture_reader import CaptureReader
@@ -37,11 +37,14 @@ def decode_captures(
 
 
 class LiveCaptures:
-    """Follows the capture files during a run. Any thread may use it. It keeps the records of only one topic, the application's output."""
+    """Follows the capture files during a run. Any thread may use it.
 
-    def __init__(self, directory: Path, instances: Mapping[str, int], *, kept_topic: str | None) -> None:
+    To save memory, it keeps only the records in which the run looks for ids: the input, and those of `kept_topics`.
+    """
+
+    def __init__(self, directory: Path, instances: Mapping[str, int], *, kept_topics: Collection[str]) -> None:
         self._directory = directory
-        self._kept_topic = kept_topic
+        self._kept_topics = kept_topics
         self._reader = CaptureReader(instances)
         self._read_bytes: dict[Broker, int] = {}
         self._lock = threading.RLock()
@@ -51,13 +54,17 @@ class LiveCaptures:
         """Yields the observations so far. They do not change within the block."""
         with self._lock:
             seen = self._reader.observations()
-            sends, inputs = len(seen.sends), len(seen.inputs)
+            known_send_count = len(seen.sends)
+            known_input_count = len(seen.inputs)
             pieces = {broker: self._rest_of(broker, path) for broker, path in _files(self._directory) if not seen.gaps}
             for broker, entry in _in_order(pieces):
                 self._read_bytes[broker] += size_of(entry)
                 self._reader.read(broker, entry)
-            for each in (*seen.sends[sends:], *seen.inputs[inputs:]):
-                each.batch = bytes(each.batch) if each.partition.topic == self._kept_topic else b""
+            # A batch is a view into the piece of its file, which a copy lets go.
+            for send in seen.sends[known_send_count:]:
+                send.batch = bytes(send.batch) if send.partition.topic in self._kept_topics else b""
+            for send in seen.inputs[known_input_count:]:
+                send.batch = bytes(send.batch)
             yield self._reader.observations()
 
     def _rest_of(self, broker: Broker, path: Path) -> bytes:
@@ -67,11 +74,17 @@ class LiveCaptures:
 
 
 def _files(directory: Path) -> Iterator[tuple[Broker, Path]]:
-    return ((Broker(*map(int, path.stem.split("-"))), path) for path in directory.glob(f"*{SUFFIX}"))
+    for path in directory.glob(f"*{SUFFIX}"):
+        node_id, started_ns = path.stem.split("-")
+        yield Broker(int(node_id), int(started_ns)), path
 
 
 def _in_order(files: Mapping[Broker, Buffer]) -> Iterator[tuple[Broker, Entry]]:
     def entries(broker: Broker, data: Buffer) -> Iterator[tuple[Broker, Entry]]:
         return ((broker, entry) for entry in read_entries(data))
 
-    return heapq.merge(*(entries(*each) for each in files.items()), key=lambda each: each[1].at_s)
+    def time_of(broker_and_entry: tuple[Broker, Entry]) -> float:
+        _, entry = broker_and_entry
+        return entry.at_s
+
+    return heapq.merge(*(entries(broker, data) for broker, data in files.items()), key=time_of)

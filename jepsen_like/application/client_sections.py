@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 import attrs
 
 from jepsen_like.application import kinds
+from jepsen_like.application.activity import moved_times
 from jepsen_like.application.checks.client_bugs import find_hangs, hang_note
-from jepsen_like.application.checks.evidence import moved_times
 from jepsen_like.application.checks.stalls import Stall
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.libraries import framework_of, libraries_of

@@ -60,6 +60,34 @@ COMMITTED_BEFORE_ACKNOWLEDGEMENT = _lost(
     "The application sent the output, but committed the input without an acknowledgement. Wait for it, and check for errors.",
     "flush-before-commit",
 )
+PARTIAL_OUTPUT = _lost(
+    "partial-output",
+    "with only a part of its records",
+    "An input leads to several records, and the application finished with it before it had written all of them. Commit only after the "
+    "last one is durable. If the number of records varies by design, declare the smallest with --output-count or --output-match.",
+    "commit-after-processing",
+)
+ACCEPTED_BEFORE_ACKNOWLEDGEMENT = _lost(
+    "accepted-before-acknowledgement",
+    "accepted although the output was not acknowledged",
+    "The application sent the output, but the brokers did not acknowledge it, and it was never sent again. Accept an input only after the "
+    "acknowledgement, or keep it in an outbox until the acknowledgement has come.",
+    "",
+)
+ACCEPTED_WITHOUT_OUTPUT = _lost(
+    "accepted-without-output",
+    "accepted without any output",
+    "The input was accepted or committed while its output was only in the application's memory. Make the output durable first, or store "
+    "the input in an outbox, and delete it there only after the output is durable.",
+    "",
+)
+OUTPUT_DISAPPEARED = _lost(
+    "output-disappeared",
+    "although it had been there earlier",
+    "The application keeps its results in memory, or has overwritten them. Store them durably before the commit, or rebuild them at "
+    "the start. If it may lose them in a crash by design, use --no-crash.",
+    "",
+)
 OUTPUT_ABORTED = _lost(
     "output-aborted",
     "not processed again after an abort",
@@ -119,8 +147,15 @@ WRITTEN_BY_ZOMBIE = _repeated(
 WRITTEN_AGAIN = _repeated(
     "retry",
     "written again without being fetched again",
-    "The output was sent twice, usually by a retry after a lost response. Leave retries to an idempotent producer.",
+    "The output was sent twice, usually by a retry after a lost response. Leave retries to an idempotent producer. If an input leads to "
+    "several records by design, declare that with --output-count.",
     "idempotence",
+)
+WRITTEN_AFTER_RESTART = _repeated(
+    "restart",
+    "written again by another process",
+    "The application wrote the output, but crashed before it had noted that. An outbox delivers at least once, so let the consumers "
+    "remove repeats by the id, and test it with --guarantee at-least-once.",
 )
 INPUT_DUPLICATED = _repeated(
     "duplicate-input",
@@ -339,12 +374,6 @@ CRASHED = Kind(
     advice="Errors and timeouts are normal while a leader or coordinator moves. Retry them instead of exiting; application.log has "
     "the application's output. If a supervisor restarts it by design, use --allow application-crashed.",
     remedy="retry-errors",
-)
-NEVER_CONNECTED = attrs.evolve(
-    CRASHED,
-    summary="the application failed before it connected to a broker",
-    advice="application.log has its output. It must read the brokers' addresses from KAFKA_BOOTSTRAP_SERVERS.",
-    remedy="",
 )
 FAILED_SHUTDOWN = Kind(
     name="failed-shutdown",

@@ -276,6 +276,8 @@ class FaultSpan:
     nodes: tuple[int, ...] = ()
     instance: int | None = None
     """The instance that it killed, restarted or paused."""
+    aim: str = ""
+    """The step of the instance's work that it was aimed at."""
     missed: str = ""
     """The step of the instance's work that it was aimed at in vain."""
 

@@ -2,40 +2,20 @@
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import attrs
 
 from jepsen_like.application.inputs.settings import Input
+from jepsen_like.application.outputs.settings import Outputs
 from jepsen_like.application.processes.control import Controls
-
-
-class Guarantee(enum.Enum):
-    """How often each input must be in the output."""
-
-    AT_LEAST_ONCE = "at-least-once"
-    AT_MOST_ONCE = "at-most-once"
-    EXACTLY_ONCE = "exactly-once"
-
-    def __str__(self) -> str:
-        return self.value.replace("-", " ")
-
-
-@attrs.frozen(kw_only=True)
-class Output:
-    """Where the application puts its results: in a topic, or in a place that a shell command prints."""
-
-    topic: str | None = None
-    command: str | None = None
-    guarantee: Guarantee = Guarantee.AT_LEAST_ONCE
-    is_ordered: bool = False
+from jepsen_like.application.thresholds import START_TIMEOUT_S
 
 
 @attrs.frozen(kw_only=True)
 class Application:
-    """The options that only this kind of run has. Without `has_own_faults`, the run uses the faults of `running.plan`."""
+    """The options that only this kind of run has. Without `has_own_faults`, the run uses the faults of `faults.search`."""
 
     command: str
     directory: Path | None = None
@@ -46,6 +26,7 @@ class Application:
     setup: str | None = None
     teardown: str | None = None
     verify: str | None = None
+    verifies_while_running: bool = False
     fails_on_warnings: bool = False
     allowed: Sequence[tuple[str, str | None]] = ()
     """The names of the findings that do not fail the run, each with a client id, or with None for all clients."""
@@ -56,7 +37,15 @@ class Application:
     topics: Sequence[str] = ()
     """The topics to create, apart from the input and the output."""
     input: Input | None = None
-    output: Output | None = None
-    catch_up_s: float = 60.0
+    outputs: Outputs | None = None
+    start_timeout_s: float = START_TIMEOUT_S
+    outage_s: float | None = None
+    """The length of the longest outage. By default, it depends on the seed."""
+    catch_up_s: float | None = None
+    """The longest wait after the last fault. By default, it follows from the measurements and from the application's progress."""
     advertised_host: str | None = None
     first_port: int | None = None
+
+    def allows(self, finding_name: str) -> bool:
+        """Whether the user has allowed findings of this name for the whole application."""
+        return (finding_name, None) in self.allowed

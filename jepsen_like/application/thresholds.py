@@ -121,3 +121,65 @@ LATE_MARKERS_S = 60.0
 """A coordinator writes the markers after it has responded, which may be this long after the application has exited."""
 SERVING_GAP_S = 0.25
 """A broker that records nothing for this long is not serving. One that serves says so several times as often."""
+# The measurement without faults
+
+START_TIMEOUT_S = 120.0
+"""The default of --start-timeout. The command may have to compile the application first."""
+STEADY_TIMEOUT_S = 10.0
+"""How long the run waits for the other instances and clients after the first one has moved records, in addition to the start time."""
+STABLE_GROUP_S = 1.0
+"""A group whose last JoinGroup request ended this long ago has finished rebalancing."""
+SAMPLE_S = 2.0
+MIN_SAMPLE_SIZE = 10
+SAMPLE_TIMEOUT_S = 10.0
+"""The sample from which the run derives its expectation has the inputs of `SAMPLE_S`. At a low rate, it waits for enough of them."""
+FURTHER_RECORDS_S = 2.5
+"""A record that comes more than this long after the input's previous one is not measured. The user must then declare the count."""
+ONE_COMMIT_SUFFICES_S = 10.0
+"""A first commit that takes longer than this comes from a timer, and not from a rebalance, so it alone shows the commit interval."""
+RATE_WINDOW_S = 3.0
+"""The shortest period over which a rate is measured. A shorter one would take a single slow batch for the rate."""
+KEEPING_UP_SHARE = 0.75
+"""An application keeps up if it processes this share of its input. The rest allows for the noise of a short window."""
+SMALL_BACKLOG_S = 1.5
+"""A backlog of this many seconds of input is normal, because the run reads an output command only about once a second."""
+DRAIN_PATIENCE_S = 20.0
+"""A backlog that has not shrunk for this long will not be worked off."""
+
+# Aiming the faults, and judging whether they have landed
+
+MIN_AIM_S = 6.0
+"""The shortest wait for the request at which a fault is aimed. The measured commit and send intervals make it longer."""
+COMMIT_CHANCE_S = 1.0
+COMMIT_CHANCE_FACTOR = 1.3
+"""An instance that has not committed within this time plus this many commit intervals has decided not to."""
+STEADY_PRODUCER_S = 3.0
+"""An application that produces at least this often counts as working only when it produces."""
+RETURN_TO_WORK_S = 45.0
+"""How long an application gets to work again after a fault, apart from its start. That is the default session timeout of a group."""
+IDLE_S = 6.0
+"""An instance that has been up for this long without moving a record has nothing to do. That is two heartbeats of a group member."""
+REBALANCE_S = 15.0
+"""The longest wait for the other members to notice that one has left."""
+TAKEOVER_S = 30.0
+"""The longest wait for a successor's commit. A longer pause would reach the transaction timeout, which aborts the zombie's work."""
+SUCCESSOR_WORK_S = 1.5
+"""The least time that a successor gets for the records that it has fetched, before the zombie resumes."""
+WORKING_BEFORE_S = 10.0
+"""A client that moved no record for this long before a fault was idle. The measured send interval is added to it."""
+SLOWER_S = 0.02
+"""A response was delayed if it took this much longer than twice the usual time."""
+SEPARATE_REQUESTS_S = 0.3
+"""Two requests that are this far apart show that their client was running. A broker reads those that have piled up much faster."""
+
+# The outputs
+
+CATCH_UP_S = 60.0
+"""How long a missing output is awaited after the latest progress, unless the measurements need more or the user has set --catch-up."""
+LONGEST_CATCH_UP_S = 900.0
+"""The limit for an application that keeps making progress."""
+MIN_OUTPUT_PATIENCE_S = 2.0
+OUTPUT_DELAY_FACTOR = 2
+"""An output is overdue after this many times the measured delay. A run that ends earlier cannot call it lost."""
+OUTPUT_COMMAND_TIMEOUT_S = 60.0
+VERIFY_TIMEOUT_S = 300.0

@@ -65,9 +65,12 @@ class Nemesis(threading.Thread):
         return "; ".join(record.text if record.ended_s is None else f"recovering from {record.kind}" for record in records)
 
     def run(self) -> None:
-        """Injects the faults until the plan is complete or the run ends."""
+        self.execute(self._plan)
+
+    def execute(self, plan: Sequence[Step]) -> None:
+        """Injects the faults until the plan is complete or the run ends. A caller with several plans calls this instead of `start`."""
         try:
-            PlanRunner(self._injector, self, stop=self._stop_event, elapsed_s=self._recording.elapsed_s).run(self._plan)
+            PlanRunner(self._injector, self, stop=self._stop_event, elapsed_s=self._recording.elapsed_s).run(plan)
         except BaseException as error:
             self.error = error
 

@@ -13,9 +13,10 @@ from click.core import ParameterSource
 from raftkafka.cli import instance_options
 from raftkafka.cli.config_file import load_config
 from raftkafka.cli.input_options import INPUT_NEEDS, INPUT_OPTIONS, INPUTS, check_input_options, input_of
+from raftkafka.cli.output_options import OUTPUT_NEEDS, OUTPUT_OPTIONS, outputs_of
 
 if TYPE_CHECKING:
-    from jepsen_like.application.settings import Application, Output
+    from jepsen_like.application.settings import Application
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -30,15 +31,14 @@ _FOR_BUILT_IN_CLIENTS = (
     "busy_loops",
 )
 _FAULT_CHOICES = ("faults", "plan_file", "scenario", "fault_interval_s", "overlap")
-_OUTPUTS = ("output_topic", "output_command")
-_GENERAL = ("verify", "fail_on", "allow", "topics", "catch_up", "seeds", "advertise", "port")
+_GENERAL = ("verify", "fail_on", "allow", "topics", "start_timeout", "outage", "catch_up", "seeds", "advertise", "port")
 _CRASH_BY_DEFAULT = ("instances", "container", "kill_command", *INPUTS)
 _NEEDS = {
     **instance_options.NEEDS,
     **dict.fromkeys(_GENERAL, ("application",)),
     **INPUT_NEEDS,
-    **dict.fromkeys(_OUTPUTS, INPUTS),
-    **dict.fromkeys(("guarantee", "ordered"), _OUTPUTS),
+    **OUTPUT_NEEDS,
+    "verify_while_running": ("verify",),
 }
 """Each of these options needs one of the others."""
 
@@ -59,19 +59,15 @@ _OPTIONS = (
         help="Read options from this TOML file. Its commands run in its directory.",
     ),
     *INPUT_OPTIONS,
-    click.option("--output-topic", metavar="TOPIC", help="Look for the id of each input in this topic."),
-    click.option("--output-command", metavar="COMMAND", help="Look for the ids in what this command prints, one line for each record."),
-    click.option(
-        "--guarantee",
-        type=click.Choice(["at-least-once", "at-most-once", "exactly-once"]),
-        default="at-least-once",
-        show_default=True,
-        help="How often each input must be in the output.",
-    ),
-    click.option("--ordered", is_flag=True, help="The output must keep the order of each key's inputs."),
+    *OUTPUT_OPTIONS,
     *instance_options.OPTIONS,
     click.option("--topics", metavar="TOPIC", multiple=True, help="With --run: create this topic first. Repeat the option for more."),
-    click.option("--verify", metavar="COMMAND", help="With --run: run this check on the healed cluster. It must exit with 0."),
+    click.option(
+        "--verify",
+        metavar="COMMAND",
+        help="With --run: run this check on the healed cluster. It must exit with 0. RAFTKAFKA_ACCEPTED names a file with the inputs.",
+    ),
+    click.option("--verify-while-running", is_flag=True, help="Run the --verify command before the application is stopped."),
     click.option("--fail-on", type=click.Choice(["error", "warning"]), default="error", help="With --run: the findings that fail the run."),
     click.option(
         "--allow",
@@ -80,12 +76,24 @@ _OPTIONS = (
         help="With --run: do not fail for this finding, of all clients or of one client id. Repeat the option for more.",
     ),
     click.option(
+        "--start-timeout",
+        type=click.FloatRange(1, 3_600),
+        metavar="SECONDS",
+        help="With --run: the longest wait for the application's first request. Default: 120.",
+    ),
+    click.option(
+        "--outage",
+        type=click.FloatRange(0, 3_600),
+        metavar="SECONDS",
+        help="With --run: how long the default faults reject the writes to a topic before a crash. 0 omits that. "
+        "Default: 15, 35, 65 or 130, depending on the seed.",
+    ),
+    click.option(
         "--catch-up",
         type=click.FloatRange(1, 3_600),
-        default=60.0,
         metavar="SECONDS",
-        show_default=True,
-        help="With --run: the longest wait for the application after the last fault.",
+        help="With --run: the longest wait for the application after the last fault. "
+        "Default: until it has made no progress for 60 s, or for longer if it was measured to be slow.",
     ),
     click.option(
         "--seeds", type=click.IntRange(1, 1_000), default=1, metavar="COUNT", help="With --run: run this many seeds from --seed on."
@@ -111,22 +119,23 @@ def given_options(context: click.Context) -> set[str]:
 
 def check_application_options(context: click.Context) -> None:
     """Raises a usage error for an option that the run would ignore."""
-    given, names = given_options(context), {each.name: each.opts[0] for each in context.command.params}
+    given = given_options(context)
+    names = {option.name: option.opts[0] for option in context.command.params}
     for name, needed in _NEEDS.items():
         if name in given and given.isdisjoint(needed):
-            raise click.UsageError(f"{names[name]} needs {' or '.join(names[each] for each in needed)}.")
+            raise click.UsageError(f"{names[name]} needs {' or '.join(names[other] for other in needed)}.")
     if "application" not in given:
         return
-    for name in ("application", "verify", "output_command", *instance_options.COMMANDS):
+    for name in ("application", "verify", *instance_options.COMMANDS):
         if name in given and not context.params[name].strip():
             raise click.UsageError(f"{names[name]} needs a command, but it is empty.")
     for name in sorted(given.intersection(_FOR_BUILT_IN_CLIENTS)):
         raise click.UsageError(f"{names[name]} cannot be combined with --run, which starts no built-in clients or load.")
     check_input_options(context.params, given)
-    for one, other in (_OUTPUTS,):
-        if one in given and other in given:
-            raise click.UsageError(f"{names[one]} cannot be combined with {names[other]}. Choose one of them.")
-    for name in ("catch_up",):
+    for name in sorted(given.intersection(_FAULT_CHOICES)):
+        if "outage" in given:
+            raise click.UsageError(f"--outage is one of the default faults, so it cannot be combined with {names[name]}.")
+    for name in ("start_timeout", "outage", "catch_up"):
         if name in given and math.isnan(context.params[name]):
             raise click.UsageError(f"{names[name]} needs a number.")
     if context.params["cluster"] or context.params["system"] != "raftkafka":
@@ -138,10 +147,15 @@ def check_application_options(context: click.Context) -> None:
 def application_of(context: click.Context) -> Application:
     """Returns the settings of a run, and reads its input file. Raises a usage error."""
     from jepsen_like.application.settings import Application
+    from jepsen_like.application.thresholds import START_TIMEOUT_S
     from raftkafka.cluster.advertising import checked_host
     from raftkafka.cluster.layout import ClusterError
 
-    values, given = context.params, given_options(context)
+    values = context.params
+    given = given_options(context)
+    may_crash = not given.isdisjoint(_CRASH_BY_DEFAULT) if values["crash"] is None else values["crash"]
+    if values["outage"] and not may_crash:
+        raise click.UsageError("--outage ends in a crash, so it needs an input or --instances, and cannot be combined with --no-crash.")
     _check_topics(values)
     try:
         host = None if values["advertise"] is None else checked_host(values["advertise"])
@@ -155,14 +169,17 @@ def application_of(context: click.Context) -> Application:
         setup=values["setup"],
         teardown=values["teardown"],
         verify=values["verify"],
+        verifies_while_running=values["verify_while_running"],
         fails_on_warnings=values["fail_on"] == "warning",
-        allowed=[_allowance(each) for each in values["allow"]],
+        allowed=[_allowance(text) for text in values["allow"]],
         has_own_faults=not given.isdisjoint(_FAULT_CHOICES),
         instances=values["instances"],
-        may_crash=not given.isdisjoint(_CRASH_BY_DEFAULT) if values["crash"] is None else values["crash"],
+        may_crash=may_crash,
         topics=values["topics"],
         input=input_of(values),
-        output=_output(values),
+        outputs=outputs_of(values),
+        start_timeout_s=values["start_timeout"] or START_TIMEOUT_S,
+        outage_s=values["outage"],
         catch_up_s=values["catch_up"],
         advertised_host=host,
         first_port=values["port"],
@@ -174,8 +191,10 @@ def _check_topics(values: dict[str, Any]) -> None:
     from raftkafka.base.ids import INTERNAL_TOPICS
     from raftkafka.controller.topics.creation import validate_topic_name
 
-    named = [("--input-topic", values["input_topic"]), ("--output-topic", values["output_topic"])]
-    for option, topic in [*named, *(("--topics", each) for each in values["topics"])]:
+    named = [("--input-topic", values["input_topic"])]
+    named += (("--output-topic", topic) for topic in values["output_topic"])
+    named += (("--topics", topic) for topic in values["topics"])
+    for option, topic in named:
         try:
             if topic is not None:
                 validate_topic_name(topic)
@@ -183,8 +202,6 @@ def _check_topics(values: dict[str, Any]) -> None:
             raise click.UsageError(f"{option}: {error.message[:400]}.") from None
         if topic in INTERNAL_TOPICS:
             raise click.UsageError(f"{option}: {topic} is an internal topic.")
-    if values["output_topic"] is not None and values["output_topic"] == values["input_topic"]:
-        raise click.UsageError("the output topic must differ from the input topic.")
 
 
 def _allowance(text: str) -> tuple[str, str | None]:
@@ -195,16 +212,3 @@ def _allowance(text: str) -> tuple[str, str | None]:
     if name not in NAMES:
         raise click.UsageError(f"--allow: there is no finding {name[:200]!r}. {suggestion(name[:200], NAMES)}They are: {', '.join(NAMES)}.")
     return name, client_id if colon else None
-
-
-def _output(values: dict[str, Any]) -> Output | None:
-    from jepsen_like.application.settings import Guarantee, Output
-
-    if values["output_topic"] is None and values["output_command"] is None:
-        return None
-    return Output(
-        topic=values["output_topic"],
-        command=values["output_command"],
-        guarantee=Guarantee(values["guarantee"]),
-        is_ordered=values["ordered"],
-    )

@@ -25,7 +25,7 @@ def run_application_tests(context: click.Context, options: Options, command_line
     """Returns the exit code of the worst result. Raises `ChaosError`."""
     from jepsen_like.application.reports.text_report import report_text
     from jepsen_like.application.running.run import run_application
-    from jepsen_like.html_page import printable
+    from raftkafka.base.printable import printable
 
     application, count = application_of(context), context.params["seeds"]
     if "time_s" not in given_options(context) and not options.script:

@@ -93,6 +93,8 @@ def _checked(option: click.Parameter, value: Any, directory: Path) -> Any:
         return _pairs(value)
     if option.multiple:
         values = value if isinstance(value, list) else [value]
+        if (option.metavar or "").endswith("COUNT"):  # Such an option takes a number, with or without a name before it.
+            values = [str(each) if type(each) is int else each for each in values]
         _require(all(isinstance(each, str) for each in values), "a list of strings", value)
         return values
     if isinstance(option.type, click.types.BoolParamType):

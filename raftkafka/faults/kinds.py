@@ -401,6 +401,9 @@ _TABLE = {
     },
     "Instances of an application (with --run)": {
         "kill-instance": _on_instance("crash an instance with SIGKILL, and restart it later"),
+        "kill-instance-in-outage": _on_instance(
+            "reject an instance's writes for this long, and then crash it", options=("topic",), amount=_ms(15_000, high=HOUR_MS)
+        ),
         "restart-instance": _on_instance("stop an instance with SIGTERM, and restart it later", options=()),
         "pause-instance": _on_instance("pause an instance until it has lost its partitions, and resume it later"),
     },
@@ -414,6 +417,8 @@ MOMENTS = {
     "commit": "just after a commit",
     "transaction": "in the middle of a transaction",
     "rebalance": "during a rebalance",
+    "handler": "inside its handler",
+    "unacknowledged": "between a commit and the acknowledgement of its output",
 }
 """The values of the option `at`, which aims a fault at a step of an instance's work."""
 RELEASE_EVENTS = {

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from jepsen_like.application.analysis import Criteria, Ending, Verdict, analyze
+from jepsen_like.application.analysis import analyze
 from jepsen_like.application.logs import OFFSETS_TOPIC
 from jepsen_like.application.observations import (
     Broker,
@@ -26,6 +26,7 @@ from jepsen_like.application.observations import (
     Request,
     Send,
 )
+from jepsen_like.application.verdict import Criteria, Ending, Verdict
 from raftkafka.protocol.api_keys import ApiKey
 from raftkafka.storage.record_batch import Record, build_batch, read_header
 
@@ -127,7 +128,8 @@ class Run:
             self.seen.markers.append(Marker(partition=each, at_s=at_s, offset=offset, leader_epoch=0, producer_id=7, is_commit=commits))
 
     def restart(self, at_s: float) -> None:
-        """Kills the application, and starts it again a second later."""
+        """Kills the application, which closes its connections, and starts it again a second later."""
+        self.seen.closed_s.update({request.connection: at_s for request in self.seen.requests})
         self.seen.processes[:] = [Process(instance=1, at_s=0, until_s=at_s, end=End.KILLED), Process(instance=1, at_s=at_s + 1)]
         self.seen.faults.append(FaultSpan(kind="kill-instance", text="kill instance 1", at_s=at_s - 0.1, until_s=at_s + 2, instance=1))
 

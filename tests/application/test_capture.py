@@ -100,7 +100,7 @@ def test_analysis_stops_at_its_limit_and_says_so(tmp_path: Path, monkeypatch: py
 
 def test_listener_tells_the_instances_from_each_other_and_from_the_run(tmp_path: Path) -> None:
     one, _ = captured(tmp_path)
-    live = LiveCaptures(tmp_path, {"OTHER": 1, "PLAINTEXT": 2}, kept_topic=None)
+    live = LiveCaptures(tmp_path, {"OTHER": 1, "PLAINTEXT": 2}, kept_topics=())
     for count in (1, 2):
         one.request(produce_request(), ProduceResponse, version=9)
         with live.now() as seen:

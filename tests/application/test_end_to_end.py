@@ -6,49 +6,16 @@ from collections.abc import Sequence
 
 import pytest
 
-from jepsen_like.application.analysis import Criteria, Ending, Result, Verdict
-from jepsen_like.application.checks.end_to_end import Pipeline
-from jepsen_like.application.inputs.settings import Input
 from jepsen_like.application.observations import Client, Partition, Process
-from jepsen_like.application.settings import Guarantee, Output
-from tests.application.build import INVOICES, Run
-
-A, B, C, D = IDS = [str(900_000_001 + number) for number in range(4)]
-ONCE = Guarantee.EXACTLY_ONCE
-
-
-def verdict(
-    run: Run,
-    guarantee: Guarantee = Guarantee.AT_LEAST_ONCE,
-    *,
-    lines: Sequence[Sequence[str]] | None = None,
-    is_ordered: bool = False,
-    has_duplicates: bool = False,
-) -> Verdict:
-    output = Output(topic=None if lines is not None else "invoices", guarantee=guarantee, is_ordered=is_ordered)
-    pipeline = Pipeline(
-        input=Input(topic="orders", has_duplicates=has_duplicates), output=output, keys=dict.fromkeys([*IDS, "900000005"], "k"), lines=lines
-    )
-    return run.verdict(Ending(pipeline=pipeline), Criteria(output=output))
-
-
-def causes(found: Verdict) -> dict[str, int]:
-    return {f"{each.kind.name} {each.kind.cause}".strip(): each.count for each in found.findings if found.criteria.fails(each)}
+from jepsen_like.application.outputs.settings import Guarantee
+from jepsen_like.application.verdict import Result
+from tests.application.build import Run
+from tests.application.pipelines import IDS, ONCE, A, B, C, D, causes, fetched_four, verdict, write
 
 
 @pytest.fixture
 def run() -> Run:
-    """The application has fetched four inputs: before, during and after the fault."""
-    run = Run()
-    run.feed(1, IDS)
-    run.join(2)
-    for at_s, start, end in ((9.5, 0, 1), (12, 1, 2), (20, 2, 4)):
-        run.fetch(at_s, start, end)
-    return run
-
-
-def write(run: Run, at_s: float, *ids: str, partition: Partition = INVOICES, **options: object) -> None:
-    run.send(at_s, [f'{{"invoice": "INV-{each}"}}' for each in ids], partition=partition, **options)  # type: ignore[arg-type]
+    return fetched_four()
 
 
 def test_complete_output_passes(run: Run) -> None:
@@ -141,10 +108,16 @@ def test_key_in_two_partitions_has_no_order(run: Run) -> None:
     assert causes(verdict(run, is_ordered=True)) == {"input-reordered other-partition": 1}
 
 
-@pytest.mark.parametrize(("lines", "text"), [([[], []], "No line of the output command"), ([IDS], "in one line")])
-def test_output_that_cannot_be_checked_is_unknown(run: Run, lines: Sequence[Sequence[str]], text: str) -> None:
-    found = verdict(run, ONCE, lines=lines)
-    assert (found.result, text in found.reason) == (Result.UNKNOWN, True)
+def test_output_without_any_id_is_unknown(run: Run) -> None:
+    found = verdict(run, ONCE, lines=[[], []])
+    assert (found.result, "No line of the output command" in found.reason) == (Result.UNKNOWN, True)
+
+
+def test_ids_in_one_line_are_checked_for_repeats(run: Run) -> None:
+    assert verdict(run, ONCE, lines=[IDS], sample=[A]).result is Result.PASSED
+    assert causes(verdict(run, ONCE, lines=[[*IDS, D]], sample=[A])) == {"input-repeated retry": 1}
+    unmeasured = verdict(run, ONCE, lines=[[*IDS, D]])
+    assert (unmeasured.result, "cannot tell whether those are repeats" in unmeasured.reason) == (Result.UNKNOWN, True)
 
 
 def test_input_before_the_first_position_is_not_lost() -> None:
@@ -171,8 +144,8 @@ def test_at_most_once_needs_output_after_the_faults(run: Run) -> None:
     run.feed(30, [late])
     run.fetch(31, 4, 5)
     run.commit(32, 5)
-    assert causes(verdict(run, Guarantee.AT_MOST_ONCE, lines=[[late]])) == {}
-    assert causes(verdict(run, Guarantee.AT_MOST_ONCE, lines=[[D]])) == {"stopped-working no-output": 1}
+    assert causes(verdict(run, Guarantee.AT_MOST_ONCE, lines=[[late]], fed={late: 30})) == {}
+    assert causes(verdict(run, Guarantee.AT_MOST_ONCE, lines=[[D]], fed={late: 30})) == {"stopped-working no-output": 1}
 
 
 def test_dead_letter_is_named_as_such(run: Run) -> None:

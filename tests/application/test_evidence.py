@@ -5,10 +5,10 @@ from __future__ import annotations
 import attrs
 import pytest
 
-from jepsen_like.application.analysis import Criteria, Result
 from jepsen_like.application.checks.progress import GroupLag
 from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import Client, End, MemberAction, Partition, Process
+from jepsen_like.application.verdict import Criteria, Result
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import Run, working

@@ -16,7 +16,8 @@ from jepsen_like.application.inputs.files import with_input_file
 from jepsen_like.application.inputs.ids import IdFinder
 from jepsen_like.application.inputs.settings import Header, Input, InputRecord, InvalidInput
 from jepsen_like.application.inputs.templates import TemplateChecker, make_records
-from jepsen_like.application.settings import Application, Guarantee
+from jepsen_like.application.outputs.settings import Guarantee
+from jepsen_like.application.settings import Application
 from jepsen_like.chaos.run import Options
 from raftkafka.cli.application_options import application_of
 from raftkafka.cli.commands import commands
@@ -150,8 +151,8 @@ def test_toml_file_sets_the_options_and_the_command_line_overrides_it(tmp_path: 
     assert (application.allowed, options.settings) == ([("retry-storm", "billing")], {"num.partitions": "6"})
     assert application.input is not None
     assert next(make_records(application.input)).headers == (Header("ce.id", "order-1"),)
-    assert application.output is not None
-    assert (application.input.records[0].id, application.output.guarantee) == ("order-1", Guarantee.EXACTLY_ONCE)
+    assert application.outputs is not None
+    assert (application.input.records[0].id, application.outputs.guarantee) == ("order-1", Guarantee.EXACTLY_ONCE)
 
 
 @pytest.mark.parametrize(

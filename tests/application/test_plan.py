@@ -1,30 +1,67 @@
-"""Tests that the default faults are aimed at what the application uses."""
+"""Tests that the default faults are aimed at what the application uses, and that more seeds explore more."""
 
 from __future__ import annotations
 
+from itertools import islice
 from pathlib import Path
 
-from jepsen_like.application.running.plan import first_faults, further_faults, instance_faults
+import attrs
+
+from jepsen_like.application.faults.broker_plan import BrokerPlan
+from jepsen_like.application.faults.instance_plan import InstancePlan, outage_s_of
+from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.observations import Partition
 from jepsen_like.chaos.nemesis import save_plan
 from raftkafka.cluster.faults.active_fault import FaultRecord
 from raftkafka.cluster.faults.plans import parse_plan
 from raftkafka.faults.kinds import Runtime
 from raftkafka.faults.parser import parse_fault
-from tests.application.build import Run
+from tests.application.build import INVOICES, Run
+
+
+def faults_of(trials):
+    return [step.fault for trial in trials for step in trial.steps]
+
+
+def instance_plan(run: Run, seed: int = 1) -> InstancePlan:
+    return InstancePlan(run.seen, seed=seed, has_input=True, outage_s=outage_s_of(seed, None))
+
+
+def moments(run: Run) -> list[str | None]:
+    return [fault.requests.at for fault in faults_of(instance_plan(run).kills()) if fault.kind == "kill-instance"]
+
+
+def consumer() -> Run:
+    run = Run()
+    run.join(1)
+    run.fetch(2, 0, 1)
+    run.commit(3, 1)
+    return run
 
 
 def test_first_faults_hit_the_leader_of_a_weak_producer_on_every_seed() -> None:
     run = Run()
     run.send(1, "a", acks=1)
     for seed in range(5):
-        slow, rejected, _, dropped, crash = (step.fault for step in first_faults(run.seen, seed=seed))
+        trials = BrokerPlan(run.seen, seed=seed).first_trials()
+        slow, rejected, _, dropped, crash = faults_of(trials)
         assert (slow.kind, rejected.requests.error, rejected.requests.client) == ("delay-responses", "NOT_ENOUGH_REPLICAS", "app")
         assert (dropped.kind, crash.kind, crash.target) == ("drop-response", "kill-with-lag", "leader:orders:0")
+        assert all(trial.is_essential for trial in trials)
+
+
+def test_faults_of_requests_last_until_a_rare_producer_sends() -> None:
+    run = Run()
+    run.send(1, "a")
+    run.seen.measured = Measurements(send_interval_s=30)
+    rejections, drop, _ = BrokerPlan(run.seen, seed=1).first_trials()
+    assert min(step.duration_s for step in (*rejections.steps, *drop.steps)) > 30
+    assert drop.steps[0].fault.requests.times == 3
 
 
 def test_coordinators_are_crashed_only_if_the_application_uses_them() -> None:
     def targets(run: Run) -> set[str]:
-        return {step.fault.target for step in further_faults(run.seen, seed=1, time_s=60)}
+        return {fault.target for fault in faults_of(islice(BrokerPlan(run.seen, seed=1).further_trials(), 15))}
 
     run = Run()
     run.send(1, "a")
@@ -37,24 +74,52 @@ def test_coordinators_are_crashed_only_if_the_application_uses_them() -> None:
 def test_transactions_are_aborted_and_the_instance_is_killed_inside_one() -> None:
     run = Run()
     run.join(1)
+    run.fetch(1.5, 0, 1)
     run.send(2, "a", sequence=0, is_transactional=True)
     run.commit(3, 1, is_transactional=True)
-    assert {"UNKNOWN_SERVER_ERROR", "ILLEGAL_GENERATION"} <= {step.fault.requests.error for step in first_faults(run.seen, seed=1)}
-    *kills, pause = (step.fault for step in instance_faults(run.seen, seed=1))
-    assert ({each.requests.at for each in kills}, pause.kind) == ({"transaction", "rebalance"}, "pause-instance")
+    errors = {fault.requests.error for fault in faults_of(BrokerPlan(run.seen, seed=1).first_trials())}
+    assert errors >= {"UNKNOWN_SERVER_ERROR", "ILLEGAL_GENERATION"}
+    assert set(moments(run)) == {"transaction", "rebalance", "handler", None}
 
 
 def test_consumer_without_an_output_to_kafka_crashes_after_several_commits() -> None:
+    run = consumer()
+    assert moments(run).count("commit") == 3
+    run.send(4, "a")
+    assert moments(run).count("commit") == 1
+
+
+def test_records_that_are_written_only_at_the_start_get_no_faults() -> None:
     run = Run()
-    run.join(1)
-    run.commit(3, 1)
-    assert [step.fault.requests.at for step in instance_faults(run.seen, seed=1)].count("commit") == 3
-    run.send(2, "a")
-    assert [step.fault.requests.at for step in instance_faults(run.seen, seed=1)].count("commit") == 1
+    run.send(1, "a")
+    run.seen.measured = Measurements(steady_s=2)
+    assert instance_plan(run).outages == {}
+    assert [fault.kind for fault in faults_of(BrokerPlan(run.seen, seed=1).first_trials())] == ["kill-with-lag"]
+
+
+def test_each_topic_fails_alone_and_gets_long_outages_in_turn() -> None:
+    run = consumer()
+    for partition in (INVOICES, INVOICES, Partition("audit", 0)):
+        run.send(4, "a", partition=partition)
+    outages = [instance_plan(run, seed).outages for seed in range(1, 5)]
+    assert [(each["invoices"], each["audit"]) for each in outages] == [(15, 15), (15, 35), (65, 15), (15, 130)]
+    essential = {trial.steps[0].fault.requests.topic: trial.is_essential for trial in instance_plan(run).kills()}
+    assert (essential["invoices"], essential["audit"]) == (True, False)
+    assert "An outage longer than 15 s" in instance_plan(run).untested()[0]
+
+
+def test_seed_decides_the_order_and_the_random_moments() -> None:
+    def steps(seed: int) -> tuple:
+        return tuple(attrs.astuple(trial.steps[0], recurse=False) for trial in instance_plan(consumer(), seed).kills())
+
+    assert steps(1) == steps(1)
+    assert len({steps(seed) for seed in range(10)}) == 10
 
 
 def test_saved_plan_has_the_same_faults_and_times(tmp_path: Path) -> None:
-    faults = [parse_fault(text, Runtime.APPLICATION) for text in ("kill-instance i2 at=commit", "kill leader:orders:1")]
+    faults = [
+        parse_fault(text, Runtime.APPLICATION) for text in ("kill-instance i2 at=commit", "kill-instance-in-outage i1 9000 ms topic=a")
+    ]
     records = [
         FaultRecord(number=1, kind=each.kind, text="kill\nit", resolved=(each,), began_s=100 + at_s, due_s=101.5 + at_s)
         for at_s, each in enumerate(faults)

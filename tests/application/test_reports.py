@@ -10,7 +10,6 @@ import attrs
 import pytest
 
 from jepsen_like.application import kinds
-from jepsen_like.application.analysis import LIMITS, Criteria, Ending, Verdict
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.kinds import Severity
 from jepsen_like.application.libraries import REMEDIES
@@ -19,6 +18,7 @@ from jepsen_like.application.reports.ci_reports import report_json, report_junit
 from jepsen_like.application.reports.html_report import report_page
 from jepsen_like.application.reports.report import Report
 from jepsen_like.application.reports.text_report import report_text
+from jepsen_like.application.verdict import LIMITS, Criteria, Ending, Verdict
 from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import Run, working
 

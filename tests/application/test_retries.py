@@ -7,7 +7,7 @@ from typing import Any
 import attrs
 import pytest
 
-from jepsen_like.application.analysis import Criteria
+from jepsen_like.application.verdict import Criteria
 from raftkafka.base.errors import ErrorCode
 from tests.application.build import INVOICES, Run
 

@@ -121,9 +121,11 @@ def test_apache_console_clients_are_judged_by_their_settings(tmp_path: Path) -> 
     ("arguments", "exit_code", "text"),
     [
         (["--run", "true"], 3, "UNKNOWN. No client produced or fetched"),
-        (["--run", "echo no database; exit 5", "--verify", "exit 4"], 1, "(?s)code 5. Its last output was: no database.*code 4"),
-        (["--setup", 'echo made > "$RAFTKAFKA_SCRATCH/f"', "--run", 'cat "$RAFTKAFKA_SCRATCH/f"; exit 5'], 1, "last output was: made"),
-        (["--setup", "exit 6", "--run", "true"], 3, "the --setup command exited with code 6"),
+        (["--run", "echo no database; exit 5"], 3, "(?s)The end of application.log:\\s+no database.*UNKNOWN. Before any fault.* code 5"),
+        (["--run", "true", "--verify", "exit 4"], 3, "(?i)verify.*was not completed"),
+        (["--run", "echo bind: Address already in use; exit 1"], 3, "UNKNOWN.*A port is in use.*--env"),
+        (["--setup", 'echo made > "$RAFTKAFKA_SCRATCH/f"', "--run", 'cat "$RAFTKAFKA_SCRATCH/f"; exit 5'], 3, "application.log:\\s+made"),
+        (["--setup", "exit 6", "--run", "true"], 3, "The --setup command exited with code 6"),
         (["--run", "./no-such-program"], 2, "could not be started"),
     ],
 )
@@ -131,6 +133,8 @@ def test_application_that_ends_at_once_never_passes(tmp_path: Path, arguments: l
     done = chaos(tmp_path, *ONE_NODE, *arguments)
     assert done.returncode == exit_code, done.stdout + done.stderr
     assert re.search(text, done.stdout + done.stderr)
+    assert report_of(tmp_path)["findings"] == []
+    assert 'errors="1"' in (report_folder(tmp_path) / "junit.xml").read_text()
 
 
 @pytest.mark.cluster
@@ -160,6 +164,13 @@ def test_interrupted_run_leaves_no_process_and_no_data(tmp_path: Path, number: s
         (["--run", "true", "--allow", "duplicate-by-retry"], "Did you mean duplicated-by-retry?"),
         (["--run", "true", "--output-topic", "b"], "--output-topic needs --input-topic"),
         (["--run", "true", "--input-topic", "a", "--ordered"], "--ordered needs --output-topic or --output-command"),
+        (["--run", "true", "--input-topic", "a", "--output-topic", "b", "--output-count", "0"], "from 1 to"),
+        (["--run", "true", "--input-topic", "a", "--output-topic", "b", "--output-count", "c=2"], "'c' is not one of the topics"),
+        (["--run", "true", "--input-topic", "a", "--output-topic", "b", "--output-count", "1", "--output-count", "2"], "two different"),
+        (["--run", "true", "--input-topic", "a", "--output-command", "true", "--output-command", " "], "it is empty"),
+        (["--run", "true", "--verify-while-running"], "needs --verify"),
+        (["--run", "true", "--input-topic", "a", "--outage", "5", "--no-crash"], "--outage ends in a crash"),
+        (["--run", "true", "--input-topic", "a", "--outage", "5", "--faults", "kill"], "cannot be combined with --faults"),
         (["--run", "true", "--input-topic", "a b"], "--input-topic: Topic name is invalid"),
         (["--run", "true", "--input-topic", "a", "--output-topic", "a"], "must differ"),
         (["--run", "true", "--input-topic", "a", "--input-template", "{}"], "must contain {id}"),

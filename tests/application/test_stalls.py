@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from jepsen_like.application.analysis import Criteria
 from jepsen_like.application.checks.stalls import measure_stalls
 from jepsen_like.application.observations import FaultSpan, MemberAction
+from jepsen_like.application.verdict import Criteria
 from raftkafka.base.errors import ErrorCode
 from raftkafka.protocol.api_keys import ApiKey
 from tests.application.build import Run

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from jepsen_like.application.faults.takeover import Takeover
 from jepsen_like.application.observations import Client
-from jepsen_like.application.running.takeover import Takeover
 from raftkafka.base.errors import ErrorCode
 from tests.application.build import Run
 

@@ -1,7 +1,9 @@
 """The checks, which are pure functions of the observations.
 
-- `evidence`: whether the run has tested anything. `progress`: whether every client works again after the faults.
-- `end_to_end`: whether the output has each input. `timelines` tells what happened to one record.
+- `effects`: which clients a fault has hit. `evidence`: whether the run has tested anything.
+- `progress`: whether every client works again after the faults.
+- `end_to_end`: whether the output has each input. `losses` decides which of the missing inputs are lost.
+- `exposures`: the moments at which a crash could lose an input.
 - `producers`, `retries`, `transactions`, `consumers`, `members`, `stalls` and `storms`: the mistakes that requests reveal.
 - `lifecycle`: how the application's processes ended.
 - `client_bugs`: the known bug of a client library that explains other findings.

@@ -61,7 +61,7 @@ def _check_crash(seen: Observations, process: Process, exit_code: int) -> Iterat
     """Reports a process that has failed, and also that the application gave up if this was the last of several failures."""
     fault = fault_during(seen.faults, process.until_s, process.until_s)
     yield Incident(
-        kind=kinds.CRASHED if seen.requests else kinds.NEVER_CONNECTED,
+        kind=kinds.CRASHED,
         client=None,
         fault=fault or fault_during(seen.faults, process.until_s - BEFORE_EXIT_S, process.until_s),
         example=f"{_subject(seen, process)} {_exit_text(exit_code)}.{_last_error_text(seen, process)}{_output_text(process)}",

@@ -1,7 +1,7 @@
 """The reports of a run.
 
 Read in this order:
-- `report`: the content and the wording that all formats share.
+- `report`: the content and the wording that all formats share. `facts` describes the run, and `files` writes the reports.
 - `text_report` and `html_report`: the reports for people. `activity_chart` draws the picture of the HTML page.
 - `ci_reports`: JSON and JUnit XML, for programs.
 """

@@ -10,15 +10,16 @@ from xml.etree import ElementTree
 
 import attrs
 
-from jepsen_like.application.analysis import LIMITS, Result
 from jepsen_like.application.checks.stalls import Stall
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.libraries import LIBRARIES, settings_for
+from jepsen_like.application.measuring.measurements import Measurements
 from jepsen_like.application.observations import FaultSpan
 from jepsen_like.application.reports.report import Report, client_facts
-from jepsen_like.application.reports.text_report import finding_text
-from jepsen_like.html_page import printable
+from jepsen_like.application.reports.text_report import finding_text, setup_log_lines
+from jepsen_like.application.verdict import LIMITS, Result
+from raftkafka.base.printable import printable
 
 JSON_VERSION = 1
 _DECIMALS = 3
@@ -35,6 +36,8 @@ def report_json(report: Report) -> str:
         "exit_code": verdict.exit_code,
         "doubts": list(verdict.doubts),
         "run": {"system": report.version, **report.facts, "repeat": report.command},
+        "measured": _measured(report),
+        "setup_problem": _setup_problem(report),
         "faults": [{**_fault(report, fault), "tested_clients": clients} for fault, clients in verdict.faults.items()],
         "tested": verdict.tested,
         "not_tested": verdict.untested,
@@ -44,6 +47,27 @@ def report_json(report: Report) -> str:
         "limits": LIMITS,
     }
     return json.dumps(data, indent=2) + "\n"
+
+
+def _measured(report: Report) -> dict[str, float | None] | None:
+    measured = report.verdict.measured
+    if measured == Measurements():
+        return None
+    values = attrs.asdict(measured, filter=attrs.filters.exclude("steady_s"))
+    return {name: None if value is None else round(value, 3) for name, value in values.items()}
+
+
+def _setup_problem(report: Report) -> dict[str, Any] | None:
+    problem = report.verdict.setup_problem
+    if problem is None:
+        return None
+    return {
+        "symptom": problem.symptom.value,
+        "text": problem.text,
+        "advice": problem.advice,
+        "log": problem.log_name,
+        "log_tail": problem.log_tail,
+    }
 
 
 def _client(report: Report, section: ClientSection) -> dict[str, Any]:
@@ -120,7 +144,8 @@ def report_junit(report: Report) -> str:
     application_suite = _add_suite(root, report, "application", application_findings)
     if verdict.result is Result.UNKNOWN:
         first_case = application_suite[0]
-        ElementTree.SubElement(first_case, "error", type="unknown", message=printable(verdict.reason))
+        error = ElementTree.SubElement(first_case, "error", type="unknown", message=printable(verdict.reason))
+        error.text = "\n".join(map(printable, [*verdict.doubts, *setup_log_lines(report)]))
 
     for section in verdict.clients:
         suite = _add_suite(root, report, f"client {section.client}", section.findings)

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from jepsen_like.application.analysis import LIMITS
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.reports.activity_chart import activity_chart
 from jepsen_like.application.reports.report import STALL_COLUMNS, Report, client_facts
+from jepsen_like.application.reports.text_report import setup_log_lines
+from jepsen_like.application.verdict import LIMITS
 from jepsen_like.html_page import banner, escaped, file_links, html_table, labelled, page, preformatted
 
 
@@ -20,6 +21,7 @@ def report_page(report: Report) -> str:
         f"<h1>Chaos test of an application</h1><p class=quiet>{escaped(report.version)}</p>",
         banner(result, result.capitalize(), verdict.reason),
         _summary(report),
+        _setup_problem(report),
         activity_chart(report),
         labelled(report.coverage_lines()),
         *_application(report),
@@ -38,6 +40,13 @@ def _summary(report: Report) -> str:
         text = f"{finding.client or 'application'}: {finding.summary}"
         links.append(f'<li>{finding.label}: <a href="#finding-{number}">{escaped(text)}</a>')
     return f"<ul>{''.join(links)}{_list_items(report.verdict.doubts)}</ul>"
+
+
+def _setup_problem(report: Report) -> str:
+    if report.verdict.setup_problem is None:
+        return ""
+    log_lines = setup_log_lines(report)
+    return f"<h2>Setup problem</h2>{labelled(report.setup_lines())}{preformatted(log_lines) if log_lines else ''}"
 
 
 def _application(report: Report) -> list[str]:

@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 
 import attrs
 
-from jepsen_like.application.analysis import Verdict
 from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding, counted
 from jepsen_like.application.libraries import LIBRARIES, settings_for
 from jepsen_like.application.observations import FaultSpan
+from jepsen_like.application.verdict import Verdict
 
 MAX_FAULTS_SHOWN = 3
 _COMMON_LIBRARIES = ("librdkafka", "java")
@@ -28,6 +28,13 @@ class Report:
     seed: int | None = None
     files: Sequence[str] = ()
     was_interrupted: bool = False
+
+    def setup_lines(self) -> list[tuple[str, str]]:
+        """Returns the labelled lines that explain a problem before the first fault, apart from the end of its log."""
+        problem = self.verdict.setup_problem
+        if problem is None:
+            return []
+        return [("Problem", problem.text), *([("Advice", problem.advice)] if problem.advice else [])]
 
     def fault_text(self, fault: FaultSpan) -> str:
         return f"{fault.kind} at {fault.at_s - self.verdict.start_s:.1f} s ({fault.text})"

@@ -5,10 +5,11 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterable, Iterator
 
-from jepsen_like.application.analysis import LIMITS
+from jepsen_like.application.client_sections import ClientSection
 from jepsen_like.application.findings import Finding
 from jepsen_like.application.reports.report import STALL_COLUMNS, Report, client_facts
-from jepsen_like.html_page import printable
+from jepsen_like.application.verdict import LIMITS
+from raftkafka.base.printable import printable
 from raftkafka.base.tables import table
 
 WIDTH = 120
@@ -17,22 +18,25 @@ _LABEL_WIDTH = 13
 
 def report_text(report: Report) -> str:
     """Returns the report. It ends with the verdict, which is what a terminal or a CI log shows last."""
-    verdict = report.verdict
-    lines = ["Application", *_labelled([(name.capitalize(), value) for name, value in report.facts.items()], indent=2)]
-    lines += _labelled(report.fault_lines(), indent=2)
-    lines += _findings(report, [each for each in verdict.findings if each.client is None])
-    for section in verdict.clients:
-        lines += ["", f"Client {section.client}", *_labelled(client_facts(section), indent=2), *_findings(report, section.findings)]
-        if section.stalls:
-            lines += ["", "  Longest stall after each leader change"]
-            lines += table([STALL_COLUMNS, *report.stall_rows(section)], indent=4).split("\n")
-    lines += ["", "What a broker cannot know"]
-    lines += [line for each in LIMITS for line in textwrap.wrap(each, WIDTH, initial_indent="  - ", subsequent_indent="    ")]
-    lines += ["", "Coverage", *_labelled(report.coverage_lines(), indent=2)]
-    lines += ["", f"Repeat it with: {report.command}", "", f"{verdict.result.value.upper()}. {verdict.reason}"]
-    lines += [f"  {each.label:<9}{each.client or 'application'}: {each.summary}" for each in verdict.findings]
-    lines += [f"  {each}" for each in verdict.doubts]
+    lines = list(_application(report))
+    for section in report.verdict.clients:
+        lines += _client(report, section)
+    # A run that stopped at a setup problem has tested nothing, and the problem should be what the user reads.
+    if report.verdict.setup_problem is None:
+        lines += _limits_and_coverage(report)
+    else:
+        lines += ["", "Setup problem", *_labelled(report.setup_lines(), indent=2)]
+        lines += (f"  {line}" for line in setup_log_lines(report))
+    lines += ["", f"Repeat it with: {report.command}", "", *_verdict(report)]
     return "".join(f"{printable(line)}\n" for line in lines)
+
+
+def setup_log_lines(report: Report) -> list[str]:
+    """Returns the end of the log that belongs to a setup problem, under a heading. It is empty if there is nothing to show."""
+    problem = report.verdict.setup_problem
+    if problem is None or not problem.log_tail:
+        return []
+    return [f"The end of {problem.log_name}:", *(f"  {line}" for line in problem.log_tail)]
 
 
 def finding_text(report: Report, finding: Finding) -> str:
@@ -40,10 +44,43 @@ def finding_text(report: Report, finding: Finding) -> str:
     return "\n".join(printable(f"{label}: {text}") for label, text in report.details(finding))
 
 
+def _application(report: Report) -> Iterator[str]:
+    yield "Application"
+    yield from _labelled([(name.capitalize(), value) for name, value in report.facts.items()], indent=2)
+    yield from _labelled(report.fault_lines(), indent=2)
+    yield from _findings(report, [finding for finding in report.verdict.findings if finding.client is None])
+
+
+def _client(report: Report, section: ClientSection) -> Iterator[str]:
+    yield from ("", f"Client {section.client}")
+    yield from _labelled(client_facts(section), indent=2)
+    yield from _findings(report, section.findings)
+    if section.stalls:
+        yield from ("", "  Longest stall after each leader change")
+        yield from table([STALL_COLUMNS, *report.stall_rows(section)], indent=4).split("\n")
+
+
+def _limits_and_coverage(report: Report) -> Iterator[str]:
+    yield from ("", "What a broker cannot know")
+    for limit in LIMITS:
+        yield from textwrap.wrap(limit, WIDTH, initial_indent="  - ", subsequent_indent="    ")
+    yield from ("", "Coverage")
+    yield from _labelled(report.coverage_lines(), indent=2)
+
+
+def _verdict(report: Report) -> Iterator[str]:
+    verdict = report.verdict
+    yield f"{verdict.result.value.upper()}. {verdict.reason}"
+    for finding in verdict.findings:
+        yield f"  {finding.label:<9}{finding.client or 'application'}: {finding.summary}"
+    for doubt in verdict.doubts:
+        yield f"  {doubt}"
+
+
 def _findings(report: Report, findings: Iterable[Finding]) -> Iterator[str]:
-    for each in findings:
-        yield from ("", f"  {each.label.upper()} {each.kind.name}: {each.summary}")
-        yield from _labelled(report.details(each), indent=4)
+    for finding in findings:
+        yield from ("", f"  {finding.label.upper()} {finding.kind.name}: {finding.summary}")
+        yield from _labelled(report.details(finding), indent=4)
 
 
 def _labelled(lines: Iterable[tuple[str, str]], *, indent: int) -> Iterator[str]:

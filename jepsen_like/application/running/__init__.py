@@ -1,7 +1,8 @@
-"""The part of an application's run that starts processes and injects faults.
+"""The steps of an application's run, from starting the cluster to writing the reports.
 
 Read in this order:
-- `run`: the steps of a run. `listeners` gives each instance its own addresses.
-- `instances`: starts and restarts the application. `process` is one shell command with its children.
-- `plan`: the default faults. `instance_faults` kills, restarts and pauses instances.
+- `run`: the steps. `brokers` configures the cluster, and `listeners` gives each instance its own addresses.
+- `watch`: what the run knows while it is in progress. Every wait goes through it.
+- `flow`: the inputs and the outputs while the run is in progress. `pacer` chooses the input rate.
+- `catch_up`: the wait after the last fault. `verify` runs the user's own check.
 """

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 
 from jepsen_like.application.observations import Observations, Process, Session
+from jepsen_like.application.running.watch import Watch
 from raftkafka.client.cluster import TRANSACTION_COORDINATOR, ClusterClient
 from raftkafka.cluster.faults.queries import with_admin_client
 from raftkafka.cluster.layout import ClusterError
@@ -24,11 +25,19 @@ _TRANSACTION_TIMEOUT_MS = 10_000
 
 def sessions_of(seen: Observations, process: Process) -> dict[tuple[str, str], Session]:
     """Returns the sessions of a process by group and member id."""
-    return {key: each for key, each in seen.sessions.items() if each.instance == process.instance and each.at_s >= process.at_s}
+    of_instance = {key: session for key, session in seen.sessions.items() if session.instance == process.instance}
+    return {key: session for key, session in of_instance.items() if session.at_s >= process.at_s}
 
 
-def transactional_ids_of(seen: Observations, process: Process) -> list[str]:
-    return [name for name, (instance, at_s) in seen.transactional_ids.items() if instance == process.instance and at_s >= process.at_s]
+def release_sessions(cluster: Nodes, watch: Watch, process: Process) -> None:
+    """Frees the partitions and the transactions of a process that has ended. A static member keeps its place for its successor."""
+    with watch.now() as seen:
+        sessions = {key: session for key, session in sessions_of(seen, process).items() if not session.is_static}
+        transactional_ids = []
+        for transactional_id, (instance, used_s) in seen.transactional_ids.items():
+            if instance == process.instance and used_s >= process.at_s:
+                transactional_ids.append(transactional_id)
+    expire(cluster, sessions, transactional_ids)
 
 
 def expire(cluster: Nodes, sessions: dict[tuple[str, str], Session], transactional_ids: list[str]) -> None:

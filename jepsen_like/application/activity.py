@@ -1,0 +1,121 @@
+"""Tells from the observations whether, and when, the application is at work."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
+from typing import Protocol, TypeVar
+
+from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.observations import Observations, Process
+from jepsen_like.application.thresholds import IDLE_S, RETURN_TO_WORK_S, STABLE_GROUP_S, STEADY_PRODUCER_S
+from raftkafka.protocol.api_keys import ApiKey
+
+DATA_KEYS = frozenset({ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.SHARE_FETCH})
+
+
+class ClientEvent(Protocol):
+    """Anything that the brokers observed of a client."""
+
+    @property
+    def client(self) -> str: ...
+
+    @property
+    def at_s(self) -> float: ...
+
+
+E = TypeVar("E", bound=ClientEvent)
+
+
+def since(events: Sequence[E], begin_s: float) -> list[E]:
+    """Returns the events after a time, in order. It reads only the end of the list, so a loop can call it often."""
+    latest_first = list(takewhile(lambda event: event.at_s > begin_s, reversed(events)))
+    return latest_first[::-1]
+
+
+def instance_of(seen: Observations, event: ClientEvent) -> int:
+    return seen.identity(event.client).instance
+
+
+def of_instance(seen: Observations, instance: int, events: Sequence[E]) -> list[E]:
+    """Returns those of the events that belong to an instance."""
+    return [event for event in events if instance_of(seen, event) == instance]
+
+
+def moves_since(seen: Observations, begin_s: float) -> Iterator[ClientEvent]:
+    """Yields the successful Produce requests and the fetched batches after a time."""
+    yield from (send for send in since(seen.sends, begin_s) if not send.has_failed)
+    yield from since(seen.deliveries, begin_s)
+
+
+def moved_times(seen: Observations) -> dict[str, list[float]]:
+    """Returns when each client produced or fetched records successfully, in order. A client that never did is missing."""
+    times: dict[str, list[float]] = {}
+    for send in seen.sends:
+        if not send.has_failed:
+            times.setdefault(send.client, []).append(send.responded_s or send.at_s)
+    for delivery in seen.deliveries:
+        times.setdefault(delivery.client, []).append(delivery.at_s)
+    return {client: sorted(own_times) for client, own_times in times.items()}
+
+
+def data_clients(seen: Observations) -> set[str]:
+    """Returns the clients that have tried to produce or to consume."""
+    senders = {request.client for request in seen.requests if request.api_key in DATA_KEYS}
+    return senders | {event.client for event in seen.member_events}
+
+
+def has_begun(seen: Observations) -> bool:
+    """Whether a client has tried to produce or to consume."""
+    return bool(data_clients(seen))
+
+
+def has_moved(seen: Observations) -> bool:
+    """Whether a client has produced or fetched a record."""
+    return bool(moved_times(seen))
+
+
+def is_steady(seen: Observations, instances: int, now_s: float) -> bool:
+    """Whether every instance has begun, every client has moved records, and no group is rebalancing."""
+    clients = data_clients(seen)
+    if len({seen.identity(client).instance for client in clients}) < instances:
+        return False
+    if not clients <= moved_times(seen).keys():
+        return False
+    joins = [request for request in seen.requests if request.api_key == ApiKey.JOIN_GROUP]
+    return all(seen.waited_until_s(join, now_s) < now_s - STABLE_GROUP_S for join in joins)
+
+
+def has_committed_everywhere(seen: Observations) -> bool:
+    """Whether the groups have an offset in each partition that they read, as a deployed group has.
+
+    Otherwise the first crash would make a consumer use auto.offset.reset.
+    """
+    looked_up = {lookup.partition for lookup in seen.lookups if lookup.group}
+    fetched = {delivery.partition for delivery in seen.deliveries}
+    committed = {commit.partition for commit in seen.commits if commit.is_accepted}
+    return looked_up & fetched <= committed
+
+
+def produces_steadily(measured: Measurements) -> bool:
+    """Whether the application produces so often that the run can wait for its next Produce request."""
+    return measured.send_interval_s is not None and measured.send_interval_s < STEADY_PRODUCER_S
+
+
+def return_to_work_s(measured: Measurements) -> float:
+    """Returns how long an application may need to work again after a fault. A start on a busy machine can take twice as long."""
+    return RETURN_TO_WORK_S + 2 * measured.start_s + (measured.send_interval_s or 0.0)
+
+
+def is_at_work(seen: Observations, process: Process, *, since_s: float, now_s: float) -> bool:
+    """Whether a process has moved records since a time, or has had the chance to.
+
+    An instance may have nothing to do. A group member without partitions shows that by its heartbeats. Without a group, a process gets
+    the time that it needed for its first start.
+    """
+    if any(instance_of(seen, move) == process.instance for move in moves_since(seen, since_s)):
+        return True
+    if seen.member_events:
+        events = of_instance(seen, process.instance, since(seen.member_events, since_s))
+        return bool(events) and events[-1].at_s - events[0].at_s > IDLE_S
+    return now_s - since_s > seen.measured.start_s + IDLE_S

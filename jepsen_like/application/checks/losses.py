@@ -1,0 +1,139 @@
+"""Decides which of the inputs that the output lacks are lost. The others may still have been on their way when the run ended."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+
+import attrs
+
+from jepsen_like.application.checks.end_to_end import Comparison, committed_offsets
+from jepsen_like.application.checks.lifecycle import is_fenced_zombie
+from jepsen_like.application.checks.progress import Backlog, GroupLag
+from jepsen_like.application.findings import counted
+from jepsen_like.application.logs import Logs
+from jepsen_like.application.observations import End, Observations, Partition, Process
+from jepsen_like.application.pipeline import Traces
+from jepsen_like.application.thresholds import MIN_OUTPUT_PATIENCE_S, OUTPUT_DELAY_FACTOR
+
+
+@attrs.frozen(kw_only=True)
+class Losses:
+    """The inputs that are lost. `doubt` says why the run cannot tell about the other missing inputs, if there are any."""
+
+    lost: Sequence[str] = ()
+    doubt: str | None = None
+
+
+@attrs.frozen(kw_only=True)
+class FinalState:
+    """What the application was doing when the run ended."""
+
+    is_cut_short: bool
+    """Whether the run did not get to its normal end."""
+    stuck: Sequence[Backlog]
+    slow: Sequence[Backlog]
+    lags: Sequence[GroupLag]
+
+    @property
+    def is_catching_up(self) -> bool:
+        """Whether the application is known to have work left that it may still do."""
+        return any(not backlog.is_guess for backlog in self.slow)
+
+
+def find_losses(seen: Observations, logs: Logs, traces: Traces, comparison: Comparison, state: FinalState) -> Losses:
+    """Returns the missing inputs that the application would not have written with more time either."""
+    missing = comparison.missing
+    patience_s = max(MIN_OUTPUT_PATIENCE_S, OUTPUT_DELAY_FACTOR * (seen.measured.output_delay_s or 0.0))
+    committed = _committed(logs, traces, missing, before_s=seen.end_s - patience_s)
+
+    if seen.gaps or _has_work_in_later_stage(seen, state):
+        lost: Sequence[str] = []
+        reason = "the application had not finished the later steps of its work, or the brokers did not record them."
+    elif state.is_cut_short or seen.healed_s == math.inf:
+        lost = committed
+        reason = "the run did not get to its normal end."
+    elif has_finished(seen):
+        lost = _committed(logs, traces, missing, before_s=math.inf)
+        reason = f"the application exited at {seen.when(seen.end_s)}. Let it work until it gets SIGTERM."
+    elif state.stuck or any(process.end is End.EXITED for process in _last_processes(seen)):
+        return Losses(lost=missing)
+    elif seen.output_grew_s > seen.end_s - patience_s:
+        lost = []
+        reason = "the output was still growing when --catch-up was over. Lower --input-rate, or raise --catch-up."
+    elif state.is_catching_up:
+        lost = committed
+        reason = "the application was still catching up. Lower --input-rate, or raise --catch-up."
+    else:
+        pending = _pending_at_rest(logs, traces, comparison)
+        lost = [record_id for record_id in missing if record_id not in pending]
+        reason = "the application had not committed them, so a restart would process them. Let it write its output sooner, or on SIGTERM."
+
+    undecided_count = len(missing) - len(lost)
+    doubt = f"The output lacks {counted(undecided_count, 'input record')}, but {reason}" if undecided_count else None
+    return Losses(lost=lost, doubt=doubt)
+
+
+def without_answered_by_output(seen: Observations, backlogs: Sequence[Backlog]) -> list[Backlog]:
+    """Returns the backlogs that still matter when the output has every input.
+
+    The output proves that the application works, which outranks a guess. It also shows that a consumer without a group was right to rest,
+    as one does that has restored a state store. A group member that has fallen silent is a fact all the same.
+    """
+    members = {event.client for event in seen.member_events}
+    remaining = []
+    for backlog in backlogs:
+        is_consumer_without_group = bool(backlog.topics) and backlog.client not in members
+        if not backlog.is_guess and not is_consumer_without_group:
+            remaining.append(backlog)
+    return remaining
+
+
+def has_finished(seen: Observations) -> bool:
+    """Whether the application ended the run by exiting without an error."""
+    processes = _last_processes(seen)
+    for process in processes:
+        if process.end is not End.EXITED or process.exit_code or is_fenced_zombie(seen, process):
+            return False
+    return bool(processes)
+
+
+def _last_processes(seen: Observations) -> list[Process]:
+    """Returns the latest process of each instance."""
+    return list({process.instance: process for process in seen.processes}.values())
+
+
+def _has_work_in_later_stage(seen: Observations, state: FinalState) -> bool:
+    """Whether the application is busy with a topic that it writes itself, so that even a committed input may be on its way."""
+    written = {send.partition.topic for send in seen.sends}
+    has_lag = any(lag.uncommitted and lag.topic in written for lag in state.lags)
+    return has_lag and state.is_catching_up and not state.stuck
+
+
+def _committed(logs: Logs, traces: Traces, ids: Sequence[str], *, before_s: float) -> list[str]:
+    """Returns the inputs that a group had committed before a time, and will therefore not read again."""
+    offsets = committed_offsets(logs, before_s=before_s)
+    committed = []
+    for record_id in ids:
+        records = traces.input_records(record_id)
+        if records and records[0].offset < offsets.get(records[0].send.partition, 0):
+            committed.append(record_id)
+    return committed
+
+
+def _pending_at_rest(logs: Logs, traces: Traces, comparison: Comparison) -> set[str]:
+    """Returns the missing inputs that an idle application has neither committed nor passed over, such as a batch that is not full yet."""
+    missing = set(comparison.missing)
+    reached: dict[Partition, int] = committed_offsets(logs, before_s=math.inf)
+    for record_id in comparison.required:
+        records = traces.input_records(record_id)
+        if records and record_id not in missing:
+            partition = records[0].send.partition
+            reached[partition] = max(records[0].offset, reached.get(partition, 0))
+
+    pending = set()
+    for record_id in missing:
+        records = traces.input_records(record_id)
+        if records and records[0].offset >= reached.get(records[0].send.partition, 0):
+            pending.add(record_id)
+    return pending

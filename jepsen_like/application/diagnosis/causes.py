@@ -1,0 +1,248 @@
+"""Guesses why inputs are missing from the output, repeated in it or out of order, and words the incidents.
+
+The checks have decided which inputs those are. A cause only selects the advice, so a wrong guess cannot change the verdict.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+
+import attrs
+
+from jepsen_like.application import kinds
+from jepsen_like.application.checks.end_to_end import Disorder
+from jepsen_like.application.diagnosis.timelines import AFTERWARDS_S, Histories, History
+from jepsen_like.application.findings import Incident, counted, fault_during
+from jepsen_like.application.kinds import Kind
+from jepsen_like.application.logs import Logs, Outcome
+from jepsen_like.application.observations import FaultSpan, Observations, Process, Send, grouped
+from jepsen_like.application.outputs.topics import TopicReader
+from jepsen_like.application.pipeline import Traces
+
+
+@attrs.frozen
+class Cause:
+    """The kind of finding that an input belongs to, and the fault that probably led to it."""
+
+    kind: Kind
+    fault: FaultSpan | None
+
+
+@attrs.frozen(kw_only=True)
+class _Case:
+    """One input with its cause. `symptom` completes a sentence that begins with the id."""
+
+    history: History
+    cause: Cause
+    symptom: str
+
+
+class Diagnosis:
+    """Turns the ids that the checks have found into incidents."""
+
+    def __init__(self, seen: Observations, logs: Logs, traces: Traces) -> None:
+        self._seen = seen
+        self._logs = logs
+        self._traces = traces
+        self._histories = Histories(seen, logs, traces)
+
+    def losses(self, ids: Sequence[str]) -> Iterator[Incident]:
+        parked = parked_inputs(self._seen, self._logs, self._traces, ids)
+        cases = []
+        for record_id in ids:
+            history = self._histories.of(record_id)
+            if (send := parked.get(record_id)) is not None:
+                cause = self._cause(kinds.PARKED, send.at_s)
+                cases.append(_Case(history=history, cause=cause, symptom=f"is only in {send.partition}"))
+            else:
+                cases.append(_Case(history=history, cause=self._why_lost(history), symptom=self._shortfall(record_id)))
+        return self._incidents(cases)
+
+    def repeats(self, ids: Sequence[str]) -> Iterator[Incident]:
+        cases = []
+        for record_id in ids:
+            history = self._histories.of(record_id)
+            cases.append(_Case(history=history, cause=self._why_repeated(history), symptom=self._excess(record_id)))
+        return self._incidents(cases)
+
+    def disorders(self, disorders: Sequence[Disorder]) -> Iterator[Incident]:
+        cases = []
+        for disorder in disorders:
+            history = self._histories.of(disorder.record_id)
+            place = disorder.place
+            other_place = disorder.other_place
+            if disorder.is_in_other_partition:
+                cause = Cause(kinds.SPREAD, None)
+                symptom = f"is in {place.partition}, but the earlier id {disorder.other_id} is in {other_place.partition}"
+            else:
+                unit = "line" if place.partition is None else "offset"
+                cause = self._cause(kinds.REORDERED, history.fed_s, history.fed_s + 1)
+                symptom = f"is at {unit} {place.position.record} of the output, "
+                symptom += f"but the later id {disorder.other_id} is at {unit} {other_place.position.record}"
+            cases.append(_Case(history=history, cause=cause, symptom=symptom))
+        return self._incidents(cases)
+
+    def stopped_output(self, record_id: str) -> Iterator[Incident]:
+        """Returns the incident for an output that has none of the inputs after the last fault, of which this is the first."""
+        symptom = "is not in the output, and neither is any other input after the last fault"
+        return self._incidents([_Case(history=self._histories.of(record_id), cause=Cause(kinds.OUTPUT_STOPPED, None), symptom=symptom)])
+
+    # --- missing inputs
+
+    def _why_lost(self, history: History) -> Cause:
+        record_id = history.fed.id
+        is_in_output = record_id in self._traces.appearances
+        if history.printed_s is not None and not is_in_output:
+            return Cause(kinds.OUTPUT_DISAPPEARED, self._fault_that_ended(self._seen.processes, after_s=history.printed_s))
+        if history.inputs and not history.deliveries:
+            return self._cause(kinds.NEVER_FETCHED, history.fed_s)
+
+        # A record that is in the output does not explain why another one is missing, and neither do the earlier attempts to write it.
+        stored_contents = {attempt.content for attempt in history.attempts if self._logs.is_stored(attempt.send)}
+        failed_sends = [attempt.send for attempt in history.attempts if attempt.content not in stored_contents]
+        if failed_sends:
+            return self._cause(self._why_not_stored(history, failed_sends), failed_sends[-1].at_s)
+        if not history.inputs:
+            return self._why_untraced_input_is_lost(history)
+        if self._is_uncommitted(history):
+            return self._cause(kinds.NEVER_COMMITTED, history.deliveries[-1].at_s)
+        return self._cause(kinds.PARTIAL_OUTPUT if is_in_output else kinds.COMMITTED_BEFORE_PROCESSING, self._dropped_s(history))
+
+    def _why_not_stored(self, history: History, sends: Sequence[Send]) -> Kind:
+        """Returns the kind for an input whose output the application has sent, but which the brokers do not have."""
+        logs = self._logs
+        for send in sends:
+            if logs.outcomes[send] is Outcome.TRUNCATED and not send.has_failed:
+                return kinds.OUTPUT_TRUNCATED
+        for send in sends:
+            if (original := logs.discarded.get(send)) is not None:
+                return kinds.OUTPUT_DISCARDED_AFTER_ABORT if logs.is_aborted(original) else kinds.OUTPUT_DISCARDED
+        if history.inputs and self._is_uncommitted(history):
+            return kinds.NEVER_COMMITTED
+        if sends[-1].header.is_transactional:
+            return kinds.OUTPUT_ABORTED
+        return kinds.COMMITTED_BEFORE_ACKNOWLEDGEMENT if self._seen.inputs else kinds.ACCEPTED_BEFORE_ACKNOWLEDGEMENT
+
+    def _why_untraced_input_is_lost(self, history: History) -> Cause:
+        """Returns the cause for an input that is in no topic, or whose encoding hides the id."""
+        fault = fault_during(self._seen.faults, history.fed_s, history.fed_s + AFTERWARDS_S)
+        if history.fed.id in self._traces.appearances:
+            return Cause(kinds.PARTIAL_OUTPUT, fault)
+        return Cause(kinds.ACCEPTED_WITHOUT_OUTPUT, fault)
+
+    def _is_uncommitted(self, history: History) -> bool:
+        """Whether no commit covers an input. The acknowledgements of a share group are not recorded, so its inputs count as committed."""
+        return history.commit is None and not self._seen.shares
+
+    def _dropped_s(self, history: History) -> float:
+        """Returns when the application probably dropped a committed input: at a crash soon after the commit, or else when it got it."""
+        if history.commit is not None:
+            process = self._seen.process_of(history.commit.client, history.commit.at_s)
+            if process.until_s < min(history.commit.at_s + AFTERWARDS_S, self._seen.end_s):
+                return process.until_s
+        return history.deliveries[-1].at_s
+
+    def _fault_that_ended(self, processes: Iterable[Process], *, after_s: float) -> FaultSpan | None:
+        """Returns the fault during which the first of these processes ended after a time."""
+        end_times = [process.until_s for process in processes if after_s < process.until_s < self._seen.end_s]
+        return fault_during(self._seen.faults, min(end_times), min(end_times)) if end_times else None
+
+    def _shortfall(self, record_id: str) -> str:
+        if record_id not in self._traces.appearances:
+            return "is not in the output"
+        return f"has only {self._records_of(record_id)}, but without faults {self._traces.pipeline.expectation}"
+
+    def _records_of(self, record_id: str) -> str:
+        """Returns, for example, `2 records in invoices and 1 record in audit`."""
+        counts = Counter(appearance.output for appearance in self._traces.appearances[record_id])
+        return " and ".join(f"{counted(count, 'record')} in {output}" for output, count in counts.items())
+
+    # --- repeated inputs
+
+    def _why_repeated(self, history: History) -> Cause:
+        was_fed_twice = len({record.send.partition.topic for record in history.inputs}) < len(history.inputs)
+        if was_fed_twice:
+            return Cause(kinds.INPUT_DUPLICATED, None)
+        sends = [attempt.send for attempt in history.attempts if self._logs.is_stored(attempt.send)]
+        if (paused_s := self._zombie_paused_s(history, sends)) is not None:
+            return self._cause(kinds.WRITTEN_BY_ZOMBIE, paused_s)
+        if len(sends) > 1 and len(self._writers(sends)) == 1:
+            was_fetched_between = any(sends[0].at_s < delivery.at_s < sends[-1].at_s for delivery in history.deliveries)
+            if not was_fetched_between:
+                return self._cause(kinds.WRITTEN_AGAIN, sends[0].at_s, sends[-1].at_s)
+        if len(history.deliveries) > 1:
+            return self._cause(kinds.REPROCESSED, history.deliveries[-1].at_s)
+        if len(self._writers(sends)) > 1:
+            return self._cause(kinds.WRITTEN_AFTER_RESTART, sends[0].at_s, sends[-1].at_s)
+        if not history.inputs and self._traces.pipeline.input.has_duplicates:
+            return Cause(kinds.INPUT_DUPLICATED, None)
+        return self._cause(kinds.WRITTEN_AGAIN, history.fed_s)
+
+    def _writers(self, sends: Sequence[Send]) -> set[Process]:
+        return {self._seen.process_of(send.client, send.at_s) for send in sends}
+
+    def _zombie_paused_s(self, history: History, sends: Sequence[Send]) -> float | None:
+        """Returns the start of a pause after which a process completed an input that it had fetched before, and that another one wrote."""
+        if len(self._writers(sends)) < 2:
+            return None
+        for send in sends:
+            process = self._seen.process_of(send.client, send.at_s)
+            own_deliveries = [
+                delivery for delivery in history.deliveries if self._seen.process_of(delivery.client, delivery.at_s) is process
+            ]
+            completed_s = (self._logs.marker_of(send) or send).at_s
+            for paused_s, resumed_s in process.pauses:
+                if own_deliveries and own_deliveries[-1].at_s < resumed_s <= completed_s:
+                    return paused_s
+        return None
+
+    def _excess(self, record_id: str) -> str:
+        appearances = self._traces.appearances[record_id]
+        counts = self._traces.pipeline.expectation.counts
+        for appearance in appearances:
+            copies = counts[appearance.output].copies_in([appearance])
+            if copies > 1:
+                return f"is {copies} times in one record of {appearance.output}"
+        if len(counts) == 1:
+            return f"is in the output {len(appearances)} times"
+        return f"has {self._records_of(record_id)}"
+
+    # --- incidents
+
+    def _cause(self, kind: Kind, begin_s: float, end_s: float | None = None) -> Cause:
+        """Returns a cause with the fault that was active at a moment, or within a period."""
+        return Cause(kind, fault_during(self._seen.faults, begin_s, end_s or begin_s))
+
+    def _incidents(self, cases: Sequence[_Case]) -> Iterator[Incident]:
+        """Yields an incident for each case. Only the first one of a kind becomes the example, so only that one needs a timeline."""
+        for kind, of_kind in grouped(cases, lambda case: case.cause.kind).items():
+            of_kind.sort(key=lambda case: case.history.fed_s)
+            for case in of_kind:
+                fed = case.history.fed
+                key = "" if fed.key is None else f" (key {fed.key!r})"
+                yield Incident(
+                    kind=kind,
+                    client=None,
+                    fault=case.cause.fault,
+                    example=f"Id {fed.id}{key} {case.symptom}.",
+                    timeline=self._histories.timeline(case.history) if case is of_kind[0] else (),
+                )
+
+
+def parked_inputs(seen: Observations, logs: Logs, traces: Traces, ids: Sequence[str]) -> dict[str, Send]:
+    """Finds these ids in a topic that is not a named output and that no client reads, such as one for dead letters.
+
+    A topic that has most of the inputs, such as an audit log or a changelog, says nothing about where a particular one went.
+    """
+    if not ids:
+        return {}
+    excluded = {delivery.partition.topic for delivery in seen.deliveries} | set(traces.pipeline.outputs.topics)
+    parked: dict[str, Send] = {}
+    for topic in sorted({send.partition.topic for send in seen.sends} - excluded):
+        reader = TopicReader(traces.finder, [topic])
+        reader.update(seen.sends)
+        in_topic = reader.appearances(logs)
+        if len(in_topic) < len(traces.fed) / 2:
+            parked.update({record_id: reader.stored(record_id, logs)[0].send for record_id in ids if record_id in in_topic})
+    return parked

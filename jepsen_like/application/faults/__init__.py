@@ -1,0 +1,9 @@
+"""The faults of an application's run.
+
+Read in this order:
+- `search`: the default faults, each of which waits until the application works, and is repeated if it misses.
+- `trials`: one fault of the search. `instance_plan` and `broker_plan` choose them from what the application uses.
+- `schedule`: injects the default faults or the user's plan, and keeps their record.
+- `instance_faults`: kills, restarts and pauses instances. `aiming` waits for the right moment, which `moments` recognizes.
+- `sessions` and `takeover`: what happens to the partitions of an instance that is down or paused.
+"""

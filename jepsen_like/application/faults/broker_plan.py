@@ -1,0 +1,168 @@
+"""The default faults of the brokers, aimed at the partitions, groups and transactions that the application uses.
+
+Random faults rarely expose a weak producer: followers on one machine are hardly ever behind, and a request is hardly ever in flight. So
+every run rejects requests, drops responses, aborts transactions, and crashes a leader whose followers lag, and each coordinator. It
+repeats the drop and the crashes between the seed's other faults.
+"""
+
+from __future__ import annotations
+
+import itertools
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from random import Random
+
+import attrs
+
+from jepsen_like.application.activity import since
+from jepsen_like.application.faults.trials import Trial, step_of, usage_of
+from jepsen_like.application.observations import Observations, Partition, Send, grouped
+
+SESSION_TIMEOUT_MS = 2_500
+"""The brokers' session timeout. It lets a leader that has lost its followers acknowledge records for longer than `LAG_MS`."""
+LAG_MS = 1_500
+"""Long enough to catch a producer that sends one batch per second, such as Apache Kafka's console producer."""
+BRIEF_S = 1.5
+"""How long a fault lasts that only needs to hit a few requests, or to make a leader move."""
+MAX_CRASHES_PER_ROUND = 3
+OTHERS_PER_ROUND = 3
+MAX_AIMED_CLIENTS = 3
+_PLAIN_CLIENT_ID = re.compile(r"[\w.:/@-]{1,200}")
+
+
+class BrokerPlan:
+    """Chooses the faults from the observations so far. `failover_s` is added to faults that the cluster detects only by a timeout."""
+
+    def __init__(self, seen: Observations, *, seed: int, failover_s: float = 0.0) -> None:
+        self._seen = seen
+        self._usage = usage_of(seen)
+        self._seed = seed
+        self._failover_s = failover_s
+        send_interval_s = seen.measured.send_interval_s or 0.0
+        self._extra_s = send_interval_s if send_interval_s > BRIEF_S else 0.0
+        """How much longer a fault of requests must last, so that a producer that sends rarely meets it."""
+        self._running_sends = self._sends_of_running_processes()
+
+    def first_trials(self) -> list[Trial]:
+        """Returns the faults that every run gets."""
+        rng = Random(f"first faults {self._seed}")
+        return [*self._rejections(rng), *self._aborts(rng), *self._against_producers(rng), *self._coordinator_crashes(rng)]
+
+    def further_trials(self) -> Iterator[Trial]:
+        """Returns the endless sequence of faults for the rest of the run. None of them is essential."""
+        rng = Random(f"further faults {self._seed}")
+        silent_s = SESSION_TIMEOUT_MS / 1000 + 1 + self._failover_s
+        durations_s = {"pause": silent_s, "isolate": silent_s, "stop": 1.0}
+        kind_names = rng.sample(list(durations_s), len(durations_s))
+        leaders = self._leaders()
+        coordinator_crashes = self._coordinator_crashes(rng)
+        against_producers = self._against_producers(rng)
+
+        def others() -> Iterator[Trial]:
+            while True:
+                for name in kind_names:
+                    step = step_of(f"{name} {rng.choice(leaders)}", rng, duration_s=durations_s[name])
+                    yield Trial(steps=[step], purpose=f"the fault {name}")
+                yield from coordinator_crashes
+
+        def rounds() -> Iterator[Trial]:
+            other_trials = others()
+            while True:
+                yield from itertools.islice(other_trials, OTHERS_PER_ROUND)
+                yield from reversed(against_producers)
+
+        return (attrs.evolve(trial, is_essential=False, attempts=1) for trial in rounds())
+
+    def _rejections(self, rng: Random) -> list[Trial]:
+        """Rejects single requests while the responses are slow, so that later requests are in flight and can overtake the retries."""
+        clients = self._client_options(self._running_sends)
+        if not clients:
+            return []
+        steps = [step_of("delay-responses all 400 ms api=Produce", rng, duration_s=2.5 + self._extra_s)]
+        for at_s, client in itertools.product((0.2, 1.3), clients):
+            text = f"inject-error all api=Produce error=NOT_ENOUGH_REPLICAS times=1 {client}"
+            steps.append(step_of(text, rng, at_s=at_s, duration_s=1.0 + self._extra_s))
+        return [Trial(steps=steps, purpose="a rejected Produce request", is_essential=True, needs_producer=True)]
+
+    def _aborts(self, rng: Random) -> list[Trial]:
+        """Returns errors after which a transaction must abort."""
+        sends = [send for send in self._running_sends if send.header.is_transactional]
+        commits = [commit for commit in self._seen.commits if commit.is_transactional]
+        texts = []
+        for client in self._client_options(sends[-1:]):
+            # The transaction of a mere producer must leave records behind, which a consumer then has to skip.
+            execute = "" if commits else "execute=true"
+            texts.append(
+                f"inject-error all api=Produce topic={sends[-1].partition.topic} error=UNKNOWN_SERVER_ERROR times=1 {client} {execute}"
+            )
+        if any(commit.is_member for commit in commits):
+            texts.append("inject-error all api=TxnOffsetCommit error=ILLEGAL_GENERATION times=1")
+        duration_s = BRIEF_S + max(self._extra_s, self._seen.measured.commit_interval_s or 0.0)
+        return [
+            Trial(steps=[step_of(text, rng, duration_s=duration_s)], purpose="an aborted transaction", is_essential=True) for text in texts
+        ]
+
+    def _against_producers(self, rng: Random) -> list[Trial]:
+        trials = []
+        if self._usage.sends:
+            # A longer fault drops only a few responses, or else it would be an outage.
+            text = f"drop-response all api=Produce {'times=3' if self._extra_s else ''}"
+            step = step_of(text, rng, duration_s=BRIEF_S + self._extra_s)
+            trials.append(Trial(steps=[step], purpose="a lost Produce response", is_essential=True, needs_producer=True))
+        weak_partitions = self._weakly_acknowledged()[:MAX_CRASHES_PER_ROUND]
+        targets = [_leader_of(partition) for partition in weak_partitions] or [rng.choice(self._leaders())]
+        for target in targets:
+            step = step_of(f"kill-with-lag {target} {LAG_MS} ms", rng, duration_s=LAG_MS / 1000 + BRIEF_S + self._failover_s)
+            purpose = "the crash of a leader whose followers lag"
+            trials.append(Trial(steps=[step], purpose=purpose, is_essential=bool(weak_partitions), needs_producer=bool(weak_partitions)))
+        return trials
+
+    def _coordinator_crashes(self, rng: Random) -> list[Trial]:
+        trials = []
+        for name, is_used in (("group", self._usage.is_group_member), ("transaction", self._usage.has_transactions)):
+            if is_used:
+                step = step_of(f"kill {name}-coordinator", rng, duration_s=BRIEF_S + self._failover_s)
+                trials.append(Trial(steps=[step], purpose=f"the crash of the {name} coordinator", attempts=2))
+        return trials
+
+    def _sends_of_running_processes(self) -> list[Send]:
+        """Returns the sends of the current processes, because a client id may be new in each process.
+
+        A process that has not produced yet has no known client id. The faults are then aimed at all clients.
+        """
+        running = [send for send in self._usage.sends if self._seen.process_of(send.client, send.at_s).end is None]
+        return running or list(self._usage.sends)
+
+    def _client_options(self, sends: Sequence[Send]) -> list[str]:
+        """Returns the option that selects each of the busiest client ids. An empty option selects all clients."""
+        options = []
+        for client, _ in Counter(send.client for send in sends).most_common(MAX_AIMED_CLIENTS):
+            client_id = self._seen.identity(client).client_id
+            last_s = max(send.at_s for send in sends if send.client == client)
+            is_running = self._seen.process_of(client, last_s).end is None
+            options.append(f"client={client_id}" if is_running and _PLAIN_CLIENT_ID.fullmatch(client_id) else "")
+        return list(dict.fromkeys(options))
+
+    def _leaders(self) -> list[str]:
+        """Returns the targets for the leaders of the partitions in which the application moves records."""
+        deliveries = since(self._seen.deliveries, self._seen.measured.steady_s)
+        used = {send.partition for send in self._usage.sends} | {delivery.partition for delivery in deliveries}
+        existing = {leadership.partition for leadership in self._seen.leaderships}
+        return [_leader_of(partition) for partition in sorted(used & existing)] or ["leader"]
+
+    def _weakly_acknowledged(self) -> list[Partition]:
+        """Returns the busiest recent partition of each client that does not use acks=all, but only one partition of each leader."""
+        weak_sends = [send for send in self._running_sends if send.acks != -1 and send.offset is not None]
+        chosen_by_leader: dict[int, Partition] = {}
+        for sends in grouped(weak_sends, lambda send: send.client).values():
+            recent = since(sends, sends[-1].at_s - LAG_MS / 1000)
+            leaders = {send.partition: send.connection.broker.node_id for send in recent}
+            if chosen_by_leader.keys().isdisjoint(leaders.values()):
+                [(busiest, _)] = Counter(send.partition for send in recent).most_common(1)
+                chosen_by_leader[leaders[busiest]] = busiest
+        return sorted(chosen_by_leader.values())
+
+
+def _leader_of(partition: Partition) -> str:
+    return f"leader:{partition.topic}:{partition.number}"

@@ -1,0 +1,124 @@
+"""Injects the faults of an application's run, one plan after the other, and keeps one record of all of them."""
+
+from __future__ import annotations
+
+import math
+import threading
+import time
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import attrs
+
+from jepsen_like.application.observations import FaultSpan
+from jepsen_like.application.running.watch import Watch
+from jepsen_like.chaos.nemesis import Nemesis, save_plan
+from jepsen_like.chaos.run import ChaosError
+from raftkafka.base.atomic_files import write_atomically
+from raftkafka.base.printable import printable
+from raftkafka.cluster.faults.active_fault import ActiveFault, FaultRecord
+from raftkafka.cluster.faults.plans import Step
+from raftkafka.cluster.nodes import Nodes
+from raftkafka.faults.kinds import MOMENTS
+
+
+class _Clock:
+    """The history that a nemesis needs. It only tells the time since the start of the application, as the reports do."""
+
+    def __init__(self, start_s: float) -> None:
+        self._start_monotonic_s = time.monotonic() - (time.time() - start_s)
+
+    def elapsed_s(self) -> float:
+        return time.monotonic() - self._start_monotonic_s
+
+    def nemesis(self, fault: str, value: Mapping[str, Any]) -> None:
+        pass
+
+
+class FaultSchedule:
+    """`actions` has the faults of instances. The faults so far are kept in the watch's course."""
+
+    def __init__(self, cluster: Nodes, actions: Mapping[str, Callable[[ActiveFault], None]], watch: Watch) -> None:
+        self._watch = watch
+        self._clock = _Clock(watch.course.start_s)
+        self._began_s = time.time()
+        self._stop = threading.Event()
+        # One nemesis numbers all faults. The number names a fault's counter file, so two faults must never share it.
+        self._nemesis = Nemesis(cluster=cluster, plan=(), recording=self._clock, stop=self._stop, actions=actions)
+        self._thread: threading.Thread | None = None
+        self._shown_count = 0
+
+    @property
+    def crashes(self) -> list[str]:
+        """Sentences about the nodes that have exited unexpectedly."""
+        return self._nemesis.crashes
+
+    def follow(self, plan: Sequence[Step], *, time_s: float = 0.0, completes: bool = True) -> list[FaultSpan]:
+        """Follows a plan whose times count from now for `time_s`, and to its end if it `completes`. Returns the faults that have begun.
+
+        Raises `ChaosError` and `ApplicationEnded`.
+        """
+        until_s = time.monotonic() + time_s
+        earlier_count = len(self._nemesis.records)
+        steps = [attrs.evolve(step, at_s=self._clock.elapsed_s() + step.at_s) for step in plan]
+        thread = threading.Thread(target=self._nemesis.execute, args=(steps,), name="nemesis", daemon=True)
+        thread.start()
+        self._thread = thread
+
+        def is_over() -> bool:
+            is_complete = not thread.is_alive()
+            self._show_progress()
+            return (is_complete or not completes) and time.monotonic() >= until_s
+
+        self._watch.wait(is_over, timeout_s=math.inf, doing=lambda: f"active: {self._nemesis.active_fault or 'no fault'}")
+        return self._note_faults()[earlier_count:]
+
+    def note(self, text: str) -> None:
+        """Adds a line to the fault log."""
+        self._nemesis.note(text)
+        self._show_progress()
+
+    def heal(self) -> None:
+        """Ends all faults, and starts all nodes."""
+        self._stop.set()
+        try:
+            if self._thread is not None:
+                self._thread.join()
+            self._nemesis.heal()
+        finally:
+            self._note_faults()
+
+    def save(self, directory: Path) -> None:
+        """Writes the fault log and the plan that replays it."""
+        write_atomically(directory / "faults.txt", "".join(f"{printable(text)}\n" for text in self._nemesis.log))
+        save_plan(directory, self._nemesis.records, start_s=self._began_s)
+
+    def _show_progress(self) -> None:
+        """Prints the new lines of the fault log. Raises `ChaosError` if the injection has failed."""
+        for text in self._nemesis.log[self._shown_count :]:
+            self._watch.say(text)
+            self._shown_count += 1
+        if (error := self._nemesis.error) is not None:
+            raise ChaosError(f"the fault injection failed with {error!r}") from error
+
+    def _note_faults(self) -> list[FaultSpan]:
+        faults = sorted(map(_span_of, self._nemesis.records), key=lambda fault: fault.at_s)
+        self._watch.course.faults = faults
+        self._watch.course.skipped_faults = self._nemesis.skipped
+        return faults
+
+
+def _span_of(record: FaultRecord) -> FaultSpan:
+    """Returns a fault as the checks see it. One whose recovery was not observed lasts until now."""
+    moment = record.resolved[0].requests.at if record.resolved else None
+    return FaultSpan(
+        kind=record.kind,
+        text=record.text,
+        at_s=record.began_s,
+        until_s=record.recovered_s or time.time(),
+        nodes=record.nodes,
+        instance=record.instance,
+        aim=MOMENTS[moment] if moment else "",
+        missed=record.missed,
+    )

@@ -1,0 +1,67 @@
+"""One fault of the default search, and what the application uses, from which the plans choose the faults."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from random import Random
+
+import attrs
+
+from jepsen_like.application.activity import since
+from jepsen_like.application.observations import Observations, Send
+from raftkafka.cluster.faults.plans import Step
+from raftkafka.faults.kinds import Runtime
+from raftkafka.faults.parser import parse_fault
+
+MAX_ATTEMPTS = 3
+
+
+@attrs.frozen(kw_only=True)
+class Trial:
+    """A fault, or a few that belong together. The search repeats it up to `attempts` times until it lands."""
+
+    steps: Sequence[Step]
+    purpose: str
+    """What it tests, as a noun phrase for the report."""
+    is_essential: bool = False
+    """Whether the run cannot pass unless it lands."""
+    attempts: int = MAX_ATTEMPTS
+    needs_producer: bool = False
+    """Whether it has landed only if a Produce request arrived at one of its nodes."""
+
+
+@attrs.frozen(kw_only=True)
+class Usage:
+    """The features of Kafka that an application uses while it is at work. What it does only at its start does not count."""
+
+    sends: Sequence[Send]
+    consumes: bool
+    is_group_member: bool
+    is_share_consumer: bool
+    has_plain_commits: bool
+    """Whether it commits offsets outside transactions."""
+    has_transactions: bool
+
+    @property
+    def written_topics(self) -> list[str]:
+        """The topics that it writes, the busiest first."""
+        return [topic for topic, _ in Counter(send.partition.topic for send in self.sends).most_common()]
+
+
+def usage_of(seen: Observations) -> Usage:
+    steady_s = seen.measured.steady_s
+    sends = since(seen.sends, steady_s)
+    return Usage(
+        sends=sends,
+        consumes=bool(since(seen.deliveries, steady_s)),
+        is_group_member=bool(seen.member_events),
+        is_share_consumer=bool(seen.shares),
+        has_plain_commits=any(not commit.is_transactional for commit in since(seen.commits, steady_s)),
+        has_transactions=any(send.header.is_transactional for send in sends),
+    )
+
+
+def step_of(text: str, rng: Random, *, duration_s: float, at_s: float = 0.0) -> Step:
+    """Returns a step that begins `at_s` after the start of its trial."""
+    return Step(at_s=at_s, duration_s=duration_s, fault=parse_fault(text, Runtime.APPLICATION), seed=rng.randrange(1 << 32), lane=None)

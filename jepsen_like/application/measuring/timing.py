@@ -1,0 +1,92 @@
+"""Computes the application's timing from what the brokers observed without faults. `steady_s` is when all instances were at work."""
+
+from __future__ import annotations
+
+import statistics
+from bisect import bisect_right
+from collections.abc import Sequence
+from itertools import pairwise
+
+from jepsen_like.application.activity import DATA_KEYS, ClientEvent, instance_of, since
+from jepsen_like.application.observations import Commit, Observations, Partition, grouped
+from jepsen_like.application.thresholds import ONE_COMMIT_SUFFICES_S
+
+
+def start_time_s(seen: Observations) -> float:
+    """Returns how long the slowest instance needed from its start to its first attempt to produce or to consume."""
+    start_times = []
+    for process in seen.processes:
+        attempts = [
+            request.at_s for request in seen.requests if request.api_key in DATA_KEYS and request.connection.instance == process.instance
+        ]
+        if attempts:
+            start_times.append(attempts[0] - process.at_s)
+    return max(start_times, default=0.0)
+
+
+def groups_with_offsets(seen: Observations) -> set[str]:
+    """Returns the groups that have asked for their offsets in a partition from which records were then fetched."""
+    fetched = {delivery.partition for delivery in seen.deliveries}
+    return {lookup.group for lookup in seen.lookups if lookup.group and lookup.partition in fetched}
+
+
+def commit_interval_s(seen: Observations, group: str, steady_s: float) -> float | None:
+    """Returns the longest time between two commits of a member of the group, or None if it is not known yet.
+
+    A commit before `steady_s` may be due to a rebalance. So the interval is known after two later commits, or after one that was long in
+    coming, which saves a whole interval for a slow group.
+    """
+    intervals: list[float] = []
+    for client, commits in grouped(_advancing_commits(seen, group), lambda commit: commit.client).items():
+        times = sorted({commit.at_s for commit in commits})
+        steady_times = [at_s for at_s in times if at_s > steady_s]
+        if len(steady_times) > 1:
+            intervals += (after_s - before_s for before_s, after_s in pairwise(steady_times))
+        elif steady_times and steady_times[0] - steady_s > ONE_COMMIT_SUFFICES_S:
+            first_request_s = next(request.at_s for request in seen.requests if request.client == client)
+            previous_s = times[-2] if len(times) > 1 else first_request_s
+            intervals.append(steady_times[0] - previous_s)
+    return max(intervals, default=None)
+
+
+def send_interval_s(seen: Observations, steady_s: float, now_s: float) -> float | None:
+    """Returns the longest time in which the application produced nothing, or None if it has not produced since `steady_s`."""
+    times = sorted(send.at_s for send in since(seen.sends, steady_s))
+    if not times:
+        return None
+    return max(after_s - before_s for before_s, after_s in pairwise([steady_s, *times, now_s]))
+
+
+def handling_s(seen: Observations, steady_s: float) -> float | None:
+    """Returns the median time from a fetch of records to the next output or commit of the same instance."""
+    reactions: list[ClientEvent] = [*since(seen.sends, steady_s), *since(seen.commits, steady_s)]
+    by_instance = grouped(reactions, lambda event: instance_of(seen, event))
+    reaction_times = {instance: sorted(event.at_s for event in events) for instance, events in by_instance.items()}
+    durations = []
+    for delivery in since(seen.deliveries, steady_s):
+        times: Sequence[float] = reaction_times.get(instance_of(seen, delivery), ())
+        index = bisect_right(times, delivery.at_s)
+        if index < len(times):
+            durations.append(times[index] - delivery.at_s)
+    return statistics.median(durations) if durations else None
+
+
+def was_fetched_twice(seen: Observations, steady_s: float) -> bool:
+    """Whether several instances read the same input partition side by side, as they do if each has a group of its own."""
+    input_partitions = {send.partition for send in seen.inputs}
+    for partition, deliveries in grouped(since(seen.deliveries, steady_s), lambda delivery: delivery.partition).items():
+        readers = {instance_of(seen, delivery) for delivery in deliveries if not delivery.share_group}
+        if partition in input_partitions and len(readers) > 1:
+            return True
+    return False
+
+
+def _advancing_commits(seen: Observations, group: str) -> list[Commit]:
+    """Returns the group's accepted commits without those that repeat an offset."""
+    committed: dict[Partition, int] = {}
+    advancing = []
+    for commit in seen.commits:
+        if commit.group == group and commit.is_accepted and commit.offset > committed.get(commit.partition, 0):
+            committed[commit.partition] = commit.offset
+            advancing.append(commit)
+    return advancing

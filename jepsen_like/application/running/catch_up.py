@@ -1,0 +1,104 @@
+"""The wait after the last fault, until the application has done all its work or has stopped doing it."""
+
+from __future__ import annotations
+
+import math
+import time
+
+from jepsen_like.application import thresholds
+from jepsen_like.application.checks import progress
+from jepsen_like.application.checks.losses import without_answered_by_output
+from jepsen_like.application.findings import counted
+from jepsen_like.application.logs import Logs
+from jepsen_like.application.observations import Observations
+from jepsen_like.application.running.flow import Flow
+from jepsen_like.application.running.watch import Watch
+from jepsen_like.application.settings import Application
+
+_CHECK_INTERVAL_S = 0.5
+
+
+class CatchUp:
+    """The input must have ended."""
+
+    def __init__(self, application: Application, watch: Watch, flow: Flow | None) -> None:
+        self._application = application
+        self._watch = watch
+        self._flow = flow
+        self._began_s = time.time()
+        self._progress_s = self._began_s
+        """When the application last worked off some of its input."""
+        self._missing_count: int | None = None
+        self._lag_count: int | None = None
+
+    def wait(self) -> None:
+        """Waits until nothing is left, or until the time is over. A missing input gets the whole time. Raises `ApplicationEnded`."""
+        while True:
+            if self._flow is not None:
+                self._flow.refresh()
+            with self._watch.now() as seen:
+                work_left = self._work_left(seen)
+                left_s = self._deadline_s(seen) - time.time()
+            if work_left is None or left_s <= 0:
+                return
+            self._watch.sleep(_CHECK_INTERVAL_S, doing=f"catching up for another {left_s:.0f} s at most; {work_left}")
+
+    def _deadline_s(self, seen: Observations) -> float:
+        """Returns when the wait ends. Unless the user has set a limit, the time counts from the latest progress."""
+        if self._application.catch_up_s is not None:
+            return self._began_s + self._application.catch_up_s
+        patience_s = max(thresholds.CATCH_UP_S, progress.stuck_after_s(seen) + thresholds.SETTLE_S)
+        return min(self._progress_s + patience_s, self._began_s + thresholds.LONGEST_CATCH_UP_S)
+
+    def _work_left(self, seen: Observations) -> str | None:
+        """Returns what the run is still waiting for."""
+        logs = Logs(seen)
+        backlogs = progress.backlogs(seen, logs)
+        flow = self._flow
+        if flow is not None and flow.outputs is not None:
+            missing_count = len(flow.awaited(seen))
+            self._note_missing(missing_count)
+            if missing_count:
+                return f"{counted(missing_count, 'input')} not in the output yet"
+            # The output is complete, so a group that has committed since the faults need not commit the rest.
+            backlogs = without_answered_by_output(seen, backlogs)
+            backlogs = [backlog for backlog in backlogs if not backlog.is_lag or backlog.since_s < seen.healed_s]
+        elif flow is not None:
+            lag_count = _lag_count(seen, logs)
+            self._note_lag(lag_count)
+            is_stuck = any(progress.is_stuck(seen, backlog, time.time()) for backlog in backlogs)
+            if self._application.verify is not None and not is_stuck and (unfinished := _unfinished_for_verify(seen, lag_count)):
+                return unfinished
+        for backlog in backlogs:
+            if not progress.is_stuck(seen, backlog, time.time()):
+                return f"{backlog.client}: {backlog.text}"
+        return None
+
+    def _note_missing(self, count: int) -> None:
+        if self._missing_count is not None and count < self._missing_count:
+            self._progress_s = time.time()
+            self._watch.course.output_grew_s = time.time()
+        self._missing_count = count
+
+    def _note_lag(self, count: int) -> None:
+        if self._lag_count is not None and count < self._lag_count:
+            self._progress_s = time.time()
+        self._lag_count = count
+
+
+def _lag_count(seen: Observations, logs: Logs) -> int:
+    """Returns the records that the groups have not committed. For a group that never commits, they are those that it has not fetched."""
+    committing = {(commit.group, commit.partition.topic) for commit in logs.commits}
+    return sum(lag.uncommitted if (lag.group, lag.topic) in committing else lag.unfetched for lag in progress.group_lags(seen, logs))
+
+
+def _unfinished_for_verify(seen: Observations, lag_count: int) -> str | None:
+    """Returns why an aggregate may still be incomplete. Without ids in an output, only the brokers can tell that the work is done."""
+    if lag_count:
+        return f"{counted(lag_count, 'record')} not committed yet"
+    if seen.measured.commit_interval_s is not None:
+        return None
+    # Without commits, the application has finished when it has stopped writing.
+    quiet_s = thresholds.SETTLE_S + (seen.measured.send_interval_s or 0.0)
+    last_send_s = seen.sends[-1].at_s if seen.sends else -math.inf
+    return "the application is still writing" if time.time() - last_send_s < quiet_s else None

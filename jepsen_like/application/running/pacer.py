@@ -1,0 +1,73 @@
+"""Chooses the input rate of a run. An application needs steady work during the faults, but no backlog that takes minutes to clear."""
+
+from __future__ import annotations
+
+import math
+import time
+
+from jepsen_like.application.inputs.feeder import Feeder
+from jepsen_like.application.inputs.settings import Input
+from jepsen_like.application.measuring.rate import Progress, RateMeter
+
+DEFAULT_PER_S = 40.0
+LOAD_SHARE = 0.6
+"""The share of its sustained rate that a slow application gets. It needs the rest to catch up after each fault."""
+TRICKLE_SHARE = 0.2
+"""The share of the rate that continues while the application works off a backlog. A sink may need more records to complete a batch."""
+BACKLOG_LIMIT_S = 8.0
+"""The input slows down while the output is this much further behind than usual."""
+HELD_BACK_SHARE = 0.1
+"""This share of a file is fed only after the last fault."""
+FILE_RESERVE_S = 15.0
+"""What is left of a file is always spread over at least this long, so the file lasts even if faults must be repeated."""
+
+
+class Pacer:
+    """Sets the feeder's pace whenever `adjust` is called. `faults_s` is how long the faults are expected to take."""
+
+    def __init__(self, feeder: Feeder, source: Input, *, faults_s: float) -> None:
+        self.meter = RateMeter()
+        self.records_per_s = source.records_per_s or DEFAULT_PER_S
+        """The rate while the application has no backlog."""
+        self._feeder = feeder
+        self._source = source
+        self._faults_s = faults_s
+        self._faults_end_s: float | None = None
+        self._usual_delay_s = 0.0
+        self._limit = math.ceil(len(source.records) * (1 - HELD_BACK_SHARE)) if source.records else None
+
+    @property
+    def is_adjustable(self) -> bool:
+        """Whether the rate may follow the application. The user's own rate does not, and a file must be fed completely."""
+        return self._source.records_per_s is None and not self._source.records
+
+    def begin_faults(self, *, usual_delay_s: float) -> None:
+        """Ends the measurement of the rate. `usual_delay_s` is the time that an input needs to reach the output without faults."""
+        self._faults_end_s = time.time() + self._faults_s
+        self._usual_delay_s = usual_delay_s
+
+    def adjust(self, progress: Progress, *, behind_s: float = 0.0) -> None:
+        """Sets the pace. `behind_s` is the age of the newest input that is in the output."""
+        if self._faults_end_s is None:
+            self.meter.observe(progress, input_per_s=self.records_per_s)
+            has_backlog = self.meter.is_draining
+        else:
+            has_backlog = behind_s > self._usual_delay_s + BACKLOG_LIMIT_S
+
+        if self._limit is not None:
+            self.records_per_s = self._file_rate(self._limit - progress.accepted)
+        elif self.is_adjustable and self.meter.sustained_per_s is not None:
+            self.records_per_s = min(DEFAULT_PER_S, LOAD_SHARE * self.meter.sustained_per_s)
+        share = TRICKLE_SHARE if has_backlog and self.is_adjustable else 1.0
+        self._feeder.set_pace(share * self.records_per_s, limit=self._limit)
+
+    def burst(self) -> None:
+        """Feeds a second's worth of inputs at once, which keeps even a quick handler busy for a while."""
+        self._feeder.burst(math.ceil(self.records_per_s))
+
+    def _file_rate(self, remaining: int) -> float:
+        remaining = max(1, remaining)
+        if self._source.records_per_s is not None:
+            return min(self._source.records_per_s, remaining / FILE_RESERVE_S)
+        faults_left_s = self._faults_s if self._faults_end_s is None else self._faults_end_s - time.time()
+        return remaining / (max(0.0, faults_left_s) + FILE_RESERVE_S)

@@ -1,0 +1,125 @@
+"""The verdict on a run, what it is made from, and the criteria by which findings fail a run."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Mapping, Sequence
+
+import attrs
+
+from jepsen_like.application import kinds
+from jepsen_like.application.checks.progress import GroupLag
+from jepsen_like.application.client_sections import ClientSection
+from jepsen_like.application.findings import Finding
+from jepsen_like.application.kinds import Severity
+from jepsen_like.application.measuring.measurements import Measurements
+from jepsen_like.application.measuring.setup_problems import SetupProblem
+from jepsen_like.application.observations import FaultSpan
+from jepsen_like.application.outputs.settings import Guarantee, Outputs
+from jepsen_like.application.pipeline import Pipeline
+
+LIMITS = (
+    "What the application did with a record. Fetched does not mean processed, so only a check of the output finds a commit before "
+    "processing, and prefetched records that a rebalance discards count as delivered.",
+    "Records that never reached a broker, and whether the application noticed an error response.",
+    "Whether a response reached the application. A record counts as acknowledged once the broker has sent the response.",
+    "Whether the application meant to send equal records, or to move its offsets. Only repeats after a failed attempt count as duplicates.",
+    "Which of an instance's producers or consumers sent a request, if they share a client id. One can then hide the mistakes of another.",
+    "Settings that are not sent to a broker, such as retries, backoffs and automatic commits.",
+    "Side effects, such as database writes. Check them with --output-command or --verify.",
+)
+"""What a broker cannot know. Every report says so."""
+
+_ALLOWED_BY_GUARANTEE = {
+    Guarantee.AT_LEAST_ONCE: (kinds.DUPLICATED.name, kinds.COMMIT_OUTSIDE_TRANSACTION.name),
+    Guarantee.AT_MOST_ONCE: (
+        kinds.LOST_WITH_ACKS_0.name,
+        kinds.LOST_WITH_ACKS_1.name,
+        kinds.REJECTED_AND_DROPPED.name,
+        kinds.ABORTED_INPUT_SKIPPED.name,
+        kinds.COMMIT_SKIPS.name,
+        kinds.COMMIT_OUTSIDE_TRANSACTION.name,
+    ),
+    Guarantee.EXACTLY_ONCE: (),
+}
+
+
+class Result(enum.Enum):
+    """The result of a run. It is unknown if no error was found, but the run could not have shown one."""
+
+    PASSED = "passed"
+    FAILED = "failed"
+    UNKNOWN = "unknown"
+
+
+@attrs.define(kw_only=True)
+class Ending:
+    """What the run knows apart from the observations."""
+
+    pipeline: Pipeline | None = None
+    setup_problem: SetupProblem | None = None
+    is_verified: bool = False
+    verify_failure: str = ""
+    doubts: list[str] = attrs.field(factory=list)
+    """What went wrong with the run itself, so that it did not get to its normal end."""
+    unmet: list[str] = attrs.field(factory=list)
+    """What the run had to test, but could not. It cannot pass then."""
+    untested: list[str] = attrs.field(factory=list)
+    """What else the default faults have left out."""
+
+
+@attrs.frozen(kw_only=True)
+class Criteria:
+    """What makes a run fail, and whether it is meaningless without a fault. `settings.Application` explains `allowed`."""
+
+    max_outage_s: float | None = None
+    fail_on: Severity = Severity.ERROR
+    needs_faults: bool = True
+    allowed: Sequence[tuple[str, str | None]] = ()
+    usual_replicas: int = 3
+    outputs: Outputs | None = None
+    """Their guarantee allows some findings."""
+
+    def fails(self, finding: Finding) -> bool:
+        """Whether a finding fails the run."""
+        if finding.allowed_by:
+            return False
+        return finding.kind.severity is Severity.ERROR or self.fail_on is Severity.WARNING
+
+    def allowance(self, name: str, client_id: str | None) -> str:
+        """Returns the option that allows findings of this name and client, or an empty string."""
+        if (name, None) in self.allowed or (name, client_id) in self.allowed:
+            return "--allow"
+        if self.outputs is None:
+            return ""
+        if name in _ALLOWED_BY_GUARANTEE[self.outputs.guarantee]:
+            return f"--guarantee {self.outputs.guarantee.value}"
+        if name == kinds.REORDERED_BY_RETRY.name and not self.outputs.is_ordered:
+            return "a guarantee without --ordered"
+        return ""
+
+
+@attrs.frozen(kw_only=True)
+class Verdict:
+    """The result of the analysis. `findings` holds those of the whole application, and then those of every client."""
+
+    result: Result
+    reason: str
+    criteria: Criteria
+    findings: Sequence[Finding]
+    clients: Sequence[ClientSection]
+    faults: Mapping[FaultSpan, Sequence[str]]
+    """Each fault, with the clients that it has tested."""
+    tested: Sequence[str]
+    untested: Sequence[str]
+    lags: Sequence[GroupLag]
+    doubts: Sequence[str]
+    """The reasons why the run cannot pass, apart from its findings and from `reason`."""
+    start_s: float
+    end_s: float
+    measured: Measurements = attrs.field(factory=Measurements)
+    setup_problem: SetupProblem | None = None
+
+    @property
+    def exit_code(self) -> int:
+        return {Result.PASSED: 0, Result.FAILED: 1, Result.UNKNOWN: 3}[self.result]

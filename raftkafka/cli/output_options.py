@@ -1,0 +1,96 @@
+"""The options of `raftkafka chaos` that describe the outputs of a user's application."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from raftkafka.cli.input_options import INPUTS
+
+if TYPE_CHECKING:
+    from jepsen_like.application.outputs.settings import Outputs
+
+MAX_COUNT = 1_000
+_OUTPUTS = ("output_topic", "output_command")
+_COUNT = re.compile(r"((?P<topic>.+)=)?(?P<count>[0-9]{1,9})")
+
+OUTPUT_NEEDS = {
+    **dict.fromkeys(_OUTPUTS, INPUTS),
+    **dict.fromkeys(("output_match", "output_count", "guarantee", "ordered"), _OUTPUTS),
+}
+"""Each of these options needs one of the others."""
+
+OUTPUT_OPTIONS = (
+    click.option(
+        "--output-topic", metavar="TOPIC", multiple=True, help="Look for the id of each input in this topic. Repeat the option for more."
+    ),
+    click.option(
+        "--output-command",
+        metavar="COMMAND",
+        multiple=True,
+        help="Look for the ids in what this command prints, one line for each record. Repeat the option for more.",
+    ),
+    click.option(
+        "--output-match",
+        type=click.Choice(["any", "all"]),
+        help="Whether an id must reach any one of the outputs, or all of them. By default, the run measures that without faults.",
+    ),
+    click.option(
+        "--output-count",
+        metavar="[TOPIC=]COUNT",
+        multiple=True,
+        help="The number of records that each input leads to, in every output or in one topic. By default, the run measures it.",
+    ),
+    click.option(
+        "--guarantee",
+        type=click.Choice(["at-least-once", "at-most-once", "exactly-once"]),
+        default="at-least-once",
+        show_default=True,
+        help="Whether an input may be missing from the output, and whether it may be repeated there.",
+    ),
+    click.option("--ordered", is_flag=True, help="The output must keep the order of each key's inputs."),
+)
+
+
+def outputs_of(values: Mapping[str, Any]) -> Outputs | None:
+    """Returns the outputs that the options name, if any. Raises a usage error."""
+    import attrs
+
+    from jepsen_like.application.outputs.settings import Guarantee, Match, Outputs
+
+    if not values["output_topic"] and not values["output_command"]:
+        return None
+    if not all(command.strip() for command in values["output_command"]):
+        raise click.UsageError("--output-command needs a command, but it is empty.")
+    if values["input_topic"] in values["output_topic"]:
+        raise click.UsageError("the output topic must differ from the input topic.")
+    outputs = Outputs(
+        topics=list(dict.fromkeys(values["output_topic"])),
+        commands=list(dict.fromkeys(values["output_command"])),
+        guarantee=Guarantee(values["guarantee"]),
+        is_ordered=values["ordered"],
+        match=Match(values["output_match"]) if values["output_match"] else None,
+    )
+    return attrs.evolve(outputs, counts=_counts(values["output_count"], outputs))
+
+
+def _counts(texts: Sequence[str], outputs: Outputs) -> dict[str, int]:
+    """Returns the declared count of each output. A count without a topic applies to every output that has none of its own."""
+    declared: dict[str | None, int] = {}
+    for text in texts:
+        match = _COUNT.fullmatch(text.strip())
+        if match is None or not 1 <= int(match["count"]) <= MAX_COUNT:
+            raise click.UsageError(f"--output-count: {text[:200]!r} is not valid. Write a number from 1 to {MAX_COUNT}, or TOPIC=NUMBER.")
+        topic = match["topic"]
+        count = int(match["count"])
+        if topic is not None and topic not in outputs.topics:
+            raise click.UsageError(f"--output-count: {topic[:200]!r} is not one of the topics of --output-topic.")
+        if declared.setdefault(topic, count) != count:
+            raise click.UsageError(f"--output-count: {topic or 'every output'} has two different counts.")
+
+    counts = dict.fromkeys(outputs.names, declared[None]) if None in declared else {}
+    counts.update({topic: count for topic, count in declared.items() if topic is not None})
+    return counts

@@ -1,0 +1,109 @@
+"""Tests what a run measures without faults, and the input rate that it derives."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+
+from jepsen_like.application.inputs.settings import Input, InputRecord
+from jepsen_like.application.measuring import timing
+from jepsen_like.application.measuring.rate import Progress, RateMeter
+from jepsen_like.application.running.pacer import DEFAULT_PER_S, Pacer
+from tests.application.build import Run
+
+STEP_S = 0.25
+
+
+@pytest.mark.parametrize(
+    ("commit_times", "expected_s"),
+    [((), None), ((4,), None), ((4, 6), None), ((4, 6, 36), 30), ((6, 6.2, 6.5), 0.3), ((61,), 60), ((4, 34), 30)],
+)
+def test_commit_of_the_first_rebalance_is_no_interval(commit_times: tuple[float, ...], expected_s: float | None) -> None:
+    run = Run()
+    run.join(1)
+    for offset, at_s in enumerate(commit_times, 1):
+        run.commit(at_s, offset)
+    assert timing.commit_interval_s(run.seen, "g", steady_s=5) == pytest.approx(expected_s)
+
+
+def test_commit_that_repeats_an_offset_is_no_progress() -> None:
+    run = Run()
+    for at_s, offset in ((6, 1), (7, 1), (16, 2)):
+        run.commit(at_s, offset)
+    assert timing.commit_interval_s(run.seen, "g", steady_s=5) == 10
+
+
+def test_records_that_are_written_only_at_the_start_have_no_interval() -> None:
+    run = Run()
+    run.send(1, "a")
+    assert timing.send_interval_s(run.seen, steady_s=5, now_s=20) is None
+    run.send(6, "b")
+    assert timing.send_interval_s(run.seen, steady_s=5, now_s=20) == 14
+
+
+class Pace:
+    """Stands in for a feeder."""
+
+    def set_pace(self, records_per_s: float, *, limit: int | None = None) -> None:
+        self.records_per_s = records_per_s
+        self.limit = limit
+
+
+def simulate(service: Callable[[float, list[float], int], int], source: Input | None = None, seconds: float = 100) -> tuple[Pacer, float]:
+    """Paces a service, which returns how many inputs are done at a time. Returns the pacer, and the final backlog."""
+    pace = Pace()
+    pacer = Pacer(pace, source or Input(topic="orders"), faults_s=100)
+    pacer.adjust(Progress(0, 0, 0))
+    fed_times: list[float] = []
+    due = done = 0
+    for step in range(1, int(seconds / STEP_S)):
+        now_s = step * STEP_S
+        due += pace.records_per_s * STEP_S
+        fed_times += [now_s] * (int(due) - len(fed_times))
+        done = min(len(fed_times), service(now_s, fed_times, done))
+        pacer.adjust(Progress(now_s, len(fed_times), done))
+    return pacer, len(fed_times) - done
+
+
+@pytest.mark.parametrize(
+    "service",
+    [
+        pytest.param(lambda now_s, fed, done: len(fed), id="quick"),
+        pytest.param(lambda now_s, fed, done: sum(at_s <= now_s - 10 for at_s in fed), id="delayed"),
+        pytest.param(lambda now_s, fed, done: len(fed) if now_s % 30 == 0 else done, id="batch every 30 s"),
+        pytest.param(lambda now_s, fed, done: len(fed) // 500 * 500, id="batch of 500"),
+        pytest.param(lambda now_s, fed, done: done if 1 < now_s < 8 else done + 40, id="stalled by a rebalance"),
+    ],
+)
+def test_service_that_keeps_up_gets_the_default_rate(service) -> None:
+    pacer, _ = simulate(service)
+    assert (pacer.records_per_s, pacer.meter.is_keeping_up) == (DEFAULT_PER_S, True)
+
+
+def test_slow_service_gets_less_than_it_sustains_and_works_off_its_backlog() -> None:
+    pacer, backlog = simulate(lambda now_s, fed, done: done + 1)
+    assert (pacer.meter.sustained_per_s, pacer.records_per_s, backlog) == (4, 2.4, 0)
+
+
+def test_rate_of_the_user_is_kept() -> None:
+    pacer, _ = simulate(lambda now_s, fed, done: done + 1, Input(topic="orders", records_per_s=20))
+    assert (pacer.meter.sustained_per_s, pacer.records_per_s) == (4, 20)
+
+
+def test_drain_ends_if_the_backlog_consists_of_dropped_inputs() -> None:
+    meter = RateMeter()
+    for at_s, accepted, done in ((1, 40, 10), (5, 200, 50), (6, 200, 51)):
+        meter.observe(Progress(at_s, accepted, done), input_per_s=40)
+    assert meter.is_draining
+    meter.observe(Progress(30, 200, 51), input_per_s=40)
+    assert not meter.is_draining
+
+
+def test_file_is_never_used_up_while_faults_are_repeated() -> None:
+    source = Input(topic="orders", records=[InputRecord(f"order-{number}") for number in range(1000)], records_per_s=100)
+    pace = Pace()
+    pacer = Pacer(pace, source, faults_s=100)
+    pacer.begin_faults(usual_delay_s=0)
+    pacer.adjust(Progress(0, accepted=870, done=870))
+    assert (pace.records_per_s, pace.limit) == (2, 900)

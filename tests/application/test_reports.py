@@ -141,5 +141,5 @@ def test_every_remedy_has_settings() -> None:
 
 
 def test_manual_lists_every_finding() -> None:
-    manual = (Path(__file__).parents[2] / "docs/chaos/chaos.md").read_text()
+    manual = (Path(__file__).parents[2] / "docs/chaos/findings.md").read_text()
     assert [name for name in kinds.NAMES if f"`{name}`" not in manual] == []

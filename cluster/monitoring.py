@@ -1,8 +1,11 @@
 """Generates monitoring files: a Prometheus configuration, alerting rules and a Grafana dashboard.
 
-Invariant: the nodes (`raftkafka.broker.metrics.page`) or the console (`raftkafka.console.routes.exporter`) export every metric that these
-files use. A test checks this.
 The output is JSON, which Prometheus accepts as YAML.
+
+Invariants
+- The nodes (`raftkafka.broker.metrics.page`) or the console (`raftkafka.console.routes.exporter`) export every metric that these files
+  use. A test checks this.
+- An alert does not resolve because the nodes that reported its cause have failed. Each node reports only its own view, as in Kafka.
 """
 
 from __future__ import annotations
@@ -11,48 +14,117 @@ import json
 from collections.abc import Sequence
 from typing import Any
 
+import attrs
+
 NO_FETCH_TOTAL = "request!='Fetch'"
 """Excludes the Fetch total, because fetches are also counted separately for consumers and followers."""
 FAULTS = "UNKNOWN_SERVER_ERROR|KAFKA_STORAGE_ERROR|NOT_ENOUGH_REPLICAS.*|REQUEST_TIMED_OUT"
 
-ALERTS: tuple[tuple[str, str, str, str], ...] = (
-    ("KafkaNodeDown", 'up{job="kafka"} == 0', "30s", "Node {{ $labels.instance }} does not respond."),
-    (
-        "KafkaNoController",
-        "sum(kafka_controller_kafkacontroller_activecontrollercount) != 1",
-        "30s",
-        "The number of active controllers is not 1.",
+_ACTIVE_CONTROLLER = "kafka_controller_kafkacontroller_activecontrollercount == 1"
+_OFFLINE_PARTITIONS = "max(kafka_controller_kafkacontroller_offlinepartitionscount) > 0"
+_NODE_DOWN = 'up{job="kafka"} == 0'
+_CLUSTER_UNKNOWN = f'absent({_ACTIVE_CONTROLLER}) or changes(up{{job="kafka"}}[30s]) > 0'
+"""There is no active controller, or the node that takes over from a failed one may not have been scraped yet."""
+_ISRS_UNKNOWN = f"{_CLUSTER_UNKNOWN} or {_OFFLINE_PARTITIONS}"
+"""Only a partition's leader reports its ISR."""
+
+
+@attrs.frozen(kw_only=True)
+class Alert:
+    """An alerting rule. It fires when `condition` has held for `duration`."""
+
+    name: str
+    condition: str
+    duration: str
+    summary: str
+    unknown_if: str = ""
+    """A matching clause and a query. While the query has a result, `condition` cannot be measured, and a firing alert keeps firing."""
+
+    @property
+    def expression(self) -> str:
+        if not self.unknown_if:
+            return self.condition
+        firing = f'max without (alertname, alertstate) (ALERTS{{alertname="{self.name}",alertstate="firing"}})'
+        return f"({self.condition}) or ({firing} and {self.unknown_if})"
+
+
+ALERTS = (
+    Alert(name="KafkaNodeDown", condition=_NODE_DOWN, duration="30s", summary="Node {{ $labels.instance }} does not respond."),
+    Alert(
+        name="KafkaNoController",
+        condition="(sum(kafka_controller_kafkacontroller_activecontrollercount) or vector(0)) != 1",
+        duration="30s",
+        summary="The number of active controllers is not 1.",
     ),
-    ("KafkaPartitionsOffline", "max(kafka_controller_kafkacontroller_offlinepartitionscount) > 0", "30s", "Partitions have no leader."),
-    ("KafkaUnderMinIsr", "sum(kafka_server_replicamanager_underminisrpartitioncount) > 0", "30s", "Partitions reject acks=all."),
-    ("KafkaUnderReplicated", "sum(kafka_server_replicamanager_underreplicatedpartitions) > 0", "2m", "Partitions are under-replicated."),
-    ("KafkaLogDirectoryOffline", "kafka_log_logmanager_offlinelogdirectorycount > 0", "0s", "A disk of {{ $labels.instance }} has failed."),
-    (
-        "KafkaUncleanElection",
-        "increase(kafka_controller_controllerstats_uncleanleaderelections_total[10m]) > 0",
-        "0s",
-        "An out-of-sync replica was elected leader. Records may be lost.",
+    Alert(
+        name="KafkaPartitionsOffline",
+        condition=_OFFLINE_PARTITIONS,
+        unknown_if=f"on () ({_CLUSTER_UNKNOWN})",
+        duration="30s",
+        summary="Partitions have no leader.",
     ),
-    (
-        "KafkaRequestsFail",
-        f"sum(rate(kafka_network_requestmetrics_errors_total{{{NO_FETCH_TOTAL},error=~'{FAULTS}'}}[5m]))"
+    Alert(
+        name="KafkaUnderMinIsr",
+        condition="sum(kafka_server_replicamanager_underminisrpartitioncount) > 0",
+        unknown_if=f"on () ({_ISRS_UNKNOWN})",
+        duration="30s",
+        summary="Partitions reject acks=all.",
+    ),
+    Alert(
+        name="KafkaUnderReplicated",
+        condition="sum(kafka_server_replicamanager_underreplicatedpartitions) > 0",
+        unknown_if=f"on () ({_ISRS_UNKNOWN})",
+        duration="2m",
+        summary="Partitions are under-replicated.",
+    ),
+    Alert(
+        name="KafkaLogDirectoryOffline",
+        condition="kafka_log_logmanager_offlinelogdirectorycount > 0",
+        unknown_if=f"on (instance) ({_NODE_DOWN})",
+        duration="0s",
+        summary="A disk of {{ $labels.instance }} has failed.",
+    ),
+    Alert(
+        name="KafkaUncleanElection",
+        condition="increase(kafka_controller_controllerstats_uncleanleaderelections_total[10m]) > 0",
+        duration="0s",
+        summary="An out-of-sync replica was elected leader. Records may be lost.",
+    ),
+    Alert(
+        name="KafkaRequestsFail",
+        condition=f"sum(rate(kafka_network_requestmetrics_errors_total{{{NO_FETCH_TOTAL},error=~'{FAULTS}'}}[5m]))"
         f" > 0.01 * sum(rate(kafka_network_requestmetrics_errors_total{{{NO_FETCH_TOTAL}}}[5m]))",
-        "1m",
-        "More than 1% of requests fail with a server-side error.",
+        unknown_if=f"on () ({_CLUSTER_UNKNOWN})",
+        duration="1m",
+        summary="More than 1% of requests fail with a server-side error.",
     ),
-    (
-        "KafkaReplicaStuck",
-        "sum(kafka_server_replicafetchermanager_failedpartitionscount) > 0",
-        "5m",
-        "Followers cannot replicate from their leaders.",
+    Alert(
+        name="KafkaReplicaStuck",
+        condition="sum(kafka_server_replicafetchermanager_failedpartitionscount) > 0",
+        unknown_if=f"on () ({_ISRS_UNKNOWN} or {_NODE_DOWN})",
+        duration="5m",
+        summary="Followers cannot replicate from their leaders.",
     ),
-    ("KafkaElectionsWithoutEnd", "changes(kafka_server_raft_metrics_current_epoch[5m]) > 5", "0s", "The quorum has repeated elections."),
+    Alert(
+        name="KafkaElectionsWithoutEnd",
+        condition="changes(kafka_server_raft_metrics_current_epoch[5m]) > 5",
+        unknown_if=f"on () (absent({_ACTIVE_CONTROLLER}))",
+        duration="0s",
+        summary="The quorum has repeated elections.",
+    ),
 )
-"""Each alert's name, condition, duration and summary."""
+
+_ON_ACTIVE_CONTROLLER = f"and on (instance) ({_ACTIVE_CONTROLLER})"
+"""An isolated controller keeps reporting the counts from before its isolation."""
 
 PANELS: tuple[tuple[str, str, str, str], ...] = (
-    ("Brokers", "max(kafka_controller_kafkacontroller_activebrokercount)", "active brokers", "short"),
-    ("Partitions without a leader", "max(kafka_controller_kafkacontroller_offlinepartitionscount)", "offline partitions", "short"),
+    ("Brokers", f"max(kafka_controller_kafkacontroller_activebrokercount {_ON_ACTIVE_CONTROLLER})", "active brokers", "short"),
+    (
+        "Partitions without a leader",
+        f"max(kafka_controller_kafkacontroller_offlinepartitionscount {_ON_ACTIVE_CONTROLLER})",
+        "offline partitions",
+        "short",
+    ),
     ("Under-replicated partitions", "kafka_server_replicamanager_underreplicatedpartitions", "{{instance}}", "short"),
     ("Leaders", "kafka_server_replicamanager_leadercount", "{{instance}}", "short"),
     ("Records in", "sum by (topic) (rate(kafka_server_brokertopicmetrics_messagesin_total{topic!=''}[1m]))", "{{topic}}", "short"),
@@ -104,7 +176,10 @@ def prometheus_config(addresses: Sequence[str], *, console: str | None = None, u
 
 def alerts() -> str:
     """Returns the alerting rules."""
-    rules = [{"alert": name, "expr": expr, "for": held, "annotations": {"summary": text}} for name, expr, held, text in ALERTS]
+    rules = [
+        {"alert": alert.name, "expr": alert.expression, "for": alert.duration, "annotations": {"summary": alert.summary}}
+        for alert in ALERTS
+    ]
     return _text({"groups": [{"name": "kafka", "rules": rules}]})
 
 

@@ -54,8 +54,8 @@ def test_every_node_is_scraped_and_no_alert_fires(tmp_path: Path, monkeypatch: p
             try:
                 wait_until(lambda: ask(port, 'up{job="kafka"}') == ["1"] * 3, what="Prometheus has scraped every node")
                 assert ask(port, "sum(kafka_controller_kafkacontroller_activecontrollercount)") == ["1"]
-                for name, condition, *_ in monitoring.ALERTS:
-                    assert ask(port, condition) == [], name
+                for alert in monitoring.ALERTS:
+                    assert ask(port, alert.expression) == [], alert.name
                 servers = ",".join(f"127.0.0.1:{node.port}" for node in existing_layout("test").nodes)
 
                 def empty_panels() -> list[str]:

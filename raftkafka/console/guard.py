@@ -2,7 +2,9 @@
 
 Invariants, for every request:
 - The `Host` header is a loopback name or a configured name. This prevents DNS rebinding.
-- The `Origin` header, if present, is the console itself, so other sites can neither read nor write.
+- The `Origin` header, if present, is the console itself, so other sites can neither read nor write. Its scheme may be `https`, because a
+  TLS tunnel forwards the request unchanged.
+- A WebSocket needs the CSRF token too, because a browser lets any site open one and read from it.
 - Only POST requests change anything, and they need the CSRF token that the console's page received. Read-only mode rejects all of them.
 - A console that has credentials for its cluster requires a password. The password can appear or change at any time, so it is checked
   again before each part of a request is read and each part of a response is sent. An open stream ends when the check fails.
@@ -35,6 +37,9 @@ UNAUTHENTICATED = (
     "Authentication is required. Enter the password of the cluster's administrator, or the one that the console printed.",
 )
 _LAST_SEND_S = 5.0
+_POLICY_VIOLATION = 1008
+"""The close code of a WebSocket that is rejected."""
+_DEFAULT_PORTS = {"http": ":80", "https": ":443"}
 _HEADERS = (
     (b"content-security-policy", CONTENT_SECURITY_POLICY.encode()),
     (b"x-content-type-options", b"nosniff"),
@@ -67,11 +72,10 @@ class Guard:
         if scope["type"] == "lifespan":
             await self._app(scope, receive, send)
             return
-        if scope["type"] != "http":
-            await send({"type": "websocket.close", "code": 1008})
-            return
-        exchange = _Exchange(receive, send, is_authenticated=lambda: _is_authenticated(scope["headers"], self._policy))
-        rejection = check_request(scope["method"], scope["headers"], self._policy)
+        is_websocket = scope["type"] == "websocket"
+        headers = scope["headers"]
+        exchange = _Exchange(receive, send, is_websocket=is_websocket, is_authenticated=lambda: _is_authenticated(headers, self._policy))
+        rejection = check_websocket(headers, self._policy) if is_websocket else check_request(scope["method"], headers, self._policy)
         if rejection is not None:
             await exchange.reject(*rejection)
             return
@@ -82,7 +86,8 @@ class Guard:
 class _Exchange:
     """One request and its response. Once the client is no longer authenticated, the application sees it as disconnected."""
 
-    def __init__(self, receive: Receive, send: Send, *, is_authenticated: Callable[[], bool]) -> None:
+    def __init__(self, receive: Receive, send: Send, *, is_websocket: bool, is_authenticated: Callable[[], bool]) -> None:
+        self._is_websocket = is_websocket
         self._receive = receive
         self._send = send
         self._is_authenticated = is_authenticated
@@ -91,13 +96,18 @@ class _Exchange:
 
     async def receive(self) -> Message:
         message = await self._receive()
-        return message if await self._may_continue() else {"type": "http.disconnect"}
+        if await self._may_continue():
+            return message
+        return {"type": "websocket.disconnect", "code": _POLICY_VIOLATION} if self._is_websocket else {"type": "http.disconnect"}
 
     async def send(self, message: Message) -> None:
         if await self._may_continue():
             await self._forward(message)
 
     async def reject(self, status: int, sentence: str) -> None:
+        if self._is_websocket:
+            await self._send({"type": "websocket.close", "code": _POLICY_VIOLATION})
+            return
         headers = [(b"content-type", b"application/json"), (b"cache-control", b"no-store")]
         if status == 401:
             headers.append((b"www-authenticate", CHALLENGE.encode()))
@@ -108,7 +118,7 @@ class _Exchange:
         """Returns whether the exchange may continue. Ends the response if the client is no longer authenticated."""
         if not self._has_ended and not self._is_authenticated():
             self._has_ended = True
-            # The disconnect that follows cancels a stream. That must happen inside its generator, which has tasks of its own.
+            # The disconnect that follows cancels a stream, but must not cancel this last message.
             with trio.move_on_after(_LAST_SEND_S) as last_send:
                 last_send.shield = True
                 await (self._forward({"type": "http.response.body"}) if self._has_started else self.reject(*UNAUTHENTICATED))
@@ -118,7 +128,7 @@ class _Exchange:
         if message["type"] == "http.response.start":
             self._has_started = True
             message["headers"] = [*message.get("headers", ()), *_HEADERS]
-        elif not message.get("more_body"):
+        elif message["type"] == "http.response.body" and not message.get("more_body"):
             self._has_ended = True
         await self._send(message)
 
@@ -130,7 +140,7 @@ def check_request(method: str, headers: Sequence[tuple[bytes, bytes]], policy: A
         named = hosts[0] if hosts else "no host"
         return 421, f"Host not allowed: {named[:200]}. Open the console at the address that it printed, or start it with --allow-host."
     origins = _values(headers, "origin")
-    if origins and origins != [f"http://{hosts[0]}"]:
+    if origins and not (len(origins) == 1 and origins[0] in _own_origins(hosts[0])):
         return 403, "Cross-origin requests are not allowed."
     if not _is_authenticated(headers, policy):
         return UNAUTHENTICATED
@@ -140,7 +150,20 @@ def check_request(method: str, headers: Sequence[tuple[bytes, bytes]], policy: A
         return 405, f"The method {method} is not allowed. Use GET or POST."
     if policy.read_only:
         return 403, "This console is read-only: it was started with --read-only."
-    tokens = _values(headers, TOKEN_HEADER)
+    return _check_token(_values(headers, TOKEN_HEADER), policy)
+
+
+def check_websocket(headers: Sequence[tuple[bytes, bytes]], policy: AccessPolicy) -> tuple[int, str] | None:
+    """Like `check_request`, for a WebSocket's handshake. A page cannot set headers there, so it offers the token as the subprotocol."""
+    return check_request("GET", headers, policy) or _check_token(_values(headers, "sec-websocket-protocol"), policy)
+
+
+def _own_origins(host: str) -> list[str]:
+    """Returns the origins of a page that was loaded with this Host header. An origin leaves out the default port, which a proxy may add."""
+    return [f"{scheme}://{host.removesuffix(port)}" for scheme, port in _DEFAULT_PORTS.items()]
+
+
+def _check_token(tokens: Sequence[str], policy: AccessPolicy) -> tuple[int, str] | None:
     if len(tokens) != 1 or not hmac.compare_digest(tokens[0].encode(), policy.token.encode()):
         return 403, "The CSRF token is missing or invalid, probably because the console was restarted. Reload the page."
     return None
